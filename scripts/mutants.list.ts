@@ -1043,7 +1043,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an event for an actor is applied again when it is repeated',
     file: 'src/actors/registers.ts',
-    search: "if (op.type === 'cas' || op.once === undefined)",
+    search: "if (!('once' in op) || op.once === undefined)",
     replace: "if (op.type !== 'write' || op.once === undefined)",
     test: 'test/sim/actors.test.ts',
     title: 'actors come to the states of lone XState actors, whatever fails',

@@ -1,22 +1,19 @@
+import type { Json } from '../../machines/json.ts';
 import {
   type ActorView,
   ERROR,
-  type JsonEvent,
   type LookOperation,
   type Outcome,
   type SendOperation,
   type SettleOperation,
 } from '../../machines/operations.ts';
+import type { ActorStore, ActorType } from './actor-type.ts';
 import type { MachineAction } from './detached-machine.ts';
 import type { ActorState, ActorStep, MachineType, Moment, Refusal } from './machine-type.ts';
 import type { MachineVersions } from './machine-versions.ts';
 
-/** Where the states of all actors are. */
-type Store = {
-  get(type: string, id: string): ActorState | null;
-  /** @param emitted what the actor has emitted since its last state */
-  set(type: string, id: string, state: ActorState, emitted: readonly JsonEvent[]): void;
-};
+/** The name of an actor in the state is this prefix, its type, a slash and its id. */
+export const ACTOR = 'actor/';
 
 /** An actor that was changed, and its machine's own actions, for the leader to carry out. */
 export type Acted = {
@@ -31,20 +28,30 @@ const MAX_EVENTS = 1000;
 
 /**
  * The actors of the user's machines. Between events an actor is plain data. Events that actors send each other are part
- * of the same log entry, so they arrive exactly once, and nobody sees a state in between.
+ * of the same log entry, so they arrive exactly once, and no client sees a state in between.
  */
-export class MachineActors {
+export class MachineActors implements ActorType<SendOperation | SettleOperation | LookOperation> {
+  readonly operations = ['send', 'settle', 'look'] as const;
   readonly #versions: MachineVersions;
-  readonly #store: Store;
+  readonly #store: ActorStore;
   /** Called for each actor that an entry has changed. */
   onActed: ((acted: Acted) => void) | null = null;
 
-  constructor(versions: MachineVersions, store: Store) {
+  constructor(versions: MachineVersions, store: ActorStore) {
     this.#versions = versions;
     this.#store = store;
   }
 
-  apply(op: SendOperation | SettleOperation, index: number): Outcome {
+  perform(op: SendOperation | SettleOperation | LookOperation, index: number): Outcome {
+    if (op.type === 'look') return this.look(op);
+    if (op.type === 'settle' || op.ifIndex === undefined) return this.#apply(op, index);
+    const written = this.#writtenOf(op);
+    if (op.ifIndex === written) return this.#apply(op, index);
+    const text = `${op.actor} ${op.id} had its latest event at index ${written}, not ${op.ifIndex}`;
+    return { type: 'error', code: ERROR.preconditionFailed, text };
+  }
+
+  #apply(op: SendOperation | SettleOperation, index: number): Outcome {
     const type = this.#versions.of(op.actor);
     if (type === null) {
       const text = `the machine ${op.actor} runs as soon as all members have it; try again`;
@@ -67,7 +74,12 @@ export class MachineActors {
     const type = this.#versions.of(actor);
     const state = type === null ? null : this.#stateOf(type, id);
     if (type === null || state === null) return { type: 'look_ok', actor: null, takes: [] };
-    return { type: 'look_ok', actor: viewOf(state), takes: type.takes(state) };
+    return {
+      type: 'look_ok',
+      actor: viewOf(state),
+      takes: type.takes(state),
+      written: this.#writtenOf({ actor, id }),
+    };
   }
 
   /** Delivers the events that actors send each other, and stores all states. */
@@ -93,15 +105,20 @@ export class MachineActors {
     }
     for (const one of steps.values()) {
       const { state, emitted, actions } = one.step;
-      this.#store.set(one.type.name, one.id, state, emitted);
+      this.#store.set(`${ACTOR}${one.type.name}/${one.id}`, [now.index, state as Json], emitted);
       this.onActed?.({ type: one.type, id: one.id, state, actions });
     }
     return steps.get(`${type.name}/${id}`)?.step as ActorStep;
   }
 
   #stateOf(type: MachineType, id: string): ActorState | null {
-    const state = this.#store.get(type.name, id);
-    return state === null ? null : type.adopt(id, state);
+    const state = this.#store.get(`${ACTOR}${type.name}/${id}`)?.[1];
+    return state === undefined ? null : type.adopt(id, state as ActorState);
+  }
+
+  /** The index of an actor's latest event; 0 without one. */
+  #writtenOf({ actor, id }: Pick<LookOperation, 'actor' | 'id'>): number {
+    return this.#store.get(`${ACTOR}${actor}/${id}`)?.[0] ?? 0;
   }
 }
 

@@ -1,54 +1,35 @@
 import type { Subject } from 'rxjs';
-import type { SnapshotFrom } from 'xstate';
 import { invariant } from '../../machines/assert.ts';
-import { canonical, type Json } from '../../machines/json.ts';
-import {
-  ERROR,
-  type JsonEvent,
-  type LoggedOperation,
-  type LookOperation,
-  type Operation,
-  type Outcome,
-  type SendOperation,
+import type { Json } from '../../machines/json.ts';
+import type {
+  JsonEvent,
+  LoggedOperation,
+  LookOperation,
+  Outcome,
+  UnloggedOperation,
 } from '../../machines/operations.ts';
 import type { RaftContext } from '../../machines/raft/context.ts';
 import type { Entry, QueuedRead } from '../../machines/raft/events.ts';
 import { membersReply } from '../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Checkpoint, Membership, StateItem } from '../../machines/raft/types.ts';
-import { linearRegisterMachine } from '../../machines/register/linear.machine.ts';
 import type { Result } from '../../machines/requests/events.ts';
-import { type CellStep, emit } from './cell.ts';
-import { MachineActors } from './machine-actors.ts';
+import type { ActorStore, ActorType, Stored } from './actor-type.ts';
+import type { CellStep } from './cell.ts';
+import { KeyRegisters } from './key-registers.ts';
+import { ACTOR, MachineActors } from './machine-actors.ts';
 import type { ActorState, MachineType } from './machine-type.ts';
 import { MachineVersions } from './machine-versions.ts';
 import { Origins } from './origins.ts';
 import type { StateChange } from './ports.ts';
 import { Repeats } from './repeats.ts';
-import { createGate } from './step.ts';
 
-type Snapshot = SnapshotFrom<typeof linearRegisterMachine>;
-
-const gate = createGate(linearRegisterMachine);
-const absent = gate.start(undefined).snapshot;
-const present = gate.machine.resolveState({
-  value: 'present',
-  context: { value: null, written: 0, index: 1 },
-});
-
-/**
- * Prefixes of the items of the replicated state: registers by the canonical text of their key, actors by their type and id,
- * origins by their node, and named requests by the name of their series.
- */
-export const KEY = 'key/';
-export const ACTOR = 'actor/';
+/** Prefixes of items of the replicated state: origins by their node, and named requests by the name of their series. */
 const ORIGIN = 'origin/';
 const REPEATS = 'once/';
 /** The versions of the user's machines. */
 const VERSIONS = 'versions';
 
-/** A key or an actor that exists: its value or state, and the index of its latest write in the log. */
-export type Stored = readonly [written: number, value: Json];
 /** A change of a key or an actor, by its name in the state; undefined for a deletion. */
 export type RegisterChange = {
   readonly name: string;
@@ -71,7 +52,8 @@ export class Registers {
   readonly actors: MachineActors;
   /** Called with each change of a key or an actor. */
   onChange: ((change: RegisterChange) => void) | null = null;
-  readonly #steps: Subject<CellStep> | undefined;
+  /** The types of actors, by the types of their operations. */
+  readonly #types: ReadonlyMap<string, ActorType>;
   #appliedIndex = 0;
   #membership: Membership;
   /** The names of what has changed since the last `takeChanges`. */
@@ -87,15 +69,15 @@ export class Registers {
     membership: Membership = membershipOf([]),
     types: ReadonlyMap<string, MachineType> = new Map(),
   ) {
-    this.#steps = steps;
     this.#membership = membership;
     this.versions = new MachineVersions(types);
-    this.actors = new MachineActors(this.versions, {
-      get: (type, id) => (this.#stored.get(`${ACTOR}${type}/${id}`)?.[1] as ActorState | undefined) ?? null,
-      set: (type, id, state, emitted) => {
-        this.#set(`${ACTOR}${type}/${id}`, [this.#appliedIndex, state as unknown as Json], emitted);
-      },
-    });
+    const store: ActorStore = {
+      get: (name) => this.#stored.get(name),
+      set: (name, stored, emitted) => this.#set(name, stored, emitted),
+    };
+    this.actors = new MachineActors(this.versions, store);
+    const all: readonly ActorType[] = [new KeyRegisters(store, steps), this.actors];
+    this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
   }
 
   /** The index of the last entry applied. */
@@ -156,26 +138,23 @@ export class Registers {
       number,
       index: this.#appliedIndex,
       outcome:
-        op.type === 'read'
-          ? this.#operate(op)
-          : op.type === 'look'
-            ? this.look(op)
-            : membersReply(context, op, this.#appliedIndex),
+        op.type === 'members' || op.type === 'change_members'
+          ? membersReply(context, op, this.#appliedIndex)
+          : this.#perform(op),
       room: bytes,
     }));
   }
 
   /** The current value of a key. The caller checks that this node is recent enough. */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> {
-    const outcome = this.#operate({ type: 'read', key });
+    const outcome = this.#perform({ type: 'read', key });
     invariant(outcome.type === 'read_ok', 'a register answers a read with a value', () => outcome);
     return outcome;
   }
 
   /** The current state of an actor. The caller checks that this node is recent enough. */
   look(op: LookOperation): Outcome {
-    const stored = this.#stored.get(`${ACTOR}${op.actor}/${op.id}`);
-    return stored === undefined ? this.actors.look(op) : { ...this.actors.look(op), written: stored[0] };
+    return this.#perform(op);
   }
 
   /**
@@ -248,9 +227,8 @@ export class Registers {
       this.versions.declare(op, this.#membership);
       return { index, outcome: { type: 'declare_ok' } };
     }
-    if (op.type === 'settle') return { index, outcome: this.actors.apply(op, index) };
-    const apply = () => (op.type === 'send' ? this.#send(op, index) : this.#operate(op));
-    if (op.type === 'cas' || op.once === undefined) return { index, outcome: apply() };
+    const apply = () => this.#perform(op);
+    if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
     // A repetition may arrive through another node, with another clock.
     const request = { ...op, once: null, nowMs: null };
     const result = this.#repeats.apply(op.once, JSON.stringify(request), index, apply);
@@ -261,33 +239,10 @@ export class Registers {
     return { ...result, outcome: { ...outcome, actor } };
   }
 
-  #send(op: SendOperation, index: number): Outcome {
-    const written = this.#stored.get(`${ACTOR}${op.actor}/${op.id}`)?.[0] ?? 0;
-    if (op.ifIndex === undefined || op.ifIndex === written) return this.actors.apply(op, index);
-    const text = `${op.actor} ${op.id} had its latest event at index ${written}, not ${op.ifIndex}`;
-    return { type: 'error', code: ERROR.preconditionFailed, text };
-  }
-
-  #operate(op: Operation): Outcome {
-    const name = KEY + canonical(op.key);
-    const { snapshot, effects } = gate.step(this.#activate(name), op);
-    if (this.#steps?.observed) {
-      const cell = `register ${name.slice(KEY.length)}`;
-      emit(this.#steps, { cell, chart: gate.machine.id, event: op, before: null, snapshot, effects });
-    }
-    const answer = effects[0];
-    invariant(
-      answer !== undefined && effects.length === 1,
-      'a register answers every operation once',
-      () => op,
-    );
-    if (op.type !== 'read' && answer.outcome.type !== 'error') this.#keep(name, snapshot);
-    return answer.outcome;
-  }
-
-  /** Stores what a successful change has left of a register. */
-  #keep(name: string, { value: state, context: { written, value } }: Snapshot): void {
-    this.#set(name, state === 'present' ? [written, value] : undefined);
+  #perform(op: LoggedOperation | UnloggedOperation): Outcome {
+    const type = this.#types.get(op.type);
+    invariant(type !== undefined, 'each operation belongs to a type of actors', () => op);
+    return type.perform(op, this.#appliedIndex);
   }
 
   /** @param stored undefined deletes it */
@@ -298,13 +253,5 @@ export class Registers {
     if (this.onChange === null) return;
     const change = { name, index: this.#appliedIndex, stored };
     this.onChange(emitted === undefined ? change : { ...change, emitted });
-  }
-
-  /** Creates the chart of a key from its value. */
-  #activate(name: string): Snapshot {
-    const stored = this.#stored.get(name);
-    const index = this.#appliedIndex;
-    if (stored === undefined) return gate.at(absent, { value: null, written: 0, index });
-    return gate.at(present, { value: stored[1], written: stored[0], index });
   }
 }

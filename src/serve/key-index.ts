@@ -1,4 +1,6 @@
-import { KEY, type RegisterChange, type Stored } from '../actors/registers.ts';
+import type { Stored } from '../actors/actor-type.ts';
+import { KEY } from '../actors/key-registers.ts';
+import type { RegisterChange } from '../actors/registers.ts';
 import { MemoryEngine } from '../storage/memory-engine.ts';
 import type { StoredItem } from './served-node.ts';
 
@@ -80,4 +82,18 @@ function orderOf(key: string): string {
     text += unit < 0xd800 ? key[i] : String.fromCharCode(isHalf ? unit + 0x2000 : unit - 0x800);
   }
   return text;
+}
+
+/** All keys as they are now, for a caller that reads them while the state changes. */
+export function copyOfItems(entries: ReadonlyMap<string, Stored>): Iterable<StoredItem> {
+  // Stored values are never modified, so it is enough to copy the references.
+  const names = [...entries.keys()];
+  const stored = [...entries.values()];
+  function* items(): Generator<StoredItem, void> {
+    for (const [place, name] of names.entries()) {
+      const item = itemOf(name, stored[place]);
+      if (item !== null) yield item;
+    }
+  }
+  return items();
 }

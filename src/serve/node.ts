@@ -6,12 +6,13 @@ import { matchOf } from '../../machines/raft/members-reply.ts';
 import { isVoter } from '../../machines/raft/membership.ts';
 import type { RaftSettings } from '../../machines/raft/settings.ts';
 import { emit, listen } from '../actors/cell.ts';
+import { KEY } from '../actors/key-registers.ts';
 import type { MachineType } from '../actors/machine-type.ts';
 import { Member } from '../actors/member.ts';
 import type { Notice } from '../actors/notices.ts';
 import { JUDGES_OF_SILENCE } from '../actors/ports.ts';
 import { RaftReplica } from '../actors/raft-replica.ts';
-import { KEY, type RegisterChange } from '../actors/registers.ts';
+import type { RegisterChange } from '../actors/registers.ts';
 import { type LeaderChange, type Memory, Streams } from '../actors/replica.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
 import { freshLife, freshSeed } from '../host/entropy.ts';
@@ -19,7 +20,7 @@ import type { Line } from '../host/lines.ts';
 import { decode, encodeForPipe } from '../maelstrom/codec.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
-import { itemOf, KeyIndex, keyOf } from './key-index.ts';
+import { copyOfItems, itemOf, KeyIndex, keyOf } from './key-index.ts';
 import { NodeActors } from './node-actors.ts';
 import type { Answer, Change, Invitation, NodeStatus, ServedNode, StoredItem } from './served-node.ts';
 import { timed } from './timed-disk.ts';
@@ -219,16 +220,7 @@ export class ClusterNode implements ServedNode {
 
   snapshot(): { readonly index: number; readonly items: Iterable<StoredItem> } {
     const { registers } = this.#replica;
-    // Stored values are never modified, so it is enough to copy the references.
-    const names = [...registers.entries().keys()];
-    const stored = [...registers.entries().values()];
-    function* items(): Generator<StoredItem, void> {
-      for (const [place, name] of names.entries()) {
-        const item = itemOf(name, stored[place]);
-        if (item !== null) yield item;
-      }
-    }
-    return { index: registers.appliedIndex, items: items() };
+    return { index: registers.appliedIndex, items: copyOfItems(registers.entries()) };
   }
 
   status(): NodeStatus {
