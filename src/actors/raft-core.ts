@@ -15,7 +15,8 @@ import { PersistFirst, type PersistFirstHost } from './persist-first.ts';
 import type { Disk, DiskFailure } from './ports.ts';
 import { createGate } from './step.ts';
 
-const gate = createGate(raftMachine);
+/** The gate of the raft chart. */
+export const raftGate = createGate(raftMachine);
 
 /** An effect that the node carries out; `RaftCore` handles all others itself. */
 export type RaftTask = Exclude<Released, { type: 'log.durable' }>;
@@ -42,7 +43,7 @@ export class RaftCore {
   /** The cell has taken an event since the last turn ended. */
   #isOpen = false;
 
-  constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<CellStep>) {
+  constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<CellStep>, gate = raftGate) {
     this.#id = id;
     this.#host = host;
     this.cell = new Cell('raft', gate, steps);

@@ -102,16 +102,14 @@ export class RaftReplica {
         onFailure: (failure) => this.#fail(failure),
       },
       steps,
+      options.raftGate,
     );
     this.requests = new Requests(
       {
         setTimer: (ms) => ports.timers.set('requests', ms, () => this.#checkRequests()),
         answer: (answers) => this.#answer(answers),
         settleRead: (read) => this.readers.settle(read),
-        send: (to, message) => {
-          if (to === id) this.#take({ ...message, from: id });
-          else this.#send(to, message);
-        },
+        send: (to, message) => (to === id ? this.#take({ ...message, from: id }) : this.#send(to, message)),
       },
       { ...options.requests, id, incarnation: firstIncarnation(options) },
       steps,

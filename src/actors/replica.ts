@@ -8,6 +8,7 @@ import type { CellStep } from './cell.ts';
 import type { MachineType } from './machine-type.ts';
 import type { Notice } from './notices.ts';
 import type { Disk, DiskFailure, Restored } from './ports.ts';
+import type { raftGate } from './raft-core.ts';
 import type { RequestsSettings } from './requests.ts';
 
 /** The options of a node of the conflict store. */
@@ -62,6 +63,8 @@ export type ReplicaOptions = {
    * its data.
    */
   readonly isNew?: boolean;
+  /** Replaces the raft chart. The simulator plants bugs in this way. */
+  readonly raftGate?: typeof raftGate | undefined;
   readonly restored?: RaftInput['restored'];
   readonly settings?: RaftInput['settings'];
 };

@@ -16,6 +16,13 @@ export type Injection = {
   readonly perSecond: number | null;
 };
 
+/** One strike of a fault: its time in milliseconds, and the seed that chooses its nodes and its duration. */
+export type FixedStrike = Omit<Injection, 'perSecond'> & {
+  /** 0 for a fault that lasts for the whole run. */
+  readonly atMs: number;
+  readonly seed: number;
+};
+
 const MAX_RATE = 100;
 
 /**
@@ -65,6 +72,32 @@ export function spellNemesis(injections: readonly Injection[]): string {
       return `${fault}${value}${perSecond === null ? '' : `@${perSecond}`}`;
     })
     .join(',');
+}
+
+/**
+ * Reads the value of `--strikes`: `none`, or a list of MS:FAULT~SEED, such as `812:kill:leader~7,0:loss:0.2~0`.
+ * @throws UsageError that names the wrong part
+ */
+export function readStrikes(text: string): readonly FixedStrike[] {
+  if (text === 'none') return [];
+  return text.split(',').map((part) => {
+    const [, atMs, name, seed] = /^(\d+(?:\.\d+)?):([^@]+)~(\d+)$/.exec(part) ?? [];
+    if (name === undefined) {
+      throw new UsageError(
+        `--strikes contains "${part}"`,
+        'it takes MS:FAULT~SEED, such as 812:kill:leader~7',
+      );
+    }
+    const { fault, parameter } = readInjection(name);
+    return { fault, parameter, atMs: Number(atMs), seed: Number(seed) };
+  });
+}
+
+/** Formats these strikes so that `readStrikes` can read them. */
+export function spellStrikes(strikes: readonly FixedStrike[]): string {
+  const spell = (one: FixedStrike) =>
+    `${one.atMs}:${spellNemesis([{ ...one, perSecond: null }])}~${one.seed}`;
+  return strikes.map(spell).join(',') || 'none';
 }
 
 /** The lines of a help that list the faults. @param column where the explanations begin */

@@ -1,8 +1,8 @@
-import type { Dice } from '../kit/dice.ts';
+import { Dice } from '../kit/dice.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Circumstances } from '../verify/index.ts';
 import type { Fate, Fault, FaultBand, FaultyCluster, FaultyNode, Link, Strike } from './fault.ts';
-import type { Injection } from './grammar.ts';
+import type { FixedStrike, Injection } from './grammar.ts';
 import { FAULTS } from './index.ts';
 import { kill, killed } from './kill.ts';
 
@@ -41,6 +41,8 @@ const EARLY_MS = [100, 1000] as const;
 export class FaultScheduler {
   /** All faults so far, in the order in which they began. */
   readonly bands: FaultBand[] = [];
+  /** The strikes of the nemesis so far. `repeat` takes them. */
+  readonly strikes: FixedStrike[] = [];
   /** Possible causes of lost writes: cut links and wrong clocks. */
   readonly circumstances: { readonly cuts: Cut[]; readonly clocks: Clock[] } = { cuts: [], clocks: [] };
   readonly #options: FaultSchedulerOptions;
@@ -66,7 +68,7 @@ export class FaultScheduler {
       for (const injection of injections) {
         if (injection.fault !== fault.name) continue;
         const cluster = this.#clusterFor(fault, own.fork());
-        const strike = () => fault.strike(cluster, injection.parameter);
+        const strike = () => this.#strike(fault, cluster, injection.parameter);
         const perSecond = injection.perSecond ?? fault.perSecond;
         if (perSecond === null) this.#begin(fault, strike, null);
         else if (injection.perSecond === null && intervalMs !== undefined) {
@@ -80,6 +82,27 @@ export class FaultScheduler {
         }
       }
     }
+  }
+
+  /** Schedules a strike of an earlier run. Call it at time 0. */
+  repeat({ fault: name, parameter, atMs, seed }: FixedStrike): void {
+    const fault = FAULTS.find((one) => one.name === name) as Fault;
+    const dice = new Dice(seed);
+    const strike = () => this.#strike(fault, this.#clusterFor(fault, dice), parameter);
+    if (atMs === 0) return this.#begin(fault, strike, null);
+    this.#options.clock.after(atMs, () => {
+      if (!this.#isOver) this.#begin(fault, strike, ({ lastsMs = LASTS_MS }) => dice.between(...lastsMs));
+    });
+  }
+
+  /** Begins a fault that lasts until `lift` or `heal`. */
+  impose(fault: Fault, strike: (cluster: FaultyCluster) => Strike | null): void {
+    this.#begin(fault, () => strike(this.#clusterFor(fault, this.#options.dice)), null);
+  }
+
+  /** Ends the active faults for which `isMeant` holds. */
+  lift(isMeant: (fault: Fault, nodes: readonly string[]) => boolean): void {
+    for (const open of [...this.#open]) if (isMeant(open.fault, open.nodes)) this.#end(open);
   }
 
   /** Crashes a node, and restarts it after `forMs`. @param fate what becomes of an unfinished write */
@@ -96,7 +119,14 @@ export class FaultScheduler {
   /** Ends all faults, and starts no others. */
   heal(): void {
     this.#isOver = true;
-    for (const open of [...this.#open]) this.#end(open);
+    this.lift(() => true);
+  }
+
+  #strike(fault: Fault, cluster: FaultyCluster, parameter: Injection['parameter']): Strike | null {
+    const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.dice.state };
+    const strike = fault.strike(cluster, parameter);
+    if (strike !== null) this.strikes.push(fixed);
+    return strike;
   }
 
   #often(

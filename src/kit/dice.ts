@@ -1,11 +1,23 @@
 import { fraction, nextRandom } from '../../machines/random.ts';
 
-/** A seeded random generator. The same seed and the same sequence of calls give the same results. */
+/** A seeded random generator. The same seed and the same calls give the same results, in every JavaScript engine. */
 export class Dice {
   #state: number;
+  readonly #forks: Dice[] = [];
 
   constructor(seed: number) {
     this.#state = seed >>> 0;
+  }
+
+  /** The seed of a generator that draws the same numbers as this one from now on. */
+  get state(): number {
+    return this.#state;
+  }
+
+  /** From now on, this generator and all its forks draw other numbers. Each `variant` gives different ones. */
+  reroll(variant: number): void {
+    this.#state = (this.seed() ^ new Dice(variant).seed()) >>> 0;
+    for (const fork of this.#forks) fork.reroll(variant);
   }
 
   /** A number in [0, 1). */
@@ -46,7 +58,7 @@ export class Dice {
 
   /** The time until the next event of a Poisson process with this many events per second. */
   waitMs(perSecond: number): number {
-    return (-Math.log(1 - this.fraction()) / perSecond) * 1000;
+    return (-logarithm(1 - this.fraction()) / perSecond) * 1000;
   }
 
   /**
@@ -54,11 +66,29 @@ export class Dice {
    * change the others.
    */
   fork(): Dice {
-    return new Dice(this.seed());
+    const fork = new Dice(this.seed());
+    this.#forks.push(fork);
+    return fork;
   }
 
   /** An independent seed. */
   seed(): number {
     return this.below(2 ** 32);
   }
+}
+
+/**
+ * The natural logarithm of a number in (0, 1]. The last bit of `Math.log` differs between engines. This function uses
+ * only the four basic operations, whose results IEEE 754 defines exactly: ln x = 2 (s + s³/3 + s⁵/5 + …), where
+ * s = (x - 1) / (x + 1).
+ */
+function logarithm(value: number): number {
+  let x = value;
+  let doublings = 0;
+  for (; x < Math.SQRT1_2; x *= 2) doublings += 1;
+  const s = (x - 1) / (x + 1);
+  let sum = 0;
+  // |s| is below 0.172, so later terms are smaller than the last bit.
+  for (let odd = 21; odd >= 1; odd -= 2) sum = sum * s * s + 1 / odd;
+  return 2 * s * sum - doublings * Math.LN2;
 }

@@ -1,6 +1,9 @@
 /** An item with its due time. */
 type Due<T> = { readonly dueMs: number; readonly sequence: number; readonly item: T };
 
+/** More items than a queue ever gets. */
+const LAST = 2 ** 50;
+
 /**
  * A queue ordered by due time. Items with the same due time keep the order in which they were added. It is a binary
  * heap.
@@ -18,8 +21,9 @@ export class DueQueue<T> {
     return this.#heap[0]?.dueMs;
   }
 
-  add(dueMs: number, item: T): void {
-    const due: Due<T> = { dueMs, sequence: this.#sequence, item };
+  /** @param isLast the item comes after all ordinary ones with the same due time, also those that are added later */
+  add(dueMs: number, item: T, isLast = false): void {
+    const due: Due<T> = { dueMs, sequence: isLast ? this.#sequence + LAST : this.#sequence, item };
     this.#sequence += 1;
     const heap = this.#heap;
     let place = heap.length;

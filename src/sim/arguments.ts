@@ -1,19 +1,11 @@
-import { WORKLOADS } from '../../machines/operations.ts';
-import { MODES } from '../../machines/store/operations.ts';
-import { nemesisHelp, readNemesis } from '../faults/grammar.ts';
+import { nemesisHelp } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
 import { parseOptions } from '../host/command-line.ts';
 import { OBSERVER_OPTIONS, observerHelp, readObservers, withInspectValue } from '../inspect/observers.ts';
-import { numberOption, oneOf, UsageError } from '../kit/usage.ts';
-import {
-  drawOptions,
-  faultsFor,
-  NUMBERS,
-  readCrashPoint,
-  type SimulationOptions,
-  simulatedNodes,
-  spareNodes,
-} from './options.ts';
+import { inWords, numberOption, UsageError } from '../kit/usage.ts';
+import { BUG_NAMES } from './bugs.ts';
+import { RUN_OPTIONS, readFixed } from './given.ts';
+import { NUMBERS } from './options.ts';
 
 const TEXT = { type: 'string' } as const;
 const FLAG = { type: 'boolean', default: false } as const;
@@ -27,13 +19,9 @@ export type SimArguments = ReturnType<typeof readArguments>;
 /** @throws UsageError if the command line is wrong */
 export function readArguments(args: readonly string[]) {
   const given = parseOptions('sim', withInspectValue(args), {
-    ...(Object.fromEntries(Object.keys(NUMBERS).map((name) => [name, TEXT])) as {
+    ...(Object.fromEntries(RUN_OPTIONS.map((name) => [name, TEXT])) as {
       [name: string]: typeof TEXT;
     }),
-    workload: TEXT,
-    mode: TEXT,
-    nemesis: TEXT,
-    'crash-at': TEXT,
     seed: TEXT,
     runs: { type: 'string', default: '1' },
     jobs: TEXT,
@@ -80,69 +68,6 @@ export function readArguments(args: readonly string[]) {
   };
 }
 
-type Given = { readonly [option: string]: string | boolean | undefined };
-
-function readFixed(given: Given): Partial<SimulationOptions> {
-  const fixed: { -readonly [F in keyof SimulationOptions]?: SimulationOptions[F] } = {};
-  const textOf = (name: string) => given[name] as string | undefined;
-  const workload = textOf('workload');
-  if (workload !== undefined) fixed.workload = oneOf('--workload', workload, WORKLOADS);
-  for (const [name, { field, only, ...range }] of Object.entries(NUMBERS)) {
-    const text = textOf(name);
-    if (text === undefined) continue;
-    if (only !== undefined) refuseOthers(name, only, fixed.workload);
-    fixed[field] = numberOption(`--${name}`, text, range);
-  }
-  const mode = textOf('mode');
-  if (mode !== undefined) {
-    refuseOthers('mode', 'lww-kv', fixed.workload);
-    fixed.mode = oneOf('--mode', mode, MODES);
-  }
-  const nemesis = textOf('nemesis');
-  if (nemesis !== undefined) fixed.nemesis = readNemesis(nemesis, faultsFor(fixed.workload ?? 'lin-kv'));
-  const crashAt = textOf('crash-at');
-  if (crashAt !== undefined) fixed.crashAt = readCrashPoint(crashAt);
-  const { minDelayMs, maxDelayMs } = fixed;
-  if (minDelayMs !== undefined && maxDelayMs !== undefined && minDelayMs > maxDelayMs) {
-    throw new UsageError(
-      `--min-delay-ms ${minDelayMs} is above --max-delay-ms ${maxDelayMs}`,
-      'lower the first or raise the second',
-    );
-  }
-  return fixed;
-}
-
-function refuseOthers(name: string, only: string, workload: string | undefined): void {
-  if (workload === only) return;
-  const given = workload === undefined ? 'without --workload' : `with --workload ${workload}`;
-  throw new UsageError(`--${name} has no effect ${given}`, `add --workload ${only}`);
-}
-
-/** The options of the run with this seed: those that were given, and those that the seed draws. */
-export function optionsFor({ fixed }: Pick<SimArguments, 'fixed'>, seed: number): SimulationOptions {
-  const options = { ...drawOptions(seed, fixed.workload), ...fixed };
-  const { minDelayMs, maxDelayMs } = options;
-  if (minDelayMs <= maxDelayMs) return options;
-  // Only one of the two was given: it is used for both.
-  const delayMs = fixed.minDelayMs ?? maxDelayMs;
-  return { ...options, minDelayMs: delayMs, maxDelayMs: delayMs };
-}
-
-/**
- * The crash point of a single run must name one of its nodes. (If there are many runs, those without that node have no
- * such crash.)
- * @throws UsageError if there is no node with that name
- */
-export function checkCrashPoint(options: SimulationOptions): void {
-  const names = [...simulatedNodes(options), ...spareNodes(options)];
-  const { crashAt } = options;
-  if (crashAt === null || names.includes(crashAt.node)) return;
-  throw new UsageError(
-    `--crash-at names the node "${crashAt.node}", and this run has ${names.join(', ')}`,
-    'name one of these, or set --nodes',
-  );
-}
-
 const COLUMN = 26;
 
 function numbersHelp(): string {
@@ -185,6 +110,10 @@ ${numbersHelp()}
   --crash-at NODE:COMMIT:KEPT[:MS]
                         one more crash, of NODE at its COMMITth commit to disk. KEPT is "all" or "none" of that
                         commit. It restarts after MS milliseconds (default 150). Example: --crash-at n2:17:none
+  --crash-rate N        crashes per second, beside the other faults: short for kill@N
+  --bug NAME            plant a bug in Raft: ${inWords(BUG_NAMES)}
+  --moves LIST          what a player did, such as 900:kill:n1,1500:start:n1 (docs/play.md)
+  --strikes LIST        faults strike only at these times, as --explain prints them
   --nemesis LIST        faults, such as kill@0.5,partition:one-way@0.2,loss:0.05; or none, or all. A number after @
                         says how many times per second a fault strikes
 ${nemesisHelp(FAULTS, COLUMN)}

@@ -49,6 +49,8 @@ export class Clients {
   readonly #options: ClientsOptions;
   readonly #drawn: Drawn;
   #processes = 0;
+  /** The number of clients that `single` has added. */
+  singles = 0;
 
   constructor(schedule: Schedule, dice: Dice, network: Network, options: ClientsOptions) {
     this.#schedule = schedule;
@@ -61,6 +63,7 @@ export class Clients {
 
   /** Lets all clients perform operations until `untilMs`, each at this rate and one at a time. */
   run(opsPerSecond: number, untilMs: number): void {
+    if (opsPerSecond === 0) return;
     for (let client = 0; client < this.#options.count; client += 1) {
       let process = this.#newProcess();
       const next = () => {
@@ -75,6 +78,14 @@ export class Clients {
       };
       next();
     }
+  }
+
+  /** Lets a new client send one read or write to this node, if the workload has such operations. */
+  single(kind: 'read' | 'write', node: string): void {
+    const call = this.#drawn.single?.(kind, node);
+    if (call === undefined) return;
+    this.singles += 1;
+    this.#perform(`c-${this.singles}`, -1, this.#newProcess(), call, () => {});
   }
 
   /** Repeats each final call of a node until the node serves it. */

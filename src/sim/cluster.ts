@@ -5,8 +5,9 @@ import type { StoreOptions } from '../actors/replica.ts';
 import type { Fate, FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
-import { Dice } from '../kit/dice.ts';
+import type { Dice } from '../kit/dice.ts';
 import type { Tracer } from '../trace/tracer.ts';
+import { BUGS } from './bugs.ts';
 import type { Refusal } from './drive.ts';
 import { type HostWatcher, SimulatedHost } from './host.ts';
 import type { Network } from './network.ts';
@@ -80,7 +81,9 @@ export class Cluster {
   /** Starts all nodes except the spares, and starts the faults. */
   start(): void {
     for (const host of this.hosts) if (this.names.includes(host.name)) host.start();
-    this.faults.begin(this.#options.options.nemesis);
+    const { nemesis, strikes } = this.#options.options;
+    if (strikes === undefined) this.faults.begin(nemesis);
+    else for (const strike of strikes) this.faults.repeat(strike);
   }
 
   /** Ends all faults, and starts every node whose disk is not damaged. */
@@ -121,8 +124,9 @@ export class Cluster {
     const isChecked = someFault(options.nemesis, (fault, parameter) => fault.damagesRecords?.(parameter));
     const host: SimulatedHost = new SimulatedHost(name, cluster, {
       schedule,
-      dice: new Dice(dice.seed()),
-      drive: { seed: dice.seed(), isChecked },
+      dice: dice.fork(),
+      drive: { dice: dice.fork(), isChecked },
+      raftGate: options.bug === undefined ? undefined : BUGS[options.bug].gate,
       workload,
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries },

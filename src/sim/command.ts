@@ -5,9 +5,10 @@ import { answerParent, coresForOffspring, isOffspring, startOffspring } from '..
 import { type Observers, openObservers } from '../inspect/observers.ts';
 import { counted, formatNumber } from '../page/numbers.ts';
 import { openReport, writeReport } from '../report/file.ts';
-import { checkCrashPoint, optionsFor, readArguments, SIM_HELP, type SimArguments } from './arguments.ts';
+import { readArguments, SIM_HELP, type SimArguments } from './arguments.ts';
 import { Seeds } from './coverage.ts';
 import { type Ending, inOrder, mostAhead, type Work } from './crew.ts';
+import { checkNames, optionsFor } from './given.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import { describeOptions, linesAboutFailure } from './report.ts';
 import { type Outcome, type Reply, type Run, replyTo, runTask, type Task, type Writes } from './task.ts';
@@ -62,7 +63,7 @@ export async function simCommand(args: readonly string[], hire = hireProcess()):
 /** Performs a single run in this process, with a trace or a live page if requested. */
 async function runOne(given: SimArguments, seed: number): Promise<number> {
   const options = optionsFor(given, seed);
-  checkCrashPoint(options);
+  checkNames(options);
   const observers = await watch(given, options);
   if (!given.json) print(describeOptions(options));
   const run = runTask(taskOf(given, options), { observe: print, records: observers?.sink });

@@ -14,8 +14,7 @@ import { StorageError } from '../storage/storage-error.ts';
 import { DiskWitness } from './disk-witness.ts';
 import { CHECKED, type Opening, PLAIN, type Records, type Refusal, SimulatedDrive } from './drive.ts';
 import type { Body } from './network.ts';
-import type { Schedule } from './schedule.ts';
-import { simulatedTimers } from './schedule.ts';
+import { type Schedule, simulatedTimers } from './schedule.ts';
 
 /** The longest time for which a node collects lines before it handles them in one turn. */
 const WAKE_MS = 0.5;
@@ -39,7 +38,7 @@ export type HostWatcher = {
 };
 
 /** What a simulated machine needs from the simulation. */
-export type Surroundings = {
+export type Surroundings = Pick<NodeOptions, 'raftGate'> & {
   readonly schedule: Schedule;
   readonly dice: Dice;
   send(src: string, dest: string, body: Body): void;
@@ -54,8 +53,8 @@ export type Surroundings = {
   readonly machines?: NodeOptions['machines'];
   /** The current longest duration of a sync. */
   syncMs(): number;
-  /** The seed of the drive, and whether its records have checksums and can be damaged. */
-  readonly drive?: { readonly seed: number; readonly isChecked: boolean };
+  /** The dice of the drive, and whether its records have checksums and can be damaged. */
+  readonly drive?: { readonly dice: Dice; readonly isChecked: boolean };
   readonly settings?: RaftInput['settings'];
   /** The node belongs to no cluster until it is added to one. */
   readonly joins?: boolean;
@@ -109,8 +108,8 @@ export class SimulatedHost implements FaultyNode {
     this.#cluster = cluster;
     this.#world = world;
     this.witness = new DiskWitness(name);
-    const { seed = 0, isChecked = false } = world.drive ?? {};
-    this.#driveDice = new Dice(seed);
+    const { dice = new Dice(0), isChecked = false } = world.drive ?? {};
+    this.#driveDice = dice;
     this.drive = new SimulatedDrive(
       this.#driveDice,
       (isChecked ? CHECKED : PLAIN) as Records<unknown>,
@@ -228,6 +227,7 @@ export class SimulatedHost implements FaultyNode {
         seed: dice.seed(),
         workload: this.#world.workload,
         rywWaitMs: this.#world.rywWaitMs,
+        raftGate: this.#world.raftGate,
         isNew: this.witness.syncs === 0,
         store: { ...(this.#world.store ?? DEFAULT_STORE), life: `life${this.life}` },
         open: (_node, _cluster, opened) => opened({ disk, restored, isDurable: true }),

@@ -14,7 +14,19 @@ export type Deliver = (line: string) => void;
 export type Hand = (packet: Packet) => void;
 type Address = { readonly deliver: Deliver; readonly isUp: () => boolean; readonly hand: Hand | null };
 
+/** A copy of a message on its way. Copies are numbered from 1, in the order of sending. */
+export type Transit = {
+  readonly number: number;
+  readonly src: string;
+  readonly dest: string;
+  readonly body: Body;
+  readonly sentMs: number;
+  readonly dueMs: number;
+};
+
 export type NetworkOptions = {
+  /** The extra delay of a message between a client and a node. */
+  readonly clientDelayMs?: number;
   /** The shortest and the longest delay of a message between two nodes. */
   readonly delayMs?: readonly [least: number, most: number];
   readonly tracer?: Tracer | null;
@@ -51,6 +63,12 @@ export class Network {
   readonly #idleMs = new Map<string, number>();
   #untilLine = 0;
   #handed = 0;
+  #transits = 0;
+  readonly #clientDelayMs: number;
+  /** The numbers of the copies that never arrive. */
+  readonly dropped = new Set<number>();
+  /** Called for each copy of a message that leaves. */
+  onTransit: ((transit: Transit) => void) | null = null;
   /** Messages sent between nodes, by type; lost ones included. */
   readonly sent = new Tally();
   lost = 0;
@@ -66,6 +84,7 @@ export class Network {
     this.#tracer = tracer;
     this.#onlyLines = onlyLines;
     this.#delayMs = delayMs;
+    this.#clientDelayMs = options.clientDelayMs ?? 0;
   }
 
   /**
@@ -113,6 +132,11 @@ export class Network {
     return this.#links.isSound(a, b);
   }
 
+  /** The links that are cut now. */
+  get cutLinks(): readonly Link[] {
+    return this.#links.cutLinks;
+  }
+
   #traceCut(): void {
     this.#tracer?.fault(describeCut(this.#links.cutLinks));
   }
@@ -137,10 +161,10 @@ export class Network {
     const queuedMs = Number.isFinite(trouble.bandwidthMb) ? this.#queue(packet, trouble.bandwidthMb) : 0;
     const tookMs = this.#dice.between(leastMs, mostMs) + firstMs + queuedMs;
     if (tookMs > mostMs) this.onMishap(src, dest, type);
-    this.#carry(packet, asLine, tookMs, id);
+    this.#carry(packet, body, asLine, tookMs, id);
     if (secondMs === undefined) return;
     this.duplicated += 1;
-    this.#carry(packet, asLine, secondMs, id);
+    this.#carry(packet, body, asLine, secondMs, id);
   }
 
   /** Sends a message between a client and a node. If the node takes only lines, a request need not be JSON. */
@@ -150,7 +174,8 @@ export class Network {
     if (clientLoss > 0 && this.#dice.chance(clientLoss)) return this.#tracer?.lost(id, 'loss');
     const isHanded = (this.#addresses.get(dest)?.hand ?? null) !== null;
     const carried = isHanded ? new Packet(src, dest, body) : lineOf(src, dest, body);
-    this.#carry(carried, !isHanded || this.#goesAsLine(), this.#dice.between(0.1, 1), id);
+    const delayMs = this.#dice.between(0.1, 1) + this.#clientDelayMs;
+    this.#carry(carried, body, !isHanded || this.#goesAsLine(), delayMs, id);
   }
 
   /**
@@ -174,16 +199,22 @@ export class Network {
     return false;
   }
 
-  #carry(carried: Carried, asLine: boolean, delayMs: number, id: number): void {
+  #carry(carried: Carried, body: Body, asLine: boolean, delayMs: number, id: number): void {
     // Encoded at the time of sending, like any line.
     const line = asLine ? carried.text : null;
+    const { src, dest } = carried;
+    const sentMs = this.#schedule.nowMs;
+    this.#transits += 1;
+    const number = this.#transits;
+    this.onTransit?.({ number, src, dest, body, sentMs, dueMs: sentMs + delayMs });
     this.#schedule.after(delayMs, () => {
-      const { src, dest } = carried;
-      const isCut = this.#links.isCut(src, dest);
+      const isDropped = this.dropped.has(number);
+      if (isDropped) this.onMishap(src, dest, String(body.type));
+      const isCut = isDropped || this.#links.isCut(src, dest);
       this.#trace.message(this.#schedule.nowMs, carried, isCut);
       if (isCut) {
         this.lost += 1;
-        this.#tracer?.lost(id, 'partition');
+        this.#tracer?.lost(id, isDropped ? 'loss' : 'partition');
         return;
       }
       const address = this.#addresses.get(dest);

@@ -1,10 +1,19 @@
 import type { Workload } from '../../machines/operations.ts';
 import type { Mode } from '../../machines/store/operations.ts';
 import type { Fault } from '../faults/fault.ts';
-import { drawInjections, type Injection, someFault, spellNemesis } from '../faults/grammar.ts';
+import {
+  drawInjections,
+  type FixedStrike,
+  type Injection,
+  someFault,
+  spellNemesis,
+  spellStrikes,
+} from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
 import { Dice } from '../kit/dice.ts';
 import { UsageError } from '../kit/usage.ts';
+import type { BugName } from './bugs.ts';
+import { type Move, spellMoves } from './moves.ts';
 
 /** The options of a simulation. The seed draws each one that is not given. */
 export type SimulationOptions = {
@@ -23,6 +32,8 @@ export type SimulationOptions = {
   /** The shortest and the longest delay of a message. A wide range reorders messages. */
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
+  /** The extra delay of a message between a client and a node. */
+  readonly clientDelayMs: number;
   /** The longest duration of a disk sync. */
   readonly syncMs: number;
   /** The number of entries between two checkpoints, and of those that the log keeps before a checkpoint. */
@@ -35,6 +46,12 @@ export type SimulationOptions = {
   readonly gossipIntervalMs: number;
   readonly tombstoneGraceMs: number;
   readonly nemesis: readonly Injection[];
+  /** If present, the faults of the nemesis strike only at these times. */
+  readonly strikes?: readonly FixedStrike[];
+  /** What a player does, in the order of time. */
+  readonly moves?: readonly Move[];
+  /** A bug that is planted in every node. */
+  readonly bug?: BugName;
   /** An additional crash; null for none. */
   readonly crashAt: CrashPoint | null;
   /**
@@ -73,7 +90,7 @@ type NumberOption = {
 export const NUMBERS: { readonly [name: string]: NumberOption } = {
   nodes: { field: 'nodes', min: 1, max: 9, whole: true, help: 'nodes at the beginning, 1 to 9' },
   seconds: { field: 'seconds', min: 0.1, max: 100_000, help: 'virtual seconds under faults' },
-  ops: { field: 'opsPerSecond', min: 0.1, max: 10_000, help: 'client operations per second' },
+  ops: { field: 'opsPerSecond', min: 0, max: 10_000, help: 'client operations per second' },
   concurrency: { field: 'concurrency', min: 1, max: 1000, whole: true, help: 'clients' },
   keys: { field: 'keys', min: 1, max: 1000, whole: true, help: 'keys' },
   'value-bytes': {
@@ -85,6 +102,7 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
   },
   'min-delay-ms': { field: 'minDelayMs', min: 0, max: 10_000, help: 'shortest time that a message takes' },
   'max-delay-ms': { field: 'maxDelayMs', min: 0, max: 10_000, help: 'longest time that a message takes' },
+  'client-delay-ms': { field: 'clientDelayMs', min: 0, max: 50, help: 'extra time between client and node' },
   'sync-ms': { field: 'syncMs', min: 0, max: 10_000, help: 'longest time that a disk sync takes' },
   'checkpoint-entries': {
     field: 'checkpointEntries',
@@ -172,6 +190,7 @@ export function drawOptions(seed: number, given?: Workload): SimulationOptions {
     valueBytes: dice.pick([1000, 20_000]) * (isNarrow && workload !== 'lww-kv' ? 1 : 0),
     minDelayMs,
     maxDelayMs,
+    clientDelayMs: 0,
     syncMs: dice.pick([0, 2, 20]),
     checkpointEntries: dice.pick([2, 2, 5, 20, 10_000]),
     trailingEntries: dice.pick([0, 0, 5, 50]),
@@ -184,28 +203,37 @@ export function drawOptions(seed: number, given?: Workload): SimulationOptions {
   };
 }
 
-/** The command that repeats exactly this run. It contains only options that the seed does not draw. */
-export function replayCommand(options: SimulationOptions): string {
-  const { seed, workload, crashAt } = options;
+/** The seed, and the options that it does not draw: names of the command line, each with its value. */
+export function givenOf(options: SimulationOptions): (readonly [name: string, text: string])[] {
+  const { seed, workload, mode, crashAt, strikes, moves = [], bug } = options;
   const drawn = drawOptions(seed, workload);
-  const numbers = Object.entries(NUMBERS).flatMap(([name, { field }]) =>
-    options[field] === drawn[field] ? [] : [`--${name} ${options[field]}`],
+  const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
+  const all = {
+    workload: unless(workload, drawOptions(seed).workload),
+    mode: unless(mode, drawn.mode),
+    seed,
+    ...Object.fromEntries(
+      Object.entries(NUMBERS).map(([name, { field }]) => [name, unless(options[field], drawn[field])]),
+    ),
+    nemesis: unless(spellNemesis(options.nemesis), spellNemesis(drawn.nemesis)),
+    strikes: strikes && spellStrikes(strikes),
+    'crash-at': crashAt && spellCrash(crashAt),
+    bug,
+    moves: unless(spellMoves(moves), ''),
+  };
+  return Object.entries(all).flatMap(([name, value]) =>
+    value === null || value === undefined ? [] : [[name, String(value)] as const],
   );
-  const nemesis = spellNemesis(options.nemesis);
-  return [
-    'npx actorum sim',
-    ...(drawOptions(seed).workload === workload ? [] : [`--workload ${workload}`]),
-    ...(options.mode === drawn.mode ? [] : [`--mode ${options.mode}`]),
-    `--seed ${seed}`,
-    ...numbers,
-    ...(nemesis === spellNemesis(drawn.nemesis) ? [] : [`--nemesis ${nemesis}`]),
-    ...(crashAt === null ? [] : [spellCrash(crashAt)]),
-    '--verbose',
-  ].join(' ');
+}
+
+/** The command that repeats exactly this run. */
+export function replayCommand(options: SimulationOptions): string {
+  const given = givenOf(options).map(([name, text]) => `--${name} ${text}`);
+  return ['npx actorum sim', ...given, '--verbose'].join(' ');
 }
 
 function spellCrash({ node, commit, kept, downMs }: CrashPoint): string {
-  return `--crash-at ${node}:${commit}:${kept}:${downMs}`;
+  return `${node}:${commit}:${kept}:${downMs}`;
 }
 
 /** Reads NODE:COMMIT:KEPT or NODE:COMMIT:KEPT:MS. @throws UsageError if the text has another format */

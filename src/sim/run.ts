@@ -14,6 +14,8 @@ import { Clients, type EndedCall } from './clients.ts';
 import { Cluster, type ClusterWatcher } from './cluster.ts';
 import { Coverage } from './coverage.ts';
 import type { SimulatedHost } from './host.ts';
+import { Mover } from './mover.ts';
+import type { Move } from './moves.ts';
 import { Network } from './network.ts';
 import type { SimulationOptions } from './options.ts';
 import { Schedule } from './schedule.ts';
@@ -22,13 +24,29 @@ import { Trace } from './trace.ts';
 /** The result of a simulation. */
 export type RunResult<Stats extends object = object> = ReturnType<SimulatedRun<Stats>['run']>;
 
+/** A period of a run: events happen until this virtual time, or until `isDone` holds. */
+export type Period = { readonly untilMs: number; readonly isDone: () => boolean };
+/** A part of a run. It yields each period, so that a page can show the run while it happens. */
+export type Course<Result = void> = Generator<Period, Result, undefined>;
+
+const NEVER = () => false;
+
+/** The period that ends at this virtual time in milliseconds, or earlier when `isDone` holds. */
+export function until(untilMs: number, isDone: () => boolean = NEVER): Period {
+  return { untilMs, isDone };
+}
+
 /** The common parts of all simulated clusters: time, network, nodes, faults and clients. */
 export abstract class SimulatedRun<Stats extends object> implements ClusterWatcher {
-  protected readonly options: SimulationOptions;
-  protected readonly schedule = new Schedule();
-  protected readonly network: Network;
-  protected readonly clients: Clients;
-  protected readonly cluster: Cluster;
+  readonly options: SimulationOptions;
+  readonly schedule = new Schedule();
+  readonly network: Network;
+  readonly clients: Clients;
+  readonly cluster: Cluster;
+  /** All other dice of the run are forks of these. */
+  readonly dice: Dice;
+  /** Called for each step of a chart, before the invariants are checked. */
+  onWatch: ((host: SimulatedHost, step: CellStep) => void) | null = null;
   protected recoveryMs: number | null = null;
   readonly #workload: Workload;
   readonly #trace = new Trace();
@@ -38,6 +56,11 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   readonly #faults = new Map<string, number>();
   readonly #leaderships: Leadership[] = [];
   #events = 0;
+  readonly #course = this.#wholeCourse();
+  /** The current period; null when the run is over. */
+  #period: Period | null = until(0);
+  #failure: string | null = null;
+  readonly #mover: Mover;
 
   constructor(options: SimulationOptions, observe: (line: string) => void, records: TraceSink | null) {
     this.options = options;
@@ -45,11 +68,13 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.#tracer = records === null ? null : new Tracer(records, () => this.schedule.nowMs);
     this.#observe = observe;
     const dice = new Dice(options.seed);
+    this.dice = dice;
     const { minDelayMs, maxDelayMs, onlyLines = false, workload } = options;
     this.network = new Network(this.schedule, dice.fork(), this.#trace, {
       delayMs: [minDelayMs, maxDelayMs],
       tracer: this.#tracer,
       onlyLines,
+      clientDelayMs: options.clientDelayMs,
     });
     const clientDice = dice.fork();
     this.cluster = new Cluster({
@@ -70,26 +95,58 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       valueBytes: workload === 'lww-kv' ? 0 : options.valueBytes,
       onEnd: (ended) => this.onEnd(ended),
     });
+    this.#mover = new Mover(this, options.seconds * 1000);
+  }
+
+  /** Whether the run has ended, after its recovery or with a failure. */
+  get isOver(): boolean {
+    return this.#period === null;
+  }
+
+  /** Performs the rest of the run, and judges it. */
+  run() {
+    this.advance(Number.POSITIVE_INFINITY);
+    return this.#result(this.#failure);
+  }
+
+  /**
+   * Performs all events and moves up to this virtual time in milliseconds. Pauses do not change a run.
+   * @param pauses asked after each event; the run pauses earlier if it holds
+   */
+  advance(toMs: number, pauses: () => boolean = NEVER): void {
+    try {
+      while (this.#period !== null) {
+        const { untilMs, isDone } = this.#period;
+        if (!isDone() && this.schedule.runNext(Math.min(untilMs, toMs))) {
+          this.#events += 1;
+          if (pauses()) return;
+        } else if (!isDone() && untilMs > toMs) return;
+        else this.#period = this.#course.next().value ?? null;
+      }
+    } catch (error) {
+      this.#failure = failureOf(error);
+      this.#period = null;
+    }
   }
 
   /** Runs load and faults, ends all faults, and then checks that the cluster recovers. */
-  run() {
-    const { seconds, concurrency, opsPerSecond } = this.options;
-    let failure: string | null = null;
-    try {
-      this.cluster.start();
-      this.clients.run(opsPerSecond / concurrency, seconds * 1000);
-      this.runUntil(seconds * 1000);
-      this.cluster.heal();
-      this.recover();
-    } catch (error) {
-      failure = failureOf(error);
-    }
-    return this.#result(failure);
+  *#wholeCourse(): Course {
+    const { seconds, concurrency, opsPerSecond, moves = [] } = this.options;
+    this.cluster.start();
+    this.clients.run(opsPerSecond / concurrency, seconds * 1000);
+    for (const move of moves) this.add(move);
+    yield until(seconds * 1000);
+    this.cluster.heal();
+    yield* this.recover();
+  }
+
+  /** Schedules a move, which must not be in the past. The run is the same as with this move in its options. */
+  add(move: Move): void {
+    this.schedule.last(move.atMs, () => this.#mover.make(move));
   }
 
   /** Checks that the cluster recovers after the end of all faults. */
-  protected abstract recover(): void;
+  protected abstract recover(): Course;
   /** Additional statistics of this kind of cluster. */
   protected abstract stats(): Stats & { readonly invariantChecks: number };
   /** The same statistics as texts. */
@@ -98,7 +155,9 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** Called when an operation has ended. */
   protected onEnd(_ended: EndedCall): void {}
 
-  onStep({ name }: SimulatedHost, step: CellStep): void {
+  onStep(host: SimulatedHost, step: CellStep): void {
+    const { name } = host;
+    this.onWatch?.(host, step);
     this.#trace.step(this.schedule.nowMs, name, step.cell, step.event.type);
     this.#tracer?.step(name, step);
     this.#coverage.step(step, () => this.cluster.faults.open);
@@ -107,10 +166,6 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   onElection({ name }: SimulatedHost, term: number): void {
     this.#leaderships.push({ timeMs: this.schedule.nowMs, node: name, term });
     this.#say(`${name} leads term ${term}`);
-  }
-
-  protected runUntil(untilMs: number, isDone: () => boolean = () => false): void {
-    while (!isDone() && this.schedule.runNext(untilMs)) this.#events += 1;
   }
 
   #result(failed: string | null) {
@@ -132,6 +187,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       history: history as readonly HistoryEvent[],
       /** All faults of the run. */
       faults: bands as readonly FaultBand[],
+      /** The strikes of the nemesis, for the option `strikes`. */
+      strikes: this.cluster.faults.strikes,
       /** Cut links and wrong clocks. */
       circumstances,
       /** Messages between nodes over time, lost ones included. */

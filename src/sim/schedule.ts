@@ -30,6 +30,11 @@ export class Schedule {
     return scheduled;
   }
 
+  /** Calls `run` at this time, after the callbacks of `at` and `after` for the same time. */
+  last(dueMs: number, run: () => void): void {
+    this.#queue.add(dueMs, { run }, true);
+  }
+
   cancel(scheduled: Scheduled): void {
     scheduled.run = null;
   }

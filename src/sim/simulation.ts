@@ -15,7 +15,7 @@ import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
 import { Invariants, type RaftView } from './invariants.ts';
 import { type SimulationOptions, simulatedNodes } from './options.ts';
-import { type RunResult, SimulatedRun } from './run.ts';
+import { type Course, type RunResult, SimulatedRun, until } from './run.ts';
 
 /** After the end of all faults, every node must answer every read within this time. */
 const RECOVERY_LIMIT_MS = 10_000;
@@ -49,7 +49,8 @@ export function simulate(
   return new LogRun(options, observe, records).run();
 }
 
-class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
+/** A run of Raft: see `simulate`. */
+export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
   readonly #invariants: Invariants;
   readonly #availability: Availability;
 
@@ -66,9 +67,9 @@ class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
     this.network.onMishap = (src, dest, type) => this.#availability.messageFailed(src, dest, type);
   }
 
-  protected override recover(): void {
-    const members = this.#awaitAnswers();
-    this.#checkReplicas(members);
+  protected override *recover(): Course {
+    const members = yield* this.#awaitAnswers();
+    yield* this.#checkReplicas(members);
     this.#checkReaders(members);
   }
 
@@ -114,25 +115,25 @@ class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
    * Waits until every member has answered a read of every key. The cluster may have to elect a leader first.
    * @returns the members
    */
-  #awaitAnswers(): readonly SimulatedHost[] {
+  *#awaitAnswers(): Course<readonly SimulatedHost[]> {
     const healedMs = this.schedule.nowMs;
     // A slow disk may not have finished a commit yet.
     const isUp = () => this.cluster.hosts.every(({ isDown, raft }) => isDown || raft !== null);
-    this.runUntil(healedMs + RECOVERY_LIMIT_MS, isUp);
+    yield until(healedMs + RECOVERY_LIMIT_MS, isUp);
     if (someFault(this.options.nemesis, ({ needsSpares }) => needsSpares))
-      this.runUntil(healedMs + MEMBERSHIP_SETTLES_MS);
+      yield until(healedMs + MEMBERSHIP_SETTLES_MS);
     const startedMs = this.schedule.nowMs;
     const members = this.#members();
     const silent = new Set(members.map(({ name }) => name));
     for (const name of silent) this.clients.finish(name, () => silent.delete(name));
-    this.runUntil(startedMs + RECOVERY_LIMIT_MS, () => silent.size === 0);
+    yield until(startedMs + RECOVERY_LIMIT_MS, () => silent.size === 0);
     invariant(silent.size === 0, `every node answers within ${RECOVERY_LIMIT_MS} ms after healing`, () => ({
       silent: [...silent],
       nodes: members.map(({ name, raft }) => [name, raft?.value]),
     }));
     this.recoveryMs = this.schedule.nowMs - healedMs;
     // Sessions may still repeat their last reads. In the additional second, every follower learns what is committed.
-    this.runUntil(this.schedule.nowMs + CLIENT_TIMEOUT_MS + 1000);
+    yield until(this.schedule.nowMs + CLIENT_TIMEOUT_MS + 1000);
     return members;
   }
 
@@ -147,11 +148,11 @@ class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
     return members;
   }
 
-  #checkReplicas(members: readonly SimulatedHost[]): void {
+  *#checkReplicas(members: readonly SimulatedHost[]): Course {
     const applied = () => members.map(({ raft, node }) => raft && node?.raftReplica?.registers.appliedIndex);
     const isSame = () => typeof applied()[0] === 'number' && new Set(applied()).size === 1;
     // A write whose messages were late may have been committed a moment ago.
-    this.runUntil(this.schedule.nowMs + 1000, isSame);
+    yield until(this.schedule.nowMs + 1000, isSame);
     invariant(isSame(), 'every node has applied everything a second after recovery', applied);
     // The registers of all members are the result of the same entries, so they agree.
     for (const member of members) this.onCheckpoint(member);
@@ -161,7 +162,7 @@ class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
   #checkReaders(members: readonly SimulatedHost[]): void {
     // The additional clients are those of the final reads, one for each member, and the operator who changes the
     // membership.
-    const clients = this.options.concurrency + members.length + 1;
+    const clients = this.options.concurrency + this.clients.singles + members.length + 1;
     for (const { name, node } of members) {
       const waiting = node?.raftReplica?.readers.size;
       invariant(waiting === 0, 'no read waits longer than a second after the last request', () => ({

@@ -13,7 +13,7 @@ import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
 import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
 import type { SimulationOptions } from './options.ts';
-import { type RunResult, SimulatedRun } from './run.ts';
+import { type Course, type RunResult, SimulatedRun, until } from './run.ts';
 
 /** After the end of all faults, all nodes must hold exactly the same data within this time. */
 const CONVERGENCE_LIMIT_MS = 20_000;
@@ -45,23 +45,24 @@ export type StoreStats = {
 };
 export type StoreSimulationResult = RunResult<StoreStats>;
 
-class StoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
+/** A run of the conflict store: see `simulateStore`. */
+export class StoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
   readonly #invariants = new StoreInvariants();
   readonly #tombstones: [number, number] = [0, 0];
   readonly #acknowledged: Acknowledged[] = [];
 
-  protected override recover(): void {
+  protected override *recover(): Course {
     const healedMs = this.schedule.nowMs;
     // The last requests may still be on their way, or wait at a node that was paused.
-    this.runUntil(healedMs + CLIENT_TIMEOUT_MS);
-    this.#awaitAgreement();
+    yield until(healedMs + CLIENT_TIMEOUT_MS);
+    yield* this.#awaitAgreement();
     this.recoveryMs = this.schedule.nowMs - healedMs;
     this.#tombstones[0] = this.#countTombstones();
-    this.#readEverything();
+    yield* this.#readEverything();
     const [agreed = ''] = this.#snapshots(isAlive);
-    this.runUntil(this.schedule.nowMs + QUIET_MS);
+    yield until(this.schedule.nowMs + QUIET_MS);
     // Nodes do not forget deletions at the same time. They agree again when all have done so.
-    this.#awaitAgreement();
+    yield* this.#awaitAgreement();
     this.#tombstones[1] = this.#countTombstones();
     const after = this.#snapshots(isAlive);
     invariant(
@@ -137,7 +138,7 @@ class StoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
    * Waits until all nodes hold the same data. If a disk failed just before the end of the faults, its node has to
    * restart first. It then lacks its unsynced writes until another node sends them.
    */
-  #awaitAgreement(): void {
+  *#awaitAgreement(): Course {
     const untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
     const agree = () =>
       this.#survivors.every(({ isRunning }) => isRunning) && new Set(this.#snapshots()).size === 1;
@@ -147,18 +148,18 @@ class StoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
         `all nodes hold the same within ${CONVERGENCE_LIMIT_MS} ms after healing`,
         () => this.#snapshots(),
       );
-      this.runUntil(this.schedule.nowMs + PROBE_MS);
+      yield until(this.schedule.nowMs + PROBE_MS);
     }
   }
 
-  #readEverything(): void {
+  *#readEverything(): Course {
     let waiting = this.#survivors.length;
     for (const { name } of this.#survivors) {
       this.clients.finish(name, () => {
         waiting -= 1;
       });
     }
-    this.runUntil(this.schedule.nowMs + CONVERGENCE_LIMIT_MS, () => waiting === 0);
+    yield until(this.schedule.nowMs + CONVERGENCE_LIMIT_MS, () => waiting === 0);
     invariant(waiting === 0, 'every node answers at once when there are no faults', () => waiting);
   }
 

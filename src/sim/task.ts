@@ -4,8 +4,9 @@ import type { TraceSink } from '../trace/format.ts';
 import type { SurvivalResult } from '../verify/index.ts';
 import type { SimulationOptions } from './options.ts';
 import { linesAbout, sourceOf, type Wanted } from './report.ts';
-import { simulate } from './simulation.ts';
-import { simulateStore } from './store-simulation.ts';
+import type { SimulatedRun } from './run.ts';
+import { LogRun } from './simulation.ts';
+import { StoreRun } from './store-simulation.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
 export type Task = {
@@ -47,6 +48,15 @@ export type Watchers = {
 /** A run that was performed in this process. */
 export type Run = { readonly outcome: Outcome; readonly source: () => RunSource };
 
+/** A run of any workload that has not begun. @param observe called for each line of `--verbose` */
+export function createRun(
+  options: SimulationOptions,
+  observe: (line: string) => void = () => {},
+  records: TraceSink | null = null,
+): SimulatedRun<object> {
+  return new (options.workload === 'lww-kv' ? StoreRun : LogRun)(options, observe, records);
+}
+
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */
 export function runTask(
   { options, isStock, wanted }: Task,
@@ -55,8 +65,7 @@ export function runTask(
 ): Run {
   stepWithStockXState(isStock);
   const listen = wanted.verbose ? (observe ?? ((line: string) => lines.push(line))) : undefined;
-  const run = options.workload === 'lww-kv' ? simulateStore : simulate;
-  const result = run(options, listen, records);
+  const result = createRun(options, listen, records).run();
   const { failure, judgement, reached, traceHash, stats } = result;
   const survival = judgement.details.survival as SurvivalResult | undefined;
   return {

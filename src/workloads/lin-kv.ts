@@ -97,6 +97,10 @@ export class RegisterClients implements Clients {
     return outcome;
   }
 
+  single(kind: string, node: string): Call {
+    return { node, ...this.register(kind, 0) };
+  }
+
   finalCalls(node: string): Call[] {
     const present = this.#keys.map(({ key }) => key);
     const earlier = Array.from({ length: this.#nextKey }, (_, key) => key).filter(

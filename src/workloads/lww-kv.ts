@@ -143,6 +143,10 @@ class StoreClients implements Clients {
     return { type: 'ok', ...(typeof reply.ts === 'number' ? { ts: reply.ts } : {}) };
   }
 
+  single(kind: string, node: string): Call {
+    return this.#call(kind, 0, node, true, kind === 'read' ? null : NOTHING);
+  }
+
   finalCalls(node: string): Call[] {
     return Array.from({ length: this.#keys }, (_, key) => this.#call('final_read', key, node, true, null));
   }

@@ -52,6 +52,8 @@ export type Clients = {
   next(client: number): Call;
   /** The outcome of a call, according to its reply. The client remembers what it needs for its next calls. */
   ended(client: number, call: Call, reply: Reply): Outcome;
+  /** A plain read or write of an additional client, always of the same key. Absent if there is no such operation. */
+  single?(kind: 'read' | 'write', node: string): Call;
   /** The calls that this node must answer at the end, when all faults have ended and every node runs. */
   finalCalls(node: string): readonly Call[];
 };

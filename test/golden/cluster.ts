@@ -56,7 +56,7 @@ export class ScriptedCluster {
         rywWaitMs,
         store,
         syncMs: () => 0,
-        drive: { seed: SEED, isChecked: true },
+        drive: { dice: new Dice(SEED), isChecked: true },
         watcher: {
           onStep: (_, step) => onStep(name, step),
           onElection: (_, term) => this.#tell(`${name} leads term ${term}`),
