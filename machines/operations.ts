@@ -73,6 +73,32 @@ export type DeclareOperation = {
   readonly machines: { readonly [type: string]: { readonly [version: string]: string } };
 };
 
+/** The leader's digests of what the user's machines did at these indexes. Every node compares them with its own. */
+export type AuditOperation = {
+  readonly type: 'audit';
+  readonly digests: readonly (readonly [index: number, digest: number])[];
+};
+
+/** An event has led to another result on this node than on the leader. */
+export type DisputeOperation = {
+  readonly type: 'dispute';
+  readonly node: string;
+  readonly index: number;
+  readonly event: string;
+  /** The actors concerned, as `type/id`. */
+  readonly names: readonly string[];
+  /** The node's result as JSON; null if it is too long. */
+  readonly changes: string | null;
+};
+
+/** Reads which events the actors got between two indexes. Only clusters under test keep them. */
+export type TrailOperation = {
+  readonly type: 'trail';
+  readonly from: number;
+  readonly to: number;
+  readonly nowMs: number;
+};
+
 /** Reads the state of an actor. */
 export type LookOperation = { readonly type: 'look'; readonly actor: string; readonly id: string };
 
@@ -92,6 +118,8 @@ export type LoggedOperation =
   | SendOperation
   | SettleOperation
   | DeclareOperation
+  | AuditOperation
+  | DisputeOperation
   | ForgetOperation;
 
 /** A read from any replica that has applied everything that the client has seen. */
@@ -138,7 +166,7 @@ export type OnceOperation = ChangeMembersOperation | TransferLeadershipOperation
 export type AdminOperation = MembersOperation | OnceOperation;
 
 /** Reads, which do not go through the log. */
-export type UnloggedOperation = ReadOperation | LookOperation | MembersOperation;
+export type UnloggedOperation = ReadOperation | LookOperation | TrailOperation | MembersOperation;
 
 /** All operations. The workload decides which of them a node accepts. */
 export type ClientOperation =
@@ -160,12 +188,14 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'send',
   'settle',
   'declare',
+  'audit',
+  'dispute',
   'forget',
 ]);
 
 const LEADERS: ReadonlySet<string> = new Set([
   ...LOGGED,
-  ...(['read', 'look', 'members', 'change_members', 'transfer_leadership'] satisfies (
+  ...(['read', 'look', 'trail', 'members', 'change_members', 'transfer_leadership'] satisfies (
     | UnloggedOperation
     | AdminOperation
   )['type'][]),
@@ -231,6 +261,7 @@ export type Outcome =
     }
   | { readonly type: 'settle_ok' }
   | { readonly type: 'declare_ok' }
+  | { readonly type: 'audit_ok' }
   | {
       readonly type: 'look_ok';
       /** Null for an actor that never had an event. */

@@ -80,7 +80,9 @@ export function answerReplies(
  * Only these replies get a `commit_index`. Errors have fixed fields, and other replies have their own index or none.
  */
 function isPlainSuccess({ type }: ClientOutcome): boolean {
-  return type === 'read_ok' || type === 'write_ok' || type === 'cas_ok';
+  return (
+    type === 'read_ok' || type === 'write_ok' || type === 'cas_ok' || type === 'send_ok' || type === 'look_ok'
+  );
 }
 
 /** The fields that the protocol allows. Maelstrom rejects a reply with any other field. */
@@ -99,6 +101,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'delete_ok':
     case 'settle_ok':
     case 'declare_ok':
+    case 'audit_ok':
     case 'forget_ok':
       return { type: outcome.type };
     case 'ryw_read_ok':

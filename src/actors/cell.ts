@@ -83,6 +83,8 @@ export type CellStep = {
   readonly cell: string;
   /** The id of its chart. */
   readonly chart: string;
+  /** The chart itself, if it is one of the user's machines. */
+  readonly machine?: AnyStateMachine;
   readonly event: { readonly type: string };
   /** The snapshot of the last step that observers saw; null for the first one. */
   readonly before: unknown;

@@ -1,9 +1,11 @@
-import { type AnyActorLogic, type AnyActorRef, createActor } from 'xstate';
+import { type AnyActorLogic, createActor } from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import type { SettleOperation } from '../../machines/operations.ts';
 import { DueQueue } from '../kit/due-queue.ts';
+import type { ActorState, Invoked, PromiseResult } from './actor-state.ts';
+import { hash } from './cluster-identity.ts';
 import type { Acted } from './machine-actors.ts';
-import type { ActorState, Invoked, MachineType } from './machine-type.ts';
+import type { MachineType } from './machine-type.ts';
 import { toPlain } from './plain.ts';
 import type { Timers } from './ports.ts';
 
@@ -11,7 +13,7 @@ type DutiesHost = {
   readonly timers: Timers;
   /** Milliseconds since 1970 by the clock of this node. */
   wallMs(): number;
-  /** Puts the end of a timer or a promise into the log. */
+  /** Puts the end of a timer or a promise into the log, after the present turn. */
   submit(op: SettleOperation): void;
   /** Takes a line for the log of the node. */
   warn(text: string): void;
@@ -19,12 +21,17 @@ type DutiesHost = {
 
 /** An actor that waits for a timer or a promise. */
 type Waiting = { readonly type: MachineType; readonly id: string; readonly state: ActorState };
+type Running = { stop(): void };
 type Alarm = { readonly name: string; readonly timer: string; readonly dueMs: number };
 
 /** When the log has not taken the end of a timer within this time, the leader reports it again. */
 const AGAIN_MS = 2000;
 /** This node looks at its clock at least so often while an actor waits, in case the clock was corrected. */
 const LONGEST_WAIT_MS = 60_000;
+/** The longest time that the stand-in for a promise takes. */
+const STAND_IN_MS = 600;
+/** The queue of timers is rebuilt without the cancelled ones when they are this many, and half of it. */
+const MAX_CANCELLED = 10_000;
 
 /**
  * What the leader does for the actors of the user's machines: it waits for their timers, runs their promises, and reports
@@ -41,21 +48,24 @@ export class Duties {
   /** The timers of all actors. Some may be cancelled. */
   readonly #alarms = new DueQueue<Alarm>();
   /** The promises of each actor, by their ids. */
-  readonly #running = new Map<string, Map<string, AnyActorRef>>();
+  readonly #running = new Map<string, Map<string, Running>>();
+  /** The number of timers that are not cancelled. */
+  #timerCount = 0;
   #leads = false;
 
   constructor(host: DutiesHost) {
     this.#host = host;
   }
 
-  /** How many promises this node runs. */
-  get running(): number {
-    return [...this.#running.values()].reduce((sum, { size }) => sum + size, 0);
+  get leads(): boolean {
+    return this.#leads;
   }
 
   /** An entry of the log has changed an actor. */
   follow({ type, id, state, actions }: Acted): void {
     this.#note({ type, id, state });
+    if (this.#alarms.size > 2 * this.#timerCount + MAX_CANCELLED)
+      this.#alarms.retain((alarm) => this.#isSet(alarm));
     if (!this.#leads) return;
     const name = `${type.name}/${id}`;
     for (const { exec, info, params, type: action } of actions) {
@@ -73,6 +83,7 @@ export class Duties {
     this.#waiting.clear();
     this.#invoking.clear();
     this.#alarms.clear();
+    this.#timerCount = 0;
     for (const one of waiting) this.#note(one);
     if (this.#leads) for (const name of this.#invoking) this.#updatePromises(name);
   }
@@ -82,7 +93,7 @@ export class Duties {
     this.#leads = leads;
     if (leads) {
       for (const name of this.#invoking) this.#updatePromises(name);
-      this.#ring();
+      this.#setTimer();
       return;
     }
     for (const promises of this.#running.values()) for (const promise of promises.values()) promise.stop();
@@ -97,6 +108,7 @@ export class Duties {
     else this.#waiting.set(name, one);
     if (invoked === undefined) this.#invoking.delete(name);
     else this.#invoking.add(name);
+    this.#timerCount += Object.keys(timers ?? {}).length - Object.keys(before).length;
     const firstMs = this.#alarms.firstDueMs ?? Number.POSITIVE_INFINITY;
     for (const [timer, { dueMs }] of Object.entries(timers ?? {})) {
       if (before[timer]?.dueMs !== dueMs) this.#alarms.add(dueMs, { name, timer, dueMs });
@@ -109,7 +121,7 @@ export class Duties {
     const waiting = this.#waiting.get(name);
     const invoked = Object.entries(waiting?.state.invoked ?? {});
     const wanted = new Map(invoked.map(([child, one]) => [`${name}/${child}/${one.since}`, { child, one }]));
-    const running = this.#running.get(name) ?? new Map<string, AnyActorRef>();
+    const running = this.#running.get(name) ?? new Map<string, Running>();
     for (const [key, promise] of running) {
       if (wanted.has(key)) continue;
       running.delete(key);
@@ -119,40 +131,37 @@ export class Duties {
     else this.#running.set(name, running);
     if (waiting === undefined) return;
     for (const [key, { child, one }] of wanted) {
-      if (!running.has(key)) this.#run(running, key, waiting, child, one);
+      if (!running.has(key)) running.set(key, this.#run(key, waiting, child, one));
     }
   }
 
-  #run(
-    running: Map<string, AnyActorRef>,
-    key: string,
-    { type, id }: Waiting,
-    child: string,
-    invoked: Invoked,
-  ): void {
-    const report = (result: { readonly output: Json } | { readonly error: Json }) => {
-      // The actor has left the state, or this node does not lead any more.
-      if (running.get(key) !== promise || this.#running.get(`${type.name}/${id}`) !== running) return;
+  /** Runs a promise, or its stand-in, and reports its end. */
+  #run(key: string, { type, id }: Waiting, child: string, invoked: Invoked): Running {
+    const { timers, wallMs } = this.#host;
+    let isWanted = true;
+    const report = (result: PromiseResult) => {
+      if (!isWanted) return;
       const what = { promise: child, since: invoked.since, ...result };
-      this.#host.submit({ type: 'settle', actor: type.name, id, nowMs: this.#host.wallMs(), what });
+      this.#host.submit({ type: 'settle', actor: type.name, id, nowMs: wallMs(), what });
       // Until the log has it.
-      this.#host.timers.set(`result of ${key}`, AGAIN_MS, () => report(result));
+      timers.set(key, AGAIN_MS, () => report(result));
     };
-    const fail = (error: unknown) => report({ error: errorFields(error) });
-    const promise = createActor(type.logicOf(invoked) as AnyActorLogic, { id: key, input: invoked.input });
-    running.set(key, promise);
-    promise.subscribe({
-      error: fail,
-      complete: () => {
-        const { output } = promise.getSnapshot() as { readonly output?: unknown };
-        try {
-          report({ output: output === undefined ? null : toPlain(output, `the output of ${child}`) });
-        } catch (error) {
-          fail(error);
-        }
+    const results = type.standIns?.resultsOf(child, invoked.src);
+    const promise = results ? null : startPromise(type.logicOf(invoked), key, invoked.input, report);
+    // The same key has the same result, as at a service that recognises repeated calls.
+    const result = results?.[(hash(0, key) >>> 8) % results.length];
+    if (result) timers.set(key, (hash(wallMs(), key) >>> 8) % STAND_IN_MS, () => report(result));
+    return {
+      stop() {
+        isWanted = false;
+        timers.clear(key);
+        promise?.stop();
       },
-    });
-    promise.start();
+    };
+  }
+
+  #isSet({ name, timer, dueMs }: Alarm): boolean {
+    return this.#waiting.get(name)?.state.timers?.[timer]?.dueMs === dueMs;
   }
 
   #setTimer(): void {
@@ -168,11 +177,10 @@ export class Duties {
     while ((this.#alarms.firstDueMs ?? Number.POSITIVE_INFINITY) <= nowMs) {
       const alarm = this.#alarms.takeFirst() as Alarm;
       const { name, timer, dueMs } = alarm;
-      const waiting = this.#waiting.get(name);
-      if (waiting?.state.timers?.[timer]?.dueMs !== dueMs) continue;
+      if (!this.#isSet(alarm)) continue;
       this.#alarms.add(nowMs + AGAIN_MS, alarm);
       if (!this.#leads) continue;
-      const { type, id } = waiting;
+      const { type, id } = this.#waiting.get(name) as Waiting;
       this.#host.submit({ type: 'settle', actor: type.name, id, nowMs, what: { timer, dueMs } });
     }
     this.#setTimer();
@@ -180,6 +188,28 @@ export class Duties {
 }
 
 const TIMER = 'actors';
+
+function startPromise(
+  logic: AnyActorLogic,
+  id: string,
+  input: Json | undefined,
+  report: (result: PromiseResult) => void,
+): Running {
+  const fail = (error: unknown) => report({ error: errorFields(error) });
+  const promise = createActor(logic, { id, input });
+  promise.subscribe({
+    error: fail,
+    complete: () => {
+      const { output } = promise.getSnapshot() as { readonly output?: unknown };
+      try {
+        report({ output: output === undefined ? null : toPlain(output, `the output of ${id}`) });
+      } catch (error) {
+        fail(error);
+      }
+    },
+  });
+  return promise.start();
+}
 
 function errorFields(error: unknown): Json {
   if (error instanceof Error) return { name: error.name, message: error.message };

@@ -1,3 +1,4 @@
+import type { Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import {
   type ActorView,
@@ -7,9 +8,12 @@ import {
   type SendOperation,
   type SettleOperation,
 } from '../../machines/operations.ts';
+import type { ActorChange, ActorEvent, ActorState, ActorStep, Moment, Refusal } from './actor-state.ts';
 import type { ActorStore, ActorType } from './actor-type.ts';
+import { type CellStep, emit } from './cell.ts';
 import type { MachineAction } from './detached-machine.ts';
-import type { ActorState, ActorStep, MachineType, Moment, Refusal } from './machine-type.ts';
+import type { Cause } from './determinism.ts';
+import { endOfPromise, type MachineType } from './machine-type.ts';
 import type { MachineVersions } from './machine-versions.ts';
 
 /** The name of an actor in the state is this prefix, its type, a slash and its id. */
@@ -23,6 +27,24 @@ export type Acted = {
   readonly actions: readonly MachineAction[];
 };
 
+/** An entry of the log for an actor, with everything that it has changed. */
+export type AppliedEvent = Cause & {
+  readonly index: number;
+  readonly op: SendOperation | SettleOperation;
+  /** The actor of the operation comes first. Empty if it did not take the event. */
+  readonly changes: readonly ActorChange[];
+  /** What a machine has thrown, so that the event was refused; null for nothing. */
+  readonly failure: string | null;
+};
+
+/** The latest event that an actor has taken within one entry, and the sum of all its steps there. */
+type Taken = {
+  readonly type: MachineType;
+  readonly id: string;
+  readonly event: ActorEvent;
+  readonly step: ActorStep;
+};
+
 /** How many events one event may cause at other actors. Beyond that, they would probably go on for ever. */
 const MAX_EVENTS = 1000;
 
@@ -32,14 +54,18 @@ const MAX_EVENTS = 1000;
  */
 export class MachineActors implements ActorType<SendOperation | SettleOperation | LookOperation> {
   readonly operations = ['send', 'settle', 'look'] as const;
-  readonly #versions: MachineVersions;
+  readonly #versions: Pick<MachineVersions, 'of'>;
   readonly #store: ActorStore;
+  readonly #steps: Subject<CellStep> | undefined;
   /** Called for each actor that an entry has changed. */
   onActed: ((acted: Acted) => void) | null = null;
+  /** Called for each entry, after its changes were stored. */
+  onApplied: ((applied: AppliedEvent) => void) | null = null;
 
-  constructor(versions: MachineVersions, store: ActorStore) {
+  constructor(versions: Pick<MachineVersions, 'of'>, store: ActorStore, steps?: Subject<CellStep>) {
     this.#versions = versions;
     this.#store = store;
+    this.#steps = steps;
   }
 
   perform(op: SendOperation | SettleOperation | LookOperation, index: number): Outcome {
@@ -51,64 +77,98 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     return { type: 'error', code: ERROR.preconditionFailed, text };
   }
 
-  #apply(op: SendOperation | SettleOperation, index: number): Outcome {
+  look(op: LookOperation): Extract<Outcome, { type: 'look_ok' }> {
     const type = this.#versions.of(op.actor);
+    const state = type === null ? null : this.#stateOf(type, op.id);
+    if (type === null || state === null) return { type: 'look_ok', actor: null, takes: [] };
+    return { type: 'look_ok', actor: viewOf(state), takes: type.takes(state), written: this.#writtenOf(op) };
+  }
+
+  /** Whether the actor `type/id` has the status `error`. */
+  hasFailed(name: string): boolean {
+    return (this.#store.get(ACTOR + name)?.[1] as ActorState | undefined)?.status === 'error';
+  }
+
+  /** Gives the actor `type/id` the status `error`. It keeps its context, and takes no more events. */
+  stop(name: string, reason: string, index: number): void {
+    const found = this.#find(name);
+    if (found === null) return;
+    const { type, id } = found;
+    const step = type.fail(this.#stateOf(type, id), `${type.name} ${id} was stopped: ${reason}`);
+    this.#keep({ type, id, event: { type: 'xstate.stop' }, step }, index);
+  }
+
+  #apply(op: SendOperation | SettleOperation, index: number): Outcome {
+    const { actor, id, nowMs } = op;
+    const type = this.#versions.of(actor);
     if (type === null) {
-      const text = `the machine ${op.actor} runs as soon as all members have it; try again`;
+      const text = `the machine ${actor} runs as soon as all members have it; try again`;
       return { type: 'error', code: ERROR.temporarilyUnavailable, text };
     }
-    const now = { index, nowMs: op.nowMs };
-    const before = this.#stateOf(type, op.id);
-    const step =
-      op.type === 'send' ? type.send(op.id, before, op.event, now) : settled(type, op, before, now);
-    // The actor has left the state that had the timer or the promise.
-    if (step === null) return { type: 'settle_ok' };
-    if ('text' in step) return refused(step);
-    const changed = this.#follow(type, op.id, step, now);
+    const now = { index, nowMs };
+    const before = this.#stateOf(type, id);
+    const event = eventOf(op, before);
+    const value = before?.value ?? null;
+    const step = op.type === 'send' ? type.send(id, before, event, now) : settled(type, op, before, now);
+    let result = step === null ? [] : 'text' in step ? step : this.#follow({ type, id, event, step }, now);
+    // The end of a timer or a promise has no sender that could get an error, so its actor fails.
+    if (op.type === 'settle' && 'text' in result)
+      result = [{ type, id, event, step: type.fail(before, result.text) }];
+    const changes = 'text' in result ? [] : result.map((taken) => this.#keep(taken, index));
+    const failure = 'text' in result && result.hasThrown ? result.text : null;
+    this.onApplied?.({ index, op, type, value, event: event.type, changes, failure });
     if (op.type === 'settle') return { type: 'settle_ok' };
-    const { state, emitted } = changed;
+    if ('text' in result) {
+      const refusal = { value: result.hasThrown ? value : result.value, takes: result.takes };
+      return { type: 'error', code: ERROR.abort, text: result.text, refusal };
+    }
+    const [, state, emitted] = changes[0] as ActorChange;
     return { type: 'send_ok', actor: viewOf(state), emitted };
   }
 
-  look({ actor, id }: LookOperation): Extract<Outcome, { type: 'look_ok' }> {
-    const type = this.#versions.of(actor);
-    const state = type === null ? null : this.#stateOf(type, id);
-    if (type === null || state === null) return { type: 'look_ok', actor: null, takes: [] };
-    return {
-      type: 'look_ok',
-      actor: viewOf(state),
-      takes: type.takes(state),
-      written: this.#writtenOf({ actor, id }),
-    };
-  }
-
-  /** Delivers the events that actors send each other, and stores all states. */
-  #follow(type: MachineType, id: string, first: ActorStep, now: Moment): ActorStep {
-    const steps = new Map([[`${type.name}/${id}`, { type, id, step: first }]]);
-    const queue = [...first.sent];
-    for (let i = 0; i < queue.length && i < MAX_EVENTS; i += 1) {
-      const { to, event } = queue[i] as (typeof queue)[number];
-      if (typeof to !== 'string') continue;
-      const cut = to.indexOf('/');
-      const [actor, other] = [to.slice(0, cut), to.slice(cut + 1)];
-      const receiver = cut < 1 ? null : this.#versions.of(actor);
+  /** Delivers the events that actors send each other. If one of them throws, none of them changes. */
+  #follow(first: Taken, now: Moment): readonly Taken[] | Refusal {
+    if (first.step.sent.length === 0) return [first];
+    const all = new Map([[`${first.type.name}/${first.id}`, first]]);
+    const queue = [...first.step.sent];
+    for (const { to, event } of queue) {
+      if (queue.length > MAX_EVENTS) {
+        const text = `${first.type.name} ${first.id} fails on ${first.event.type}: it leads to more than ${MAX_EVENTS} events between actors`;
+        return { text, value: null, takes: [], hasThrown: true };
+      }
+      const receiver = typeof to === 'string' ? this.#find(to) : null;
       // As in XState, an event for an actor that cannot exist is lost.
-      if (receiver === null || other === '') continue;
-      const before = steps.get(to)?.step;
-      const next = receiver.send(other, before?.state ?? this.#stateOf(receiver, other), event, now);
+      if (receiver === null) continue;
+      const { type, id } = receiver;
+      const before = all.get(to)?.step;
+      const next = type.send(id, before?.state ?? this.#stateOf(type, id), event, now);
+      if ('text' in next && next.hasThrown) return next;
       // As in XState, an actor ignores an event that its state does not take.
       if ('text' in next) continue;
       queue.push(...next.sent);
       const emitted = [...(before?.emitted ?? []), ...next.emitted];
       const actions = [...(before?.actions ?? []), ...next.actions];
-      steps.set(to, { type: receiver, id: other, step: { ...next, emitted, actions } });
+      all.set(to, { type, id, event, step: { ...next, emitted, actions } });
     }
-    for (const one of steps.values()) {
-      const { state, emitted, actions } = one.step;
-      this.#store.set(`${ACTOR}${one.type.name}/${one.id}`, [now.index, state as Json], emitted);
-      this.onActed?.({ type: one.type, id: one.id, state, actions });
+    return [...all.values()];
+  }
+
+  #keep({ type, id, event, step: { state, emitted, actions } }: Taken, index: number): ActorChange {
+    const name = `${type.name}/${id}`;
+    this.#store.set(ACTOR + name, [index, state as Json], emitted);
+    this.onActed?.({ type, id, state, actions });
+    if (this.#steps?.observed) {
+      const chart = { cell: name, chart: `${type.name} actor`, machine: type.machine };
+      emit(this.#steps, { ...chart, event, before: null, snapshot: state, effects: emitted });
     }
-    return steps.get(`${type.name}/${id}`)?.step as ActorStep;
+    return [name, state, emitted];
+  }
+
+  /** The type and the id in `type/id`; null if there can be no such actor. */
+  #find(name: string): { readonly type: MachineType; readonly id: string } | null {
+    const [actor, id] = partsOf(name);
+    const type = id === '' ? null : this.#versions.of(actor);
+    return type && { type, id };
   }
 
   #stateOf(type: MachineType, id: string): ActorState | null {
@@ -117,11 +177,26 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
   }
 
   /** The index of an actor's latest event; 0 without one. */
-  #writtenOf({ actor, id }: Pick<LookOperation, 'actor' | 'id'>): number {
+  #writtenOf({ actor, id }: LookOperation | SendOperation): number {
     return this.#store.get(`${ACTOR}${actor}/${id}`)?.[0] ?? 0;
   }
 }
 
+/** The type and the id in the name `type/id`. An id may contain slashes. */
+export function partsOf(name: string): readonly [type: string, id: string] {
+  const cut = name.indexOf('/');
+  return cut < 0 ? [name, ''] : [name.slice(0, cut), name.slice(cut + 1)];
+}
+
+/** The event that an operation brings to its actor. */
+export function eventOf(op: SendOperation | SettleOperation, before: ActorState | null): ActorEvent {
+  if (op.type === 'send') return op.event;
+  const { what } = op;
+  if ('timer' in what) return before?.timers?.[what.timer]?.event ?? { type: what.timer };
+  return endOfPromise(what.promise, what);
+}
+
+/** Null if the actor has left the state that had the timer or the promise. */
 function settled(
   type: MachineType,
   { id, what }: SettleOperation,
@@ -133,10 +208,7 @@ function settled(
   return type.settle(id, before, what.promise, what.since, what, now);
 }
 
-function refused({ text, value, takes }: Refusal): Outcome {
-  return { type: 'error', code: ERROR.abort, text, refusal: { value, takes } };
-}
-
+/** An actor as clients see it. */
 export function viewOf({ value, context, status, output }: ActorState): ActorView {
   return output === undefined ? { value, context, status } : { value, context, status, output };
 }

@@ -1,62 +1,34 @@
-import type { AnyActorLogic, AnyActorRef, AnyMachineSnapshot, AnyStateMachine, EventObject } from 'xstate';
+import type {
+  AnyActorLogic,
+  AnyActorRef,
+  AnyMachineSnapshot,
+  AnyStateMachine,
+  AnyStateNode,
+  EventObject,
+} from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import { withContext } from '../accelerate/index.ts';
+import type {
+  ActorEvent,
+  ActorState,
+  ActorStep,
+  Invoked,
+  Moment,
+  PromiseResult,
+  Refusal,
+} from './actor-state.ts';
 import { DetachedMachine, type DetachedStep, type MachineAction, referenceTo } from './detached-machine.ts';
 import { checkInvokes, logicIn } from './invokes.ts';
 import { digestOf } from './machine-digest.ts';
 import { stateText, toPlain } from './plain.ts';
 
-/** An event for an actor, as JSON. */
-export type ActorEvent = { readonly type: string; readonly [name: string]: Json };
-
-/** A delayed event. It comes once, when the wall clock of the leader has reached `dueMs`. */
-export type Timer = {
-  readonly dueMs: number;
-  readonly event: ActorEvent;
-  /** The actor that gets it; left out for the actor itself. */
-  readonly to?: string;
+/** What replaces time and the outside world when `actorum sim`, `test` or `check` runs a machine. */
+export type StandIns = {
+  /** How long a delay of the machine takes. */
+  delayMs(ms: number): number;
+  /** How a promise can end. It is not run, and neither are the machine's own actions. */
+  resultsOf(child: string, src: string): readonly PromiseResult[];
 };
-/** A promise that the leader runs. */
-export type Invoked = {
-  readonly src: string;
-  readonly input?: Json;
-  /** The index of the log at which it began. It tells two runs of the same `invoke` apart. */
-  readonly since: number;
-};
-
-/** An actor between its events: plain data, which nodes keep in memory and on disk. */
-export type ActorState = {
-  readonly value: Json;
-  readonly context: Json;
-  readonly status: 'active' | 'done' | 'error' | 'stopped';
-  /** The version of the machine that it comes from; left out for machines without a version. */
-  readonly version?: string;
-  readonly output?: Json;
-  /** The ids of the states that a history state returns to. */
-  readonly history?: { readonly [id: string]: readonly string[] };
-  readonly timers?: { readonly [id: string]: Timer };
-  readonly invoked?: { readonly [id: string]: Invoked };
-};
-
-/** Where and when an event is applied. */
-export type Moment = {
-  readonly index: number;
-  /** The wall clock of the node that took the event. */
-  readonly nowMs: number;
-};
-
-/** What an event has led to. */
-export type ActorStep = {
-  readonly state: ActorState;
-  readonly emitted: readonly ActorEvent[];
-  /** Events for other actors, by their names `type/id`. */
-  readonly sent: readonly { readonly to: string; readonly event: ActorEvent }[];
-  /** The machine's own actions, which change nothing in its state. */
-  readonly actions: readonly MachineAction[];
-};
-
-/** An event that an actor does not take. Nothing has changed. */
-export type Refusal = { readonly text: string; readonly value: Json; readonly takes: readonly string[] };
 
 /** Turns the state of an actor of an earlier version into one of this version. */
 type Migrate = (old: { readonly value: Json; readonly context: Json; readonly version: string }) => {
@@ -77,6 +49,8 @@ export class MachineType {
   readonly version: string;
   /** The digest of each version, this one included. */
   readonly versions: { readonly [version: string]: string };
+  /** Null in production. */
+  readonly standIns: StandIns | null;
   readonly #earlier: readonly MachineType[];
   readonly #steps: DetachedMachine;
   /** A snapshot for each state value, without context. */
@@ -86,7 +60,13 @@ export class MachineType {
    * @param earlier earlier versions, which run until all nodes have this one
    * @throws Error when the machine has a part that cannot be replicated; the message names the state and the reason
    */
-  constructor(name: string, machine: AnyStateMachine, earlier: readonly MachineType[] = []) {
+  constructor(
+    name: string,
+    machine: AnyStateMachine,
+    earlier: readonly MachineType[] = [],
+    standIns: StandIns | null = null,
+  ) {
+    this.standIns = standIns;
     this.version = machine.version ?? '';
     this.versions = Object.assign({}, ...earlier.map(({ versions }) => versions), {
       [this.version]: digestOf(machine),
@@ -119,7 +99,7 @@ export class MachineType {
         context: toPlain(context, 'the migrated context'),
         version: this.version === '' ? undefined : this.version,
       });
-      this.#snapshotOf(next);
+      this.snapshotOf(next);
       return next;
     } catch (error) {
       const from = version === '' ? 'a machine without a version' : `version ${version}`;
@@ -133,10 +113,11 @@ export class MachineType {
    * @param before null for an actor that does not exist yet
    */
   send(id: string, before: ActorState | null, event: ActorEvent, now: Moment): ActorStep | Refusal {
+    if (before?.status === 'error') return { text: String(before.output), value: before.value, takes: [] };
     try {
       const first = before === null ? this.#finish(this.#steps.start({ id }), null, now) : null;
       const state = first?.state ?? before;
-      const snapshot = this.#snapshotOf(state as ActorState);
+      const snapshot = this.snapshotOf(state as ActorState);
       // XState's `can` does not look at the status.
       if (snapshot.status !== 'active' || !snapshot.can(event)) return this.#refusal(id, snapshot, event);
       const next = this.#finish(this.#steps.step(snapshot, event), state, now);
@@ -144,7 +125,12 @@ export class MachineType {
     } catch (error) {
       const { message } = error instanceof Error ? error : new Error(String(error));
       const value = before?.value ?? null;
-      return { text: `${this.name} ${id} fails on ${event.type}: ${message}`, value, takes: [] };
+      return {
+        text: `${this.name} ${id} fails on ${event.type}: ${message}`,
+        value,
+        takes: [],
+        hasThrown: true,
+      };
     }
   }
 
@@ -165,33 +151,38 @@ export class MachineType {
     before: ActorState,
     child: string,
     since: number,
-    result: { readonly output: Json } | { readonly error: Json },
+    result: PromiseResult,
     now: Moment,
   ): ActorStep | null {
     const { [child]: found, ...invoked } = before.invoked ?? {};
     if (found?.since !== since) return null;
-    const event =
-      'output' in result
-        ? { type: `xstate.done.actor.${child}`, output: result.output, actorId: child }
-        : { type: `xstate.error.actor.${child}`, error: result.error, actorId: child };
-    return this.#internal(id, compact({ ...before, invoked }), event, now);
+    return this.#internal(id, compact({ ...before, invoked }), endOfPromise(child, result), now);
   }
 
-  /** The names of the actions that an event leads to at first. Those without a name are left out. */
-  actionsFor(before: ActorState | null, event: ActorEvent): readonly string[] {
-    const snapshot = before === null ? this.#steps.start({ id: '' }).snapshot : this.#snapshotOf(before);
-    const transitions = this.machine.getTransitionData(snapshot as never, event);
-    return transitions.flatMap(({ actions }) =>
-      (actions as readonly unknown[]).flatMap((action) => {
-        const name = typeof action === 'string' ? action : (action as { readonly type?: unknown }).type;
-        return typeof name === 'string' && !name.startsWith('xstate.') ? [name] : [];
-      }),
-    );
+  /** Ends an actor with the status `error`. It keeps its value and its context. */
+  fail(before: ActorState | null, output: string): ActorStep {
+    const { value = {}, context = {} } = before ?? {};
+    const state = compact({ value, context, status: 'error', version: this.version || undefined, output });
+    return { state, emitted: [], sent: [], actions: [] };
+  }
+
+  /** The state in which a new actor gets its first event. @throws what the machine throws */
+  initialState(id: string): ActorState {
+    return this.#finish(this.#steps.start({ id }), null, { index: 0, nowMs: 0 }).state;
+  }
+
+  /** The active states for a state value; none for a value that the machine does not have. */
+  nodesOf(value: Json): readonly AnyStateNode[] {
+    try {
+      return this.snapshotOf({ value, context: {}, status: 'active' })._nodes;
+    } catch {
+      return [];
+    }
   }
 
   /** The types of events that an actor takes in its state, although a guard may refuse some. */
   takes(state: ActorState): readonly string[] {
-    return state.status === 'active' ? takenBy(this.#snapshotOf(state)) : [];
+    return state.status === 'active' ? takenBy(this.snapshotOf(state)) : [];
   }
 
   /** The implementation of a promise that an actor has invoked. */
@@ -202,20 +193,16 @@ export class MachineType {
   /** An event of the machine itself. It has no sender to whom an error could be reported, so the actor fails. */
   #internal(id: string, before: ActorState, event: EventObject, now: Moment): ActorStep {
     try {
-      return this.#finish(this.#steps.step(this.#snapshotOf(before), event), before, now);
+      return this.#finish(this.#steps.step(this.snapshotOf(before), event), before, now);
     } catch (error) {
       const { message } = error instanceof Error ? error : new Error(String(error));
-      const { timers: _timers, invoked: _invoked, ...rest } = before;
-      const output = `${this.name} ${id} has failed on ${event.type}: ${message}`;
-      return { state: { ...rest, status: 'error', output }, emitted: [], sent: [], actions: [] };
+      return this.fail(before, `${this.name} ${id} has failed on ${event.type}: ${message}`);
     }
   }
 
   #refusal(id: string, snapshot: AnyMachineSnapshot, { type }: ActorEvent): Refusal {
     const { value, status } = snapshot as { readonly value: Json; readonly status: string };
     const takes = status === 'active' ? takenBy(snapshot) : [];
-    const { output } = snapshot as { readonly output?: unknown };
-    if (status === 'error') return { text: String(output), value, takes: [] };
     const where = status === 'active' ? stateText(value) : status;
     const why = takes.includes(type)
       ? `a condition refuses this ${type}`
@@ -226,7 +213,7 @@ export class MachineType {
   }
 
   /** The snapshot for XState. Only actors with open promises or a history need more than a known one with their context. */
-  #snapshotOf({ value, context, status, output, history, invoked }: ActorState): AnyMachineSnapshot {
+  snapshotOf({ value, context, status, output, history, invoked }: ActorState): AnyMachineSnapshot {
     const key = typeof value === 'string' ? value : JSON.stringify(value);
     let resting = this.#resting.get(key);
     if (resting === undefined) {
@@ -265,7 +252,7 @@ export class MachineType {
           type === 'xstate.raise' || params.to === this.#steps.self ? null : (params.to as AnyActorRef).id;
         if (params.delay !== undefined) {
           const id = String(params.id ?? unusedId(`${event.type} ${now.index}`, timers));
-          const dueMs = now.nowMs + Number(params.delay);
+          const dueMs = now.nowMs + (this.standIns?.delayMs(Number(params.delay)) ?? Number(params.delay));
           timers[id] = { dueMs, event, ...(to === null ? {} : { to }) };
         } else if (to !== null) sent.push({ to, event });
       } else if (type === 'xstate.spawnChild') {
@@ -273,7 +260,7 @@ export class MachineType {
         const input =
           params.input === undefined ? {} : { input: toPlain(params.input, `the input of ${id}`) };
         invoked[id] = { src: String(src), since: now.index, ...input };
-      } else if (!type.startsWith('xstate.')) own.push(action);
+      } else if (!type.startsWith('xstate.') && this.standIns === null) own.push(action);
     }
     const { value, context, status, output, children, historyValue } = snapshot as WithInternals;
     for (const id of Object.keys(invoked)) if (children[id] === undefined) delete invoked[id];
@@ -295,7 +282,14 @@ export class MachineType {
   }
 }
 
-/** What a failed promise has said. */
+/** The event by which XState tells an actor that its promise has ended. */
+export function endOfPromise(child: string, result: PromiseResult): ActorEvent {
+  return 'output' in result
+    ? { type: `xstate.done.actor.${child}`, output: result.output, actorId: child }
+    : { type: `xstate.error.actor.${child}`, error: result.error, actorId: child };
+}
+
+/** The message of a failed promise. */
 function reasonOf(error: unknown): string {
   return String((error as { readonly message?: unknown } | null)?.message ?? error);
 }

@@ -1,19 +1,12 @@
-import { lengthOf } from '../../machines/json.ts';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
-import type { LoggedOperation } from '../../machines/operations.ts';
 import { emit, listen } from './cell.ts';
 import { ClusterIdentity, identityOf } from './cluster-identity.ts';
-import { Duties } from './duties.ts';
-import { type Notice, strangerNotice } from './notices.ts';
+import { runMachines } from './machine-runner.ts';
+import { strangerNotice } from './notices.ts';
 import type { Ports } from './ports.ts';
 import { RaftReplica } from './raft-replica.ts';
 import type { Memory, NodeOptions, Replica, ReplicaOptions, Streams } from './replica.ts';
 import { StoreReplica } from './store-replica.ts';
-
-/** The space of an operation around its content. */
-const ENTRY_BYTES = 100;
-/** When the log has not taken a declaration within this time, the node sends it again. */
-const DECLARE_MS = 2000;
 
 /**
  * A node as a member of its cluster: its replica, and the identity that its messages carry. Requests of clients come
@@ -23,7 +16,6 @@ export class Member {
   readonly replica: RaftReplica | StoreReplica;
   readonly #identity: ClusterIdentity;
   readonly #streams: Streams;
-  readonly #duties: Duties | null;
   /** The sender of the latest message from another cluster. */
   #stranger: string | null = null;
 
@@ -57,10 +49,10 @@ export class Member {
     this.replica = new ReplicaOfWorkload(id, ids, { ...ports, disk, wire }, replicaOptions, streams);
     this.#identity = identity;
     this.#streams = streams;
-    this.#duties = this.#dutiesOf(id, ports, options);
+    if (this.replica instanceof RaftReplica && options.machines?.size)
+      runMachines(id, this.replica, ports, streams);
     listen(streams.applied, ({ index, entries }) => {
       const [first] = entries;
-      if (entries.length === 0) this.#restoreDuties();
       if (index === entries.length && first?.origin === null) identity.complete(first.number);
     });
   }
@@ -68,52 +60,12 @@ export class Member {
   /** Starts the replica. Its streams must have their listeners. */
   start(): void {
     this.replica.start();
-    this.#restoreDuties();
   }
 
   /** Takes messages of other nodes, except those of another cluster. */
   deliver(messages: readonly NodeMessage[]): void {
     const replica: Replica = this.replica;
     replica.deliver(messages.filter((message) => this.#isOfCluster(message)));
-  }
-
-  #dutiesOf(
-    id: string,
-    { timers, wallMs, nowMs }: Omit<Ports, 'disk'>,
-    { machines }: NodeOptions,
-  ): Duties | null {
-    const { replica } = this;
-    if (!(replica instanceof RaftReplica) || machines === undefined || machines.size === 0) return null;
-    const submit = (op: LoggedOperation) => {
-      const request = { client: '', msgId: null, op, bytes: lengthOf(op) + ENTRY_BYTES };
-      // Nobody waits for the outcome.
-      replica.requests.submit([{ ...request, reader: 0, sinceMs: nowMs(), minIndex: 0 }], nowMs());
-      replica.endTurn();
-    };
-    const duties = new Duties({
-      timers,
-      wallMs,
-      submit,
-      warn: (text) => emit<Notice>(this.#streams.notices, { kind: 'failed action', text }),
-    });
-    replica.registers.actors.onActed = (acted) => duties.follow(acted);
-    const declare = () => {
-      const op = replica.registers.versions.declarationOf(id);
-      if (op === null) return;
-      submit(op);
-      timers.set('declare', DECLARE_MS, declare);
-    };
-    listen(this.#streams.leaderChanges, ({ leader, node }) => {
-      duties.changeLeader(leader === node);
-      if (leader !== null) timers.set('declare', 0, declare);
-    });
-    return duties;
-  }
-
-  #restoreDuties(): void {
-    if (this.#duties !== null && this.replica instanceof RaftReplica) {
-      this.#duties.restore(this.replica.registers.waitingActors());
-    }
   }
 
   #isOfCluster(message: NodeMessage): boolean {

@@ -6,7 +6,13 @@ import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts
 
 /** A message for the operator, which becomes a log line. */
 export type Notice = {
-  readonly kind: 'log lost' | 'log restored' | 'impossible message' | 'foreign message' | 'failed action';
+  readonly kind:
+    | 'log lost'
+    | 'log restored'
+    | 'impossible message'
+    | 'foreign message'
+    | 'failed action'
+    | 'disagreement';
   readonly text: string;
 };
 

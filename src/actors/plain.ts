@@ -61,6 +61,17 @@ export function stateText(value: unknown): string {
     .join(', ');
 }
 
+/** A deep copy of JSON data. */
+export function copyOf<const T>(value: T): T {
+  return JSON.parse(JSON.stringify(value)) as T;
+}
+
+/** A value as JSON for a message, with at most `length` characters. */
+export function excerpt(value: unknown, length = 300): string {
+  const text = JSON.stringify(value) ?? 'nothing';
+  return text.length <= length ? text : `${text.slice(0, length - 3)}...`;
+}
+
 function article(noun: string): string {
   return `${/^[aeiou]/i.test(noun) ? 'an' : 'a'} ${noun}`;
 }

@@ -14,15 +14,18 @@ import { membersReply } from '../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Checkpoint, Membership, StateItem } from '../../machines/raft/types.ts';
 import type { Result } from '../../machines/requests/events.ts';
+import type { ActorState } from './actor-state.ts';
 import type { ActorStore, ActorType, Stored } from './actor-type.ts';
+import { Audit } from './audit.ts';
 import type { CellStep } from './cell.ts';
 import { KeyRegisters } from './key-registers.ts';
-import { ACTOR, MachineActors } from './machine-actors.ts';
-import type { ActorState, MachineType } from './machine-type.ts';
+import { ACTOR, MachineActors, partsOf } from './machine-actors.ts';
+import type { MachineType } from './machine-type.ts';
 import { MachineVersions } from './machine-versions.ts';
 import { Origins } from './origins.ts';
 import type { StateChange } from './ports.ts';
 import { Repeats } from './repeats.ts';
+import { Trail } from './trail.ts';
 
 /** Prefixes of items of the replicated state: origins by their node, and named requests by the name of their series. */
 const ORIGIN = 'origin/';
@@ -50,6 +53,13 @@ export class Registers {
   #repeats = new Repeats();
   readonly versions: MachineVersions;
   readonly actors: MachineActors;
+  readonly audit: Audit;
+  /** The term of the last entry applied; 0 before the first one of this process. */
+  appliedTerm = 0;
+  /** Called before the first entry of each term is applied. */
+  onTerm: ((term: number) => void) | null = null;
+  /** Called when a checkpoint has replaced the state. */
+  onRestore: (() => void) | null = null;
   /** Called with each change of a key or an actor. */
   onChange: ((change: RegisterChange) => void) | null = null;
   /** The types of actors, by the types of their operations. */
@@ -75,8 +85,14 @@ export class Registers {
       get: (name) => this.#stored.get(name),
       set: (name, stored, emitted) => this.#set(name, stored, emitted),
     };
-    this.actors = new MachineActors(this.versions, store);
-    const all: readonly ActorType[] = [new KeyRegisters(store, steps), this.actors];
+    this.actors = new MachineActors(this.versions, store, steps);
+    this.audit = new Audit(this.actors);
+    const trail = new Trail(store);
+    this.actors.onApplied = (applied) => {
+      this.audit.record(applied);
+      trail.record(applied);
+    };
+    const all: readonly ActorType[] = [new KeyRegisters(store, steps), this.actors, this.audit, trail];
     this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
   }
 
@@ -105,7 +121,11 @@ export class Registers {
       appliedIndex: this.#appliedIndex,
     }));
     const results: Result[] = [];
-    for (const { op, origin, number } of entries) {
+    for (const { op, origin, number, term } of entries) {
+      if (term !== this.appliedTerm) {
+        this.appliedTerm = term;
+        this.onTerm?.(term);
+      }
       this.#appliedIndex += 1;
       if (op?.type === 'members') {
         this.#membership = op.membership;
@@ -195,6 +215,7 @@ export class Registers {
       else this.#stored.set(name, value as unknown as Stored);
     }
     this.#repeats.restore(repeats);
+    this.onRestore?.();
   }
 
   /** The actors that wait for a timer or a promise. */
@@ -207,9 +228,9 @@ export class Registers {
       if (!name.startsWith(ACTOR)) continue;
       const state = value as unknown as ActorState;
       if (state.timers === undefined && state.invoked === undefined) continue;
-      const [actor = '', ...id] = name.slice(ACTOR.length).split('/');
+      const [actor, id] = partsOf(name.slice(ACTOR.length));
       const type = this.versions.find(actor);
-      if (type !== null) yield { type, id: id.join('/'), state };
+      if (type !== null) yield { type, id, state };
     }
   }
 
@@ -234,7 +255,7 @@ export class Registers {
     const result = this.#repeats.apply(op.once, JSON.stringify(request), index, apply);
     const { outcome } = result;
     if (op.type !== 'send' || outcome.type !== 'send_ok' || outcome.actor.context !== null) return result;
-    // A repetition: only the index and what was emitted are those of the first time.
+    // A repetition for a large actor: only the index and what was emitted are those of the first time.
     const actor = this.actors.look({ type: 'look', actor: op.actor, id: op.id }).actor ?? outcome.actor;
     return { ...result, outcome: { ...outcome, actor } };
   }

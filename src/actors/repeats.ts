@@ -1,4 +1,4 @@
-import type { Json } from '../../machines/json.ts';
+import { type Json, lengthOf } from '../../machines/json.ts';
 import { type ActorView, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
 import { hash } from './cluster-identity.ts';
 
@@ -16,6 +16,9 @@ type Series = {
 const MAX_SERIES = 1_000_000;
 /** How many results of one series are remembered, if the application does not say which it needs no more. */
 const MAX_NUMBERS = 10_000;
+/** A result includes the state of its actor up to this length as JSON, for so many results of a series. */
+export const REPEATED_STATE_LENGTH = 2048;
+const MAX_STATES = 1000;
 
 /**
  * The results of requests that applications may repeat (`once`). A repetition is not applied again, and gets the first
@@ -57,7 +60,7 @@ export class Repeats {
     // The client is asked to try again.
     if (outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable) return { index, outcome };
     series.index = index;
-    series.first.set(number, [index, remembered(outcome), check]);
+    series.first.set(number, [index, remembered(outcome, series.first.size), check]);
     if (series.first.size > MAX_NUMBERS)
       for (const oldest of series.first.keys()) {
         series.first.delete(oldest);
@@ -108,9 +111,12 @@ export class Repeats {
   }
 }
 
-/** An outcome without the state of an actor, which may be large. A repetition gets the present state. */
-function remembered(outcome: Outcome): Outcome {
-  return outcome.type === 'send_ok' ? { ...outcome, actor: FORGOTTEN } : outcome;
+/** An outcome without the state of its actor, if that is large. A repetition then gets the present state. */
+function remembered(outcome: Outcome, open: number): Outcome {
+  if (outcome.type !== 'send_ok') return outcome;
+  return open < MAX_STATES && lengthOf(outcome.actor) <= REPEATED_STATE_LENGTH
+    ? outcome
+    : { ...outcome, actor: FORGOTTEN };
 }
 
 const FORGOTTEN: ActorView = { value: null, context: null, status: 'active' };

@@ -29,7 +29,7 @@ export async function openLiveView(
   more: ViewOptions = {},
 ): Promise<LiveView> {
   const feed = new Feed(header);
-  const server = await startServer({ feed, page: () => readPage(header.ran === 'actors'), port, ...more });
+  const server = await startServer({ feed, page: () => readPage(hasOwnCharts(header)), port, ...more });
   return {
     url: server.url,
     feed,
@@ -60,3 +60,8 @@ export function pageWith(feed: Feed): string {
 export { findNodes } from './cluster.ts';
 export { Feed } from './feed.ts';
 export { takeMessages } from './sockets.ts';
+
+/** Whether a run can contain machines of the user, which the page must draw itself. */
+function hasOwnCharts({ ran, command }: TraceHeader): boolean {
+  return ran === 'actors' || ran === 'serve' || command.includes('--actors');
+}

@@ -9,7 +9,7 @@ const LAST = 2 ** 50;
  * heap.
  */
 export class DueQueue<T> {
-  readonly #heap: Due<T>[] = [];
+  #heap: Due<T>[] = [];
   #sequence = 0;
 
   get size(): number {
@@ -57,6 +57,12 @@ export class DueQueue<T> {
     }
     heap[place] = last;
     return first.item;
+  }
+
+  /** Removes all items but these. */
+  retain(isKept: (item: T) => boolean): void {
+    // A sorted list is a heap.
+    this.#heap = this.#heap.filter(({ item }) => isKept(item)).sort((a, b) => (isBefore(a, b) ? -1 : 1));
   }
 
   clear(): void {

@@ -182,6 +182,8 @@ function isLoggedOperation(value: unknown): boolean {
   if (value.type === 'forget') return isCount(value.through);
   if (value.type === 'declare')
     return isText(value.node) && isFields(value.machines) && isStorable(value.machines);
+  if (value.type === 'audit') return isListOf(value.digests, (pair) => isListOf(pair, isCount));
+  if (value.type === 'dispute') return isDispute(value);
   if (value.type === 'settle') return isActor(value) && isClock(value.nowMs) && isEnd(value.what);
   if (!isOptionalCount(value.ifIndex) || !(value.once === undefined || isOnce(value.once))) return false;
   if (value.type === 'send') return isActor(value) && isClock(value.nowMs) && isJsonEvent(value.event);
@@ -190,6 +192,12 @@ function isLoggedOperation(value: unknown): boolean {
     return isStorable(value.from) && isStorable(value.to) && isFlag(value.createIfNotExists);
   }
   return value.type === 'delete' || (value.type === 'write' && isStorable(value.value));
+}
+
+function isDispute({ node, index, event, names, changes }: Fields): boolean {
+  return (
+    isText(node) && isCount(index) && isText(event) && isListOf(names, isText) && isNullOr(changes, isText)
+  );
 }
 
 function isActor({ actor, id }: Fields): boolean {
@@ -221,6 +229,7 @@ function isOnce(value: unknown): boolean {
 
 function isUnloggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
+  if (value.type === 'trail') return isCount(value.from) && isCount(value.to) && isClock(value.nowMs);
   if (value.type === 'look') return isActor(value);
   return value.type === 'read' ? isStorable(value.key) : value.type === 'members' && isFlag(value.local);
 }
@@ -259,6 +268,7 @@ function isOutcome(value: unknown): boolean {
     case 'delete_ok':
     case 'settle_ok':
     case 'declare_ok':
+    case 'audit_ok':
     case 'forget_ok':
     case 'transfer_leadership_ok':
       return true;

@@ -1,9 +1,9 @@
 import { filter, map, type Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOutcome, JsonEvent } from '../../machines/operations.ts';
+import type { ActorState } from '../actors/actor-state.ts';
 import { DeterminismCheck } from '../actors/determinism.ts';
 import { ACTOR, viewOf } from '../actors/machine-actors.ts';
-import type { ActorState } from '../actors/machine-type.ts';
 import type { RegisterChange, Registers } from '../actors/registers.ts';
 import { atAnotherTime } from '../host/clock.ts';
 import { KeyIndex } from './key-index.ts';

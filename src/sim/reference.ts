@@ -52,7 +52,7 @@ export class Reference {
       committed: this.length,
     }));
     let held = 0n;
-    for (const [key, value] of values) held ^= hashOf(key, value);
+    for (const [key, value] of values) if (key.startsWith('key/')) held ^= hashOf(key, value);
     invariant(held === digest, 'the state at an index is the result of the committed log', () => ({
       node,
       index,
@@ -99,8 +99,8 @@ class ReferenceState {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
     if (op.type === 'forget') return this.#named.clear();
-    if (op.type === 'send' || op.type === 'settle' || op.type === 'declare')
-      throw new Error('the reference knows keys only');
+    // The checkers of their workloads judge all other actors.
+    if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
     const key = `key/${canonical(op.key)}`;
     const [written, value] = this.values.get(key) ?? [0, undefined];
     if (op.type === 'cas') {

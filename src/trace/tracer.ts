@@ -1,4 +1,5 @@
 import type { CellStep } from '../actors/cell.ts';
+import { definitionOf } from '../charts/model.ts';
 import { bounded, boundedFields } from './bound.ts';
 import type {
   ClusterRecord,
@@ -29,6 +30,8 @@ export class Tracer {
   readonly #nowMs: () => number;
   /** The actors whose whole context was recorded. Their later records contain only the changes. */
   readonly #known = new Set<string>();
+  /** The user's machines whose definitions were recorded. */
+  readonly #defined = new Set<object>();
   #nextId = 1;
 
   /** @param nowMs milliseconds since the run began, virtual or real */
@@ -38,7 +41,11 @@ export class Tracer {
   }
 
   /** Records that an actor of `node` has handled an event. */
-  step(node: string, { cell, chart, event, before, snapshot, effects }: CellStep): void {
+  step(node: string, { cell, chart, machine, event, before, snapshot, effects }: CellStep): void {
+    if (machine !== undefined && !this.#defined.has(machine)) {
+      this.#defined.add(machine);
+      this.chart(chart, JSON.stringify(definitionOf(machine)));
+    }
     const { value, context, status } = snapshot as Snapshot;
     const name = `${node} ${cell}`;
     const known = this.#known.has(name) ? (before as Snapshot | null) : null;

@@ -51,6 +51,23 @@ describe('the check of determinism', () => {
     expect(fault).toContain(`The actions are ${action}.`);
   });
 
+  it('refuses such an event each time', () => {
+    const check = new DeterminismCheck(atAnotherTime);
+    const type = new MachineType('careless', careless);
+    for (let i = 0; i < 5; i += 1) expect(check.faultOf(type, 'x', null, { type: 'ROLL' })).not.toBeNull();
+  });
+
+  it('does not change an actor whose action modifies the context in place', () => {
+    const machine = careless.provide({
+      actions: { store: assign(({ context }) => Object.assign(context, { value: 1 })) },
+    });
+    const state = { value: {}, context: { value: 0 }, status: 'active' } as const;
+    new DeterminismCheck(atAnotherTime).faultOf(new MachineType('careless', machine), 'x', state, {
+      type: 'STORE',
+    });
+    expect(state.context).toEqual({ value: 0 });
+  });
+
   it('accepts machines that depend on their events only', () => {
     const check = new DeterminismCheck(atAnotherTime);
     const type = new MachineType('careless', careless);

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type AnyActorRef, type AnyStateMachine, createActor } from 'xstate';
-import { type ActorState, type ActorStep, MachineType, type Refusal } from '../../src/actors/machine-type.ts';
+import type { ActorState, ActorStep, Refusal } from '../../src/actors/actor-state.ts';
+import { MachineType } from '../../src/actors/machine-type.ts';
 import { randomMachine } from '../accelerate/random-machine.ts';
 import { Tape } from '../accelerate/tape.ts';
 import type { Trial } from '../accelerate/trial.ts';

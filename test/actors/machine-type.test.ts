@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { cancel, fromCallback, fromPromise, sendTo, setup } from 'xstate';
 import { order } from '../../examples/order.ts';
-import { type ActorState, type ActorStep, MachineType, type Refusal } from '../../src/actors/machine-type.ts';
+import type { ActorState, ActorStep, Refusal } from '../../src/actors/actor-state.ts';
+import { MachineType } from '../../src/actors/machine-type.ts';
 
 const type = new MachineType('order', order);
 const at = (index: number, nowMs = 0) => ({ index, nowMs });

@@ -66,7 +66,7 @@ export const FOLDERS: readonly Folder[] = [
     packages: ['*', 'node:'],
   },
   // Uses no modules of Node, because browsers read traces, too. It needs one type of `src/actors/`.
-  { path: 'src/trace/', folders: ['machines/', 'src/actors/cell.ts'], packages: [] },
+  { path: 'src/trace/', folders: ['machines/', 'src/actors/cell.ts', 'src/charts/model.ts'], packages: [] },
   // A random generator, queues and counts, which several folders share.
   { path: 'src/kit/', folders: ['machines/'], packages: [] },
   // Creates pages and pictures, also in browsers.

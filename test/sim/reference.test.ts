@@ -62,6 +62,8 @@ describe('the reference and the registers', () => {
     for (const entry of entries) reference.apply(entry);
     expect(registers.serve('x').value).toBe(value ?? null);
     reference.checkState('n1', entries.length, registers.entries());
-    expect(() => reference.checkState('n1', entries.length, new Map([['"x"', 99]]))).toThrow(/the state at/);
+    expect(() => reference.checkState('n1', entries.length, new Map([['key/"x"', 99]]))).toThrow(
+      /the state at/,
+    );
   });
 });

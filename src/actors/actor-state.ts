@@ -1,0 +1,66 @@
+import type { Json } from '../../machines/json.ts';
+import type { MachineAction } from './detached-machine.ts';
+
+/** An event for an actor, as JSON. */
+export type ActorEvent = { readonly type: string; readonly [name: string]: Json };
+
+/** A delayed event. It comes once, when the wall clock of the leader has reached `dueMs`. */
+export type Timer = {
+  readonly dueMs: number;
+  readonly event: ActorEvent;
+  /** The actor that gets it; left out for the actor itself. */
+  readonly to?: string;
+};
+/** A promise that the leader runs. */
+export type Invoked = {
+  readonly src: string;
+  readonly input?: Json;
+  /** The index of the log at which it began. It tells two runs of the same `invoke` apart. */
+  readonly since: number;
+};
+
+/** An actor between its events: plain data, which nodes keep in memory and on disk. */
+export type ActorState = {
+  readonly value: Json;
+  readonly context: Json;
+  readonly status: 'active' | 'done' | 'error' | 'stopped';
+  /** The version of the machine that it comes from; left out for machines without a version. */
+  readonly version?: string;
+  readonly output?: Json;
+  /** The ids of the states that a history state returns to. */
+  readonly history?: { readonly [id: string]: readonly string[] };
+  readonly timers?: { readonly [id: string]: Timer };
+  readonly invoked?: { readonly [id: string]: Invoked };
+};
+
+/** Where and when an event is applied. */
+export type Moment = {
+  readonly index: number;
+  /** The wall clock of the node that took the event. */
+  readonly nowMs: number;
+};
+
+/** What an event has led to. */
+export type ActorStep = {
+  readonly state: ActorState;
+  readonly emitted: readonly ActorEvent[];
+  /** Events for other actors, by their names `type/id`. */
+  readonly sent: readonly { readonly to: string; readonly event: ActorEvent }[];
+  /** The machine's own actions, which change nothing in its state. */
+  readonly actions: readonly MachineAction[];
+};
+
+/** An event that an actor does not take. Nothing has changed. */
+export type Refusal = {
+  readonly text: string;
+  readonly value: Json;
+  readonly takes: readonly string[];
+  /** The machine has thrown an error. */
+  readonly hasThrown?: true;
+};
+
+/** How a promise has ended. */
+export type PromiseResult = { readonly output: Json } | { readonly error: Json };
+
+/** An actor after an entry of the log: its name `type/id`, its state, and what it has emitted. */
+export type ActorChange = readonly [name: string, state: ActorState, emitted: readonly ActorEvent[]];

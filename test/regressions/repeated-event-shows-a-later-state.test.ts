@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest';
+import { assign, createMachine } from 'xstate';
+import { MachineCluster } from '../actors/machine-cluster.ts';
+
+/**
+ * The cluster did not remember the state in the answer to an event. A client that repeated its event got the present
+ * state: for a lease, the token of the next holder.
+ */
+it('a repeated event gets its first answer', async () => {
+  const machine = createMachine({
+    context: { token: 0 },
+    on: { NEXT: { actions: assign({ token: ({ context }) => context.token + 1 }) } },
+  });
+  const cluster = new MachineCluster(['n1'], () => machine);
+  await cluster.run();
+  const once = { series: 'ann', number: 0, floor: 0 };
+  const first = await cluster.send('a', { type: 'NEXT' }, once);
+  expect(await cluster.send('a', { type: 'NEXT' })).toMatchObject({ context: { token: 2 } });
+  expect(await cluster.send('a', { type: 'NEXT' }, once)).toEqual(first);
+});
