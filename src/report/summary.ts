@@ -28,7 +28,7 @@ export type Summary = {
   readonly majorityShare: number | null;
   readonly messages: {
     readonly total: number;
-    /** The number of messages during the load for each served operation. */
+    /** The number of messages during the load for each served operation, unless the workload counts otherwise. */
     readonly perOperation: number | null;
     readonly lost: number;
     readonly byType: { readonly [type: string]: number };
@@ -98,7 +98,7 @@ export function summaryOf(source: RunSource): Summary {
     majorityShare: leaderships.length === 0 ? null : majorityShare(nodes, faults, cuts, load),
     messages: {
       total: sum(counts.values(), (some) => sum(some)),
-      perOperation: served === 0 ? null : inLoad / served,
+      perOperation: source.judgement.messagesPerOperation ?? (served === 0 ? null : inLoad / served),
       lost: lostMessages,
       byType: Object.fromEntries([...counts].map(([type, some]) => [type, sum(some)]).sort()),
     },

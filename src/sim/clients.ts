@@ -91,13 +91,14 @@ export class Clients {
   /** Repeats each final call of a node until the node serves it. */
   finish(node: string, done: () => void): void {
     const process = this.#newProcess();
-    const calls = this.#drawn.finalCalls(node);
-    const next = (place: number) => {
-      const call = calls[place];
+    const calls = this.#drawn.finalCalls(node)[Symbol.iterator]();
+    const next = (call: Call | undefined) => {
       if (call === undefined) return done();
-      this.#perform(`c-${node}`, -1, process, call, (outcome) => next(isServed(outcome) ? place + 1 : place));
+      this.#perform(`c-${node}`, -1, process, call, (outcome) =>
+        next(isServed(outcome) ? calls.next().value : call),
+      );
     };
-    next(0);
+    next(calls.next().value);
   }
 
   record(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {

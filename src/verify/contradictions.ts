@@ -14,10 +14,16 @@ export type Contradiction = {
   readonly title: string;
   /** A full description for people, on several lines. */
   readonly text: string;
-  /** In the order of their invocations. */
+  /** In the order of their invocations, or in that of `cycle`. */
   readonly operations: readonly Operation[];
   /** The operations that are impossible after the others; empty if it is none in particular. */
   readonly culprits: readonly Operation[];
+  /** The name of the anomaly, if it has one. */
+  readonly type?: string;
+  /** For each operation, the part of it that matters here. Semicolons separate the steps of a transaction. */
+  readonly labels?: readonly string[];
+  /** For each operation, why it must precede the next one. The last one must precede the first. */
+  readonly cycle?: readonly { readonly kind: string; readonly reason: string }[];
 };
 
 /** The most contradictions of each kind. */

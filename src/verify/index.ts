@@ -1,7 +1,7 @@
 /**
  * Checkers for histories (`actorum/verify`). They read the operations of clients with their replies, and decide
- * whether registers are linearizable and sessions keep their guarantees. They share no code with the system that they
- * check.
+ * whether registers are linearizable and sessions keep their guarantees. Others check transactions, logs, sets,
+ * counters and ids. They share no code with the system that they check.
  *
  * @example
  * const events = parseHistory(readFileSync('history.jsonl', 'utf8'), 'history.jsonl');
@@ -10,17 +10,22 @@
  */
 export type { Contradiction } from './contradictions.ts';
 export { contradictionsIn, lossesIn } from './contradictions.ts';
+export type { CounterResult } from './counter.ts';
+export { checkCounter } from './counter.ts';
 export type { Violation } from './explanation.ts';
 export type { EventType, HistoryEvent, Json } from './history.ts';
 export { HistoryError, isServed, KEY_DOES_NOT_EXIST, PRECONDITION_FAILED } from './history.ts';
 export type { IndexViolation, IndicesResult } from './indices.ts';
 export { checkIndices } from './indices.ts';
+export type { KafkaResult, Offsets, Polled } from './kafka.ts';
+export { checkKafka } from './kafka.ts';
 export type { KeyResult, LinearizabilityOptions, LinearizabilityResult } from './linearizability.ts';
 export { checkLinearizability, linearizableEvents } from './linearizability.ts';
 export type { Circumstances, LossReason } from './losses.ts';
 export type { Operation } from './operations.ts';
 export { operations } from './operations.ts';
 export { parseHistory } from './parse.ts';
+export type { CheckResult, Problem } from './problems.ts';
 export type { Verdict } from './search.ts';
 export type {
   Guarantee,
@@ -30,5 +35,14 @@ export type {
   SessionViolation,
 } from './sessions.ts';
 export { checkSessions, GUARANTEES } from './sessions.ts';
+export type { SetResult } from './set.ts';
+export { checkSet } from './set.ts';
 export type { SurvivalOptions, SurvivalResult } from './survival.ts';
 export { checkSurvival } from './survival.ts';
+export type { TransactionsOptions, TransactionsResult } from './transactions/check.ts';
+export { checkTransactions } from './transactions/check.ts';
+export type { ConsistencyModel } from './transactions/models.ts';
+export { CONSISTENCY_MODELS } from './transactions/models.ts';
+export type { MicroOperation } from './transactions/transaction.ts';
+export type { UniqueIdsResult } from './unique-ids.ts';
+export { checkUniqueIds } from './unique-ids.ts';

@@ -13,6 +13,11 @@ export function spelling(value: Json): string {
   return `{${members.join(',')}}`;
 }
 
+/** A key for maps that is the same for equal values. Numbers, the usual case, need no text. */
+export function identity(value: Json): number | string {
+  return typeof value === 'number' ? value : spelling(value);
+}
+
 const SHOWN_LENGTH = 80;
 
 /** A value for people: on one line, and cut when it is long. */

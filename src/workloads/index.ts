@@ -1,10 +1,31 @@
+import { broadcast } from './broadcast.ts';
+import { gCounter, pnCounter } from './counters.ts';
+import { echo } from './echo.ts';
+import { gSet } from './g-set.ts';
+import { kafka } from './kafka.ts';
 import { linKv } from './lin-kv.ts';
 import { lwwKv } from './lww-kv.ts';
 import { rywKv } from './ryw-kv.ts';
+import { txnListAppend, txnRwRegister } from './transactions.ts';
+import { uniqueIds } from './unique-ids.ts';
 import type { Workload } from './workload.ts';
 
 /** All workloads. One with several modes has an entry for each. */
-export const WORKLOADS: readonly Workload[] = [linKv, rywKv, lwwKv('lww'), lwwKv('vv')];
+export const WORKLOADS: readonly Workload[] = [
+  echo,
+  uniqueIds,
+  broadcast,
+  gSet,
+  gCounter,
+  pnCounter,
+  kafka,
+  txnListAppend,
+  txnRwRegister,
+  linKv,
+  rywKv,
+  lwwKv('lww'),
+  lwwKv('vv'),
+];
 
 /** The names of all workloads, without duplicates. */
 export const WORKLOAD_NAMES: readonly string[] = [...new Set(WORKLOADS.map(({ name }) => name))];

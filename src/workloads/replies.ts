@@ -18,6 +18,10 @@ export const anything: FieldRule = () => undefined;
 /** A log index, or a count. */
 export const index: FieldRule = (value) =>
   Number.isSafeInteger(value) && (value as number) >= 0 ? undefined : 'an integer from 0 on';
+export const integer: FieldRule = (value) =>
+  Number.isSafeInteger(value) ? undefined : 'an integer below 2^53';
+/** Maelstrom takes null for an empty list, which is how Go writes one. */
+export const list: FieldRule = (value) => (value === null || Array.isArray(value) ? undefined : 'a list');
 const names: FieldRule = (value) =>
   Array.isArray(value) && value.every((name) => typeof name === 'string') ? undefined : 'a list of names';
 
@@ -32,6 +36,7 @@ const MEMBERS = { ...MEMBERSHIP, leader: anything, index, match: anything };
 const COMMON: ReplyShapes = {
   init: [{ type: 'init_ok', fields: {} }],
   echo: [{ type: 'echo_ok', fields: { echo: anything } }],
+  topology: [{ type: 'topology_ok', fields: {} }],
   inject: [{ type: 'inject_ok', fields: {} }],
   members: [
     { type: 'members_ok', fields: MEMBERS },

@@ -1,6 +1,7 @@
 import type { Dice } from '../kit/dice.ts';
-import type { Circumstances, Contradiction, HistoryEvent } from '../verify/index.ts';
+import type { Circumstances, ConsistencyModel, Contradiction, HistoryEvent } from '../verify/index.ts';
 import type { ReplyBody, ReplyShapes } from './replies.ts';
+import type { Topology } from './topologies.ts';
 
 /**
  * A workload: what clients request, what the replies mean, and how the history is checked. Each has its own file. Tests
@@ -18,12 +19,33 @@ export type Workload = {
   readonly needs: 'majority' | 'one';
   /** At the end, a test waits until all nodes give the same answers to the final calls. */
   readonly nodesMustAgree?: boolean;
+  /** The nodes are eventually consistent: they get time without faults and requests before the final calls. */
+  readonly settles?: boolean;
+  /** How long a client of real processes waits for a reply (default: 1 s, or ten times the latency). */
+  readonly timeoutMs?: number;
+  /**
+   * Maelstrom's rule for real processes: a run is invalid if no operation of some kind succeeds. A malformed reply is
+   * then no failure by itself; its operation just does not succeed.
+   */
+  readonly eachKindMustSucceed?: boolean;
+  /** The settings that have an effect on this workload. */
+  readonly settings?: readonly (keyof Settings)[];
+  /** A request that a node gets after each `init`, before those of clients. */
+  setup?(nodes: readonly string[], settings?: Settings): Request;
   /** The kinds of operations and how often clients choose each, as weights. */
   readonly mix: Mix;
   /** The clients of one run. */
   clients(options: ClientsOptions): Clients;
   /** Checks a whole history. */
   judge(history: readonly HistoryEvent[], context: JudgeContext): Judgement;
+};
+
+/** Maelstrom's options for single workloads. An absent one has Maelstrom's default. */
+export type Settings = {
+  readonly topology?: Topology | undefined;
+  readonly maxTxnLength?: number | undefined;
+  readonly maxWritesPerKey?: number | undefined;
+  readonly consistencyModels?: readonly ConsistencyModel[] | undefined;
 };
 
 /** A requested operation, with the fields of the invocation in the history. */
@@ -50,12 +72,17 @@ export type Call = { readonly node: string; readonly operation: Operation; reado
 export type Clients = {
   /** The next operation of this client. */
   next(client: number): Call;
+  /** Whether the next operation of this client completes its last one, and so does not count towards the rate. */
+  continues?(client: number): boolean;
   /** The outcome of a call, according to its reply. The client remembers what it needs for its next calls. */
   ended(client: number, call: Call, reply: Reply): Outcome;
   /** A plain read or write of an additional client, always of the same key. Absent if there is no such operation. */
   single?(kind: 'read' | 'write', node: string): Call;
-  /** The calls that this node must answer at the end, when all faults have ended and every node runs. */
-  finalCalls(node: string): readonly Call[];
+  /**
+   * The calls that this node must answer at the end, when all faults have ended and every node runs. A call may depend
+   * on the reply to the one before it, so take each only after that one was served.
+   */
+  finalCalls(node: string): Iterable<Call>;
 };
 
 /** The event of a history that completes a call. */
@@ -78,6 +105,7 @@ export type ClientsOptions = {
   readonly mix?: Mix | undefined;
   /** How many keys are in use at a time (default: the workload's own number). */
   readonly keys?: number | undefined;
+  readonly settings?: Settings | undefined;
 };
 
 export type Mix = { readonly [kind: string]: number };
@@ -87,6 +115,9 @@ export type JudgeContext = {
   readonly isCancelled: () => boolean;
   /** Wrong clocks and cut links, which can explain lost writes. */
   readonly circumstances: Circumstances;
+  readonly settings?: Settings | undefined;
+  /** The number of messages between nodes, and between nodes and services, in the whole run. */
+  readonly messages?: number;
 };
 
 export type Validity = true | false | 'unknown';
@@ -104,6 +135,8 @@ export type Judgement = {
   readonly notes?: readonly string[];
   /** Additional figures of this workload, each with a name and a text. */
   readonly figures: readonly Figure[];
+  /** Replaces the usual figure, which counts only the time of the load and the served operations. */
+  readonly messagesPerOperation?: number | undefined;
   /** All results of the checkers, for `results.json`. */
   readonly details: { readonly [name: string]: unknown };
 };

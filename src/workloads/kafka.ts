@@ -1,0 +1,168 @@
+import { counted } from '../page/numbers.ts';
+import { checkKafka, type Offsets, type Polled } from '../verify/index.ts';
+import { KeyPool } from './key-pool.ts';
+import { judgementOf, MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy } from './maelstrom.ts';
+import { type FieldRule, integer, isObject } from './replies.ts';
+import {
+  type Call,
+  type Clients,
+  type ClientsOptions,
+  draw,
+  type Outcome,
+  type Reply,
+  type Workload,
+} from './workload.ts';
+
+const isEntry = (entry: unknown): boolean =>
+  Array.isArray(entry) && entry.length === 2 && Number.isInteger(entry[0]);
+const msgs: FieldRule = (value) =>
+  isObject(value) &&
+  Object.values(value).every((some) => some === null || (Array.isArray(some) && some.every(isEntry)))
+    ? undefined
+    : 'an object of keys, each with a list of [offset, message]';
+const offsets: FieldRule = (value) =>
+  isObject(value) && Object.values(value).every(Number.isInteger)
+    ? undefined
+    : 'an object of keys, each with an integer';
+
+/** Maelstrom's `kafka`. */
+export const kafka: Workload = {
+  ...MAELSTROM_RULES,
+  name: 'kafka',
+  help: 'logs with offsets; no message may be lost, skipped, reordered or duplicated',
+  replies: {
+    send: [{ type: 'send_ok', fields: { offset: integer } }],
+    poll: [{ type: 'poll_ok', fields: { msgs } }],
+    commit_offsets: [{ type: 'commit_offsets_ok', fields: {} }],
+    list_committed_offsets: [{ type: 'list_committed_offsets_ok', fields: { offsets } }],
+  },
+  needs: 'majority',
+  settles: true,
+  settings: ['maxWritesPerKey'],
+  // Maelstrom assigns keys in 1 of 64 operations. Then most polls of a short run ask for nothing.
+  mix: { send: 47, poll: 47, assign: 6 },
+  clients: (options) => new KafkaClients(options),
+  judge(history, context) {
+    const result = checkKafka(history);
+    // In Maelstrom, a commit is a part of its poll.
+    const withoutCommits = history.filter(({ f }) => f !== 'commit_offsets');
+    return {
+      ...judgementOf(result, {
+        ok: `${counted(result.acknowledged, 'message')} in ${counted(result.keys, 'log')}, all polled in order`,
+        illegal: 'the logs are not consistent',
+        unknown: 'no send was acknowledged',
+      }),
+      messagesPerOperation: messagesPerOperation(withoutCommits, context),
+    };
+  },
+};
+
+/** The final polls of a node end after so many that brought no acknowledged message. Maelstrom makes about 50. */
+const MOST_EMPTY_POLLS = 50;
+/** The share of assignments that also take all keys with messages that no client has polled. */
+const CATCH_UP_SHARE = 1 / 3;
+
+type Consumer = {
+  /** The assigned keys, each with the offset to poll next. */
+  positions: Map<string, number>;
+  /** The offsets of the latest poll, until they are sent as a commit. */
+  uncommitted: Offsets | null;
+};
+
+/** Clients send to any key, and poll the keys that they have assigned to themselves. They commit what they polled. */
+class KafkaClients implements Clients {
+  readonly #options: ClientsOptions;
+  readonly #keys: KeyPool;
+  /** By the number of the client; for the final polls by the name of the node. */
+  readonly #consumers = new Map<number | string, Consumer>();
+  /** The acknowledged offsets of each key. */
+  readonly #sent = new Map<string, number[]>();
+  /** The highest acknowledged offset of each key, until a poll reaches it. */
+  readonly #unpolled = new Map<string, number>();
+
+  constructor(options: ClientsOptions) {
+    this.#options = options;
+    this.#keys = new KeyPool(options);
+  }
+
+  next(client: number): Call {
+    const { dice, mix = kafka.mix } = this.#options;
+    const node = nodeOf(client, this.#options);
+    const consumer = this.#consumer(client);
+    const { positions, uncommitted } = consumer;
+    consumer.uncommitted = null;
+    if (uncommitted !== null) return callWith(node, 'commit_offsets', uncommitted);
+    const kind = draw(mix, dice);
+    if (kind === 'poll') return callWith(node, 'poll', Object.fromEntries(positions));
+    if (kind === 'send') {
+      const [number, msg] = this.#keys.write();
+      const key = String(number);
+      return { node, operation: { f: 'send', key, value: msg }, request: { type: 'send', key, msg } };
+    }
+    const behind = dice.chance(CATCH_UP_SHARE) ? this.#unpolled.keys() : [];
+    const keys = [...new Set([String(this.#keys.read()), ...behind])];
+    // Maelstrom's client asks for the committed offsets, too, and begins at 0 whatever they are.
+    consumer.positions = new Map(keys.map((key) => [key, positions.get(key) ?? 0]));
+    const type = 'list_committed_offsets';
+    return { node, operation: { f: type, value: keys }, request: { type, keys } };
+  }
+
+  continues(client: number): boolean {
+    return this.#consumer(client).uncommitted !== null;
+  }
+
+  ended(client: number, { node, operation: { f, key, value } }: Call, reply: Reply): Outcome {
+    return outcomeBy(reply, f !== 'send' && f !== 'commit_offsets', (body) => {
+      if (f === 'send') {
+        this.#acknowledge(key as string, body.offset as number);
+        return [body.offset, value];
+      }
+      if (!f.endsWith('poll')) return body.offsets;
+      this.#advance(this.#consumer(f === 'poll' ? client : node), body.msgs as Polled);
+      return body.msgs;
+    });
+  }
+
+  /** Polls every key from its beginning to its last acknowledged message. */
+  *finalCalls(node: string): Iterable<Call> {
+    const { positions } = this.#consumer(node);
+    positions.clear();
+    let missing = Number.POSITIVE_INFINITY;
+    for (let emptyPolls = 0; emptyPolls < MOST_EMPTY_POLLS; ) {
+      const open = [...this.#sent].flatMap(([key, sent]) => {
+        const position = positions.get(key) ?? 0;
+        return sent.filter((offset) => offset >= position).map(() => [key, position] as const);
+      });
+      if (open.length === 0) return;
+      if (open.length >= missing) emptyPolls += 1;
+      missing = open.length;
+      yield callWith(node, 'poll', Object.fromEntries([...positions, ...open]), 'final_poll');
+    }
+  }
+
+  #acknowledge(key: string, offset: number): void {
+    if (!this.#sent.has(key)) this.#sent.set(key, []);
+    this.#sent.get(key)?.push(offset);
+    this.#unpolled.set(key, Math.max(offset, this.#unpolled.get(key) ?? offset));
+  }
+
+  #advance(consumer: Consumer, polled: Polled): void {
+    const reached = Object.entries(polled).flatMap(([key, entries]) =>
+      entries?.length ? [[key, entries.reduce((most, [offset]) => Math.max(most, offset), 0)] as const] : [],
+    );
+    for (const [key, offset] of reached) {
+      consumer.positions.set(key, Math.max(offset + 1, consumer.positions.get(key) ?? 0));
+      if (offset >= (this.#unpolled.get(key) ?? 0)) this.#unpolled.delete(key);
+    }
+    if (reached.length > 0) consumer.uncommitted = Object.fromEntries(reached);
+  }
+
+  #consumer(name: number | string): Consumer {
+    if (!this.#consumers.has(name)) this.#consumers.set(name, { positions: new Map(), uncommitted: null });
+    return this.#consumers.get(name) as Consumer;
+  }
+}
+
+function callWith(node: string, type: string, value: Offsets, f = type): Call {
+  return { node, operation: { f, value }, request: { type, offsets: value } };
+}
