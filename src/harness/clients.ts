@@ -11,6 +11,8 @@ export type ClientOptions = {
   readonly timeoutMs: number;
   /** The shapes of replies, besides those that all workloads have. */
   readonly replies?: ReplyShapes;
+  /** Called for a reply that has none of the shapes (default: it is a violation of the protocol). */
+  readonly onMalformed?: ((node: string, problem: string) => void) | undefined;
 };
 
 type Waiting = { readonly msgId: number; readonly type: string; readonly resolve: (reply: Reply) => void };
@@ -55,11 +57,11 @@ export class Client {
   }
 
   receive(src: string, body: Body): void {
-    const { replies = {} } = this.#options;
+    const { replies = {}, onMalformed = this.#network.onViolation } = this.#options;
     const waiting = this.#waiting;
     if (waiting !== undefined && body.in_reply_to === waiting.msgId) {
       const problem = replyProblem(replies, waiting.type, body, src);
-      if (problem !== undefined) this.#network.onViolation(src, problem);
+      if (problem !== undefined) onMalformed(src, problem);
       this.#settle(waiting, problem === undefined ? body : 'malformed reply');
       return;
     }
@@ -104,7 +106,7 @@ export function timeoutMsFor(meanLatencyMs: number): number {
   return Math.max(1000, 10 * meanLatencyMs);
 }
 
-export type ClientRunnerOptions = Required<ClientOptions> & {
+export type ClientRunnerOptions = ClientOptions & {
   readonly network: Network;
   readonly observer: Observer;
   readonly nowMs: () => number;
@@ -133,7 +135,10 @@ export class ClientRunner {
   async run(count: number, pace: Pace): Promise<void> {
     const work = async (client: number): Promise<void> => {
       const perform = this.performer(client);
-      while (await pace.turn()) await perform(this.#clients.next(client));
+      while (await pace.turn()) {
+        await perform(this.#clients.next(client));
+        while (this.#clients.continues?.(client)) await perform(this.#clients.next(client));
+      }
     };
     await Promise.all(Array.from({ length: count }, (_, client) => work(client)));
   }

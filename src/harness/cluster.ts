@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { Request } from '../workloads/workload.ts';
 import { Client } from './clients.ts';
 import type { Network } from './network.ts';
 import { NodeProcess } from './node-process.ts';
@@ -18,6 +19,8 @@ export type ClusterOptions = {
   readonly logDir: string;
   readonly network: Network;
   readonly initTimeoutMs: number;
+  /** A request that each node gets after `init`, such as the topology. */
+  readonly setup?: Request | undefined;
   /** Called when a node ends by itself after it has answered `init`. */
   readonly onExit: (node: string, how: string) => void;
   /** Called for each line of a node's trace; if absent, traces are not read. */
@@ -121,6 +124,7 @@ export class Member {
   #exit: string | undefined;
   #introduced = false;
   #paused = false;
+  #starts = 0;
 
   /** @param nextClient returns an unused name for a client */
   constructor(id: string, options: ClusterOptions, nextClient: () => string) {
@@ -151,6 +155,7 @@ export class Member {
     this.#exit = undefined;
     this.#introduced = false;
     this.#paused = false;
+    this.#starts += 1;
     onStart?.(id);
     const args = [...program.args, ...(argsOf?.(id) ?? [])];
     const node: NodeProcess = new NodeProcess(id, { ...program, args }, join(logDir, `${id}.log`), {
@@ -169,32 +174,48 @@ export class Member {
   }
 
   /**
-   * Sends `init` before all other messages, and waits for the answer, or until a fault kills the process again.
+   * Sends `init` before all other messages, and then the setup of the workload. Waits for the answers, or until a fault
+   * kills the process again.
    * @param abandoned ends the wait without an error
-   * @throws StartError if the process ends, or does not answer with `init_ok` in time
+   * @throws StartError if the process ends, or does not acknowledge a request in time
    */
   async introduce(abandoned?: AbortSignal): Promise<void> {
-    const { program, network, nodes, spares = [], initTimeoutMs } = this.#options;
-    const { id, process: node } = this;
+    const { network, nodes, spares = [], initTimeoutMs, setup } = this.#options;
+    const { id } = this;
     const client = new Client(this.#nextClient(), network, { timeoutMs: initTimeoutMs });
     // A spare knows the other nodes, and joins when an operator adds it.
     const known = spares.includes(id) ? [...nodes, id] : nodes;
-    const answered = client.call(id, { type: 'init', node_id: id, node_ids: known });
     const giveUp = (): void => client.giveUp();
     abandoned?.addEventListener('abort', giveUp);
-    const reply = await Promise.race([answered, node.ended]);
-    abandoned?.removeEventListener('abort', giveUp);
-    client.close();
-    if (abandoned?.aborted || (reply === undefined && node.isCondemned)) return;
+    // A restart takes place under load, and in Maelstrom a node has its setup before the load.
+    if (setup !== undefined && this.#starts > 1) network.reserve(id, client.id);
+    try {
+      this.#introduced =
+        (await this.#tell(client, { type: 'init', node_id: id, node_ids: known }, abandoned)) &&
+        (setup === undefined || (await this.#tell(client, setup, abandoned)));
+    } finally {
+      network.reserve(id, null);
+      abandoned?.removeEventListener('abort', giveUp);
+      client.close();
+    }
+  }
+
+  /** @returns false if the wait was abandoned, or a fault killed the process */
+  async #tell(client: Client, request: Request, abandoned: AbortSignal | undefined): Promise<boolean> {
+    const { program, initTimeoutMs } = this.#options;
+    const { id, process: node } = this;
+    const { type } = request;
+    const reply = await Promise.race([client.call(id, request), node.ended]);
+    if (abandoned?.aborted || (reply === undefined && node.isCondemned)) return false;
     if (reply === undefined) throw new StartError(node, `${this.#exit ?? 'ended'}${shellNote(program.file)}`);
     if (reply === 'no answer') {
-      const problem = `did not answer init within ${initTimeoutMs / 1000} s`;
+      const problem = `did not answer ${type} within ${initTimeoutMs / 1000} s`;
       throw new StartError(node, problem, node.hasSpoken ? '' : ' (does it flush stdout after each line?)');
     }
     if (reply === 'malformed reply')
-      throw new StartError(node, 'answered init with something other than init_ok');
-    if (reply.type === 'error') throw new StartError(node, `answered init with ${JSON.stringify(reply)}`);
-    this.#introduced = true;
+      throw new StartError(node, `answered ${type} with something other than ${type}_ok`);
+    if (reply.type === 'error') throw new StartError(node, `answered ${type} with ${JSON.stringify(reply)}`);
+    return true;
   }
 
   /** Kills the process as a fault; resolves when the process is gone. */

@@ -12,7 +12,8 @@ import { Narrator, type Screen } from './narrator.ts';
 import { readOptions, type TestOptions } from './options.ts';
 import { type Reported, reportLines } from './report.ts';
 import { combined, judgeRun, lineOf, type Results, resultsOf, sourceOf } from './results.ts';
-import { Run, type RunOptions } from './run.ts';
+import { Run } from './run.ts';
+import type { RunOptions } from './run-options.ts';
 import type { TraceHost } from './run-trace.ts';
 import { Store } from './store.ts';
 import { coloured, formatPairs, plain, type Style } from './text.ts';
@@ -129,6 +130,8 @@ async function perform(
   const judged = workload.judge(events, {
     isCancelled: () => monotonicMs() > untilMs,
     circumstances: running.circumstances,
+    settings: run.settings,
+    messages: [...running.network.sent.totals.values()].reduce((sum, count) => sum + count, 0),
   });
   const source = sourceOf(running, judged, command);
   const summary = summaryOf(source);

@@ -1,4 +1,4 @@
-import { excerpt } from '../workloads/replies.ts';
+import { excerpt, isObject } from '../workloads/replies.ts';
 
 /** A message, as it stands on a line: sender, receiver and body. */
 export type Message = { readonly src: string; readonly dest: string; readonly body: Body };
@@ -37,14 +37,28 @@ function problemOf(message: unknown): string | undefined {
   const { body } = message;
   if (!isObject(body)) return 'wrote a message whose "body" is not an object';
   if (typeof body.type !== 'string') return 'wrote a message whose "body.type" is not a string';
-  if (body.msg_id !== undefined && !Number.isInteger(body.msg_id))
-    return 'wrote a message whose "msg_id" is not an integer';
-  if (body.in_reply_to !== undefined && !Number.isInteger(body.in_reply_to)) {
+  // Some libraries write null for an absent id. Maelstrom delivers such messages.
+  if (!Number.isInteger(body.msg_id ?? 0)) return 'wrote a message whose "msg_id" is not an integer';
+  if (!Number.isInteger(body.in_reply_to ?? 0)) {
     return 'wrote a message whose "in_reply_to" is not an integer';
   }
   return undefined;
 }
 
-function isObject(value: unknown): value is { readonly [field: string]: unknown } {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+/**
+ * The body of a message with its integers beyond 2^53 as `{"$integer": "digits"}`. As numbers they would be rounded,
+ * and different ids of 64 bits would seem equal.
+ * @param line the text of the message
+ */
+export function exactBody({ body }: Message, line: string): Body {
+  if (!/\d{16}/.test(line)) return body;
+  const wrapped = line.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
+    /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `{"$integer":"${token}"}` : token,
+  );
+  return (JSON.parse(wrapped) as Message).body;
+}
+
+/** The text of a message that may have parts of an {@link exactBody}. */
+export function exactLine(message: Message): string {
+  return JSON.stringify(message).replace(/\{"\$integer":"(-?\d+)"\}/g, '$1');
 }

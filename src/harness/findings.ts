@@ -1,3 +1,4 @@
+import type { HistoryEvent } from '../verify/index.ts';
 import { formatMoment } from './text.ts';
 
 /** A failure that makes a run invalid, even if its history is linearizable. */
@@ -5,8 +6,9 @@ export type Finding = {
   /**
    * start: the process did not answer init. crash: it ended later. protocol: Maelstrom would reject its output.
    * progress: the node did not recover. workload: it does not support the requests of the workload.
+   * no-success: all operations of one kind failed or timed out.
    */
-  readonly kind: 'start' | 'crash' | 'protocol' | 'progress' | 'workload';
+  readonly kind: 'start' | 'crash' | 'protocol' | 'progress' | 'workload' | 'no-success';
   readonly node: string;
   readonly timeMs: number;
   readonly text: string;
@@ -27,6 +29,8 @@ export class Findings {
   /** The number of all findings, also of those that were not kept. */
   count = 0;
   readonly #counts = new Map<string, number>();
+  /** The first malformed reply to each type of request, by the first two words of its text. */
+  readonly #tolerated = new Map<string, Finding>();
 
   /** @returns whether the finding was kept */
   add(finding: Finding): boolean {
@@ -37,6 +41,29 @@ export class Findings {
     if (earlier >= KEPT_OF_A_KIND) return false;
     this.kept.push(finding);
     return true;
+  }
+
+  /** Takes a malformed reply that counts only if no operation of its kind succeeds. */
+  tolerate(finding: Finding): void {
+    const about = finding.text.split(' ', 2).join(' ');
+    if (!this.#tolerated.has(about)) this.#tolerated.set(about, finding);
+  }
+
+  /** Adds a finding for each kind of operation that never succeeded. Other malformed replies become notes. */
+  requireEachKind(history: readonly HistoryEvent[]): void {
+    const best = new Map<string, HistoryEvent>();
+    for (const event of history) {
+      const kind = event.f.replace(/^final_/, '');
+      if (event.process !== 'nemesis' && event.type !== 'invoke' && best.get(kind)?.type !== 'ok')
+        best.set(kind, event);
+    }
+    for (const [kind, { type, node = '', timeMs, error }] of best) {
+      const malformed = this.#tolerated.get(`answered ${kind}`);
+      const text = `served no ${kind}, nor did any other node; the last one ended with: ${error}`;
+      if (type !== 'ok') this.add(malformed ?? { kind: 'no-success', node, timeMs, text });
+      else if (malformed)
+        this.notes.push(`counted as no answer, as in Maelstrom: ${malformed.node} ${malformed.text}`);
+    }
   }
 
   /** @param text the part before the first colon identifies the kind */

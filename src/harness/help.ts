@@ -2,6 +2,7 @@ import { nemesisHelp } from '../faults/grammar.ts';
 import { observerHelp } from '../inspect/observers.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { PROCESS_FAULTS } from './options.ts';
+import { SERVICE_NAMES } from './services.ts';
 
 const COLUMN = 27;
 
@@ -15,13 +16,15 @@ Starts a cluster of processes, routes their messages, breaks them, and judges wh
 
 Examples:
   npx actorum test -w lin-kv --bin ./my-node.py --time-limit 10 --rate 100
+  npx actorum test -w broadcast --bin ./my-node.py --node-count 25 --latency 100 --time-limit 20 --rate 100
   npx actorum test --nemesis kill:leader,partition --time-limit 20 --rate 100
   npx actorum test --bin ./my-node.py --nemesis kill --durable-args "--db {dir}/state.db"
   npx actorum test --nemesis partition --inspect
 
   -w, --workload NAME      (default lin-kv)
 ${[...workloads].map(([name, help]) => `    ${name}`.padEnd(COLUMN) + help).join('\n')}
-  --bin FILE               the program to test; it speaks Maelstrom's protocol
+  --bin FILE               the program to test; it speaks Maelstrom's protocol, and may use the services
+                           ${SERVICE_NAMES.join(', ')}
   --nodes A,B,…            names of the nodes (default n1,n2,n3,n4,n5)
   --node-count N           so many nodes instead: n0, n1, …
   --concurrency N          clients; 2n means two for each node (default 1n)
@@ -30,6 +33,12 @@ ${[...workloads].map(([name, help]) => `    ${name}`.padEnd(COLUMN) + help).join
   --latency MS             mean latency between nodes (default 0)
   --latency-dist KIND      constant (default), uniform (0 to twice the mean) or exponential
   --key-count N            keys that are in use at a time
+  --topology NAME          of broadcast: grid (default), line, total, tree2, tree3 or tree4
+  --consistency-models L   of transactions, such as read-uncommitted, read-committed, snapshot-isolation or
+                           serializable (default strict-serializable)
+  --max-txn-length N       the most operations in a transaction (default 4)
+  --max-writes-per-key N   transactions and kafka then move on to a new key (default 16)
+  --settle-time S          wait before the final reads of broadcast, sets, counters and kafka (default 10)
   --mix A:B:…              how often clients do what, such as 50:20:30 for read:write:cas
   --availability F         fail unless this share of the operations is served; "total" for all
   --log-stderr             also print what the nodes write to stderr

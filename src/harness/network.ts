@@ -3,12 +3,14 @@ import type { Dice } from '../kit/dice.ts';
 import { Tally } from '../kit/tally.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import { DelayLine } from './delay-line.ts';
-import { type Body, type Message, readMessage } from './envelope.ts';
+import { type Body, exactBody, exactLine, type Message, readMessage } from './envelope.ts';
 import type { NodeProcess } from './node-process.ts';
+import { createServices, type Service } from './services.ts';
 
 /**
  * The network between nodes and clients, as in Maelstrom. Messages between nodes take time, and faults can drop, repeat
- * or reorder them. Messages from and to clients always arrive, and at once, unless the node is down.
+ * or reorder them. Messages from and to clients always arrive, and at once, unless the node is down. Messages from and to
+ * services take time, but no fault of the network affects them.
  */
 
 export const LATENCY_KINDS = ['constant', 'uniform', 'exponential'] as const;
@@ -43,7 +45,7 @@ export type ClientInbox = { receive(src: string, body: Body): void };
 export type OutsideClients = { reply(src: string, dest: string, body: Body): boolean };
 
 export class Network {
-  /** Messages between nodes, by type; lost ones included. */
+  /** Messages between nodes, and from and to services, by type; lost ones included. */
   readonly sent = new Tally();
   /** Messages that were lost, and requests of clients to nodes that were down, by the reason. */
   readonly lost = { loss: 0, partition: 0, down: 0, overflow: 0 };
@@ -52,6 +54,9 @@ export class Network {
   readonly #delayed: DelayLine;
   readonly #nodes = new Map<string, NodeProcess>();
   readonly #clients = new Map<string, ClientInbox>();
+  readonly #services: ReadonlyMap<string, Service>;
+  /** Nodes that are not set up yet, each with the only client that reaches it. */
+  readonly #reserved = new Map<string, string>();
   #operators: OutsideClients | null = null;
   /** The current faults of links between nodes. */
   readonly links = new Links();
@@ -67,11 +72,18 @@ export class Network {
     this.#startMs = options.nowMs();
     this.#delayed = new DelayLine(options.nowMs);
     this.#faultDice = options.dice.fork();
+    this.#services = createServices(options.dice.fork());
   }
 
   /** From now on, this process receives the messages to its node. */
   attachNode(node: NodeProcess): void {
     this.#nodes.set(node.id, node);
+  }
+
+  /** A node counts as down for other nodes and all other clients, until this is called again with null. */
+  reserve(node: string, client: string | null): void {
+    if (client === null) this.#reserved.delete(node);
+    else this.#reserved.set(node, client);
   }
 
   attachClient(id: string, inbox: ClientInbox): void {
@@ -97,8 +109,10 @@ export class Network {
       const { src, body } = JSON.parse(line) as Message;
       id = tracer.sent(src, dest, body);
     }
+    const only = this.#reserved.get(dest);
+    const isUp = node.running && (only === undefined || only === (JSON.parse(line) as Message).src);
     // The client gets no error: it waits until its timeout, and cannot know the outcome.
-    this.#deliver(id, node, line, node.running ? null : 'down');
+    this.#deliver(id, node, line, isUp ? null : 'down');
   }
 
   /** Routes a line that a node wrote. */
@@ -116,6 +130,8 @@ export class Network {
       this.#carry(message, line);
       return;
     }
+    const service = this.#services.get(message.dest);
+    if (service !== undefined) return this.#consult(service, { ...message, body: exactBody(message, line) });
     const client = this.#clients.get(message.dest);
     if (client === undefined && this.#operators?.reply(sender, message.dest, message.body) !== true) {
       return this.onViolation(
@@ -125,28 +141,59 @@ export class Network {
     }
     const { tracer } = this.#options;
     tracer?.received(tracer.sent(sender, message.dest, message.body));
-    client?.receive(sender, message.body);
+    client?.receive(sender, exactBody(message, line));
+  }
+
+  /** Carries a request to a service, and its reply back. */
+  #consult(service: Service, request: Message): void {
+    const { tracer } = this.#options;
+    const { src, dest, body } = request;
+    // A reply is for the process that asked. After a restart, another request may have the same id.
+    const node = this.#nodes.get(src);
+    const id = this.#record(request);
+    this.#after(this.#drawDelayMs(), () => {
+      tracer?.received(id);
+      const answer = {
+        ...service(src, body),
+        ...(body.msg_id === undefined ? {} : { in_reply_to: body.msg_id }),
+      };
+      const reply = { src: dest, dest: src, body: answer };
+      const replyId = this.#record(reply);
+      this.#after(this.#drawDelayMs(), () => {
+        if (node !== undefined) return this.#deliver(replyId, node, exactLine(reply), obstacleAt(node));
+        // A node has forwarded the request in the name of a client.
+        tracer?.received(replyId);
+        this.#clients.get(src)?.receive(dest, answer);
+      });
+    });
+  }
+
+  /** Counts a message. @returns its id in the trace */
+  #record({ src, dest, body }: Message): number {
+    this.sent.count(body.type, this.#options.nowMs() - this.#startMs);
+    return this.#options.tracer?.sent(src, dest, body) ?? 0;
+  }
+
+  #after(delayMs: number, run: () => void): void {
+    if (delayMs === 0) run();
+    else this.#delayed.send(delayMs, run);
   }
 
   #carry(message: Message, line: string): void {
-    this.sent.count(message.body.type, this.#options.nowMs() - this.#startMs);
     this.#options.onPeerMessage?.(message);
     const { src, dest } = message;
-    const id = this.#options.tracer?.sent(src, dest, message.body) ?? 0;
+    const id = this.#record(message);
     // As in Maelstrom, a message with a client as `src` is not delayed.
     const delayMs = this.#nodes.has(src) ? this.#drawDelayMs() : 0;
     const copies = fateOf(this.links.troubleOf(src, dest), this.#faultDice);
     if (copies.length === 0) this.#lose(id, 'loss');
-    for (const laterMs of copies) {
-      if (delayMs + laterMs === 0) this.#arrive(id, src, dest, line);
-      else this.#delayed.send(delayMs + laterMs, () => this.#arrive(id, src, dest, line));
-    }
+    for (const laterMs of copies) this.#after(delayMs + laterMs, () => this.#arrive(id, src, dest, line));
   }
 
   #arrive(id: number, src: string, dest: string, line: string): void {
     // The current process of the node: it may have restarted since the message was sent.
     const node = this.#nodes.get(dest) as NodeProcess;
-    const state = !node.running ? 'down' : node.overwhelmed ? 'overflow' : null;
+    const state = this.#reserved.has(dest) ? 'down' : obstacleAt(node);
     this.#deliver(id, node, line, this.links.isCut(src, dest) ? 'partition' : state);
   }
 
@@ -174,4 +221,8 @@ export class Network {
         return -Math.log(1 - dice.fraction()) * latency.meanMs;
     }
   }
+}
+
+function obstacleAt(node: NodeProcess): 'down' | 'overflow' | null {
+  return !node.running ? 'down' : node.overwhelmed ? 'overflow' : null;
 }

@@ -1,4 +1,3 @@
-import { WORKLOADS as OWN_WORKLOADS } from '../../machines/operations.ts';
 import { addressOption, TOKEN_OPTION } from '../admin/operators.ts';
 import type { Fault } from '../faults/fault.ts';
 import { type Injection, readNemesis } from '../faults/grammar.ts';
@@ -10,20 +9,12 @@ import type { Mix, Workload } from '../workloads/workload.ts';
 import { LATENCY_KINDS } from './network.ts';
 import { TRACE_FD } from './node-process.ts';
 import { ownProgram, programOf } from './program.ts';
-import type { RunOptions } from './run.ts';
+import type { RunOptions } from './run-options.ts';
+import { SERVICE_NAMES } from './services.ts';
+import { ignoredOptions, readSettings, SETTING_OPTIONS } from './settings.ts';
 
 /** The parsed command line of `actorum test`. */
 export type TestOptions = Exclude<ReturnType<typeof readOptions>, 'help'>;
-
-/** Options of Maelstrom that concern only workloads and logs that do not exist here. */
-const WITHOUT_EFFECT = {
-  'consistency-models': { type: 'string' },
-  'max-txn-length': { type: 'string' },
-  'max-writes-per-key': { type: 'string' },
-  topology: { type: 'string' },
-  'log-net-send': { type: 'boolean' },
-  'log-net-recv': { type: 'boolean' },
-} as const;
 
 const MAX_SECONDS = 24 * 60 * 60;
 const MOST_NODES = 99;
@@ -55,7 +46,7 @@ export function readOptions(argv: readonly string[], freshSeed: () => number) {
     rate: { type: 'string', default: '5' },
     'time-limit': { type: 'string', default: '60' },
     'key-count': { type: 'string' },
-    ...WITHOUT_EFFECT,
+    ...SETTING_OPTIONS,
     mix: { type: 'string' },
     nemesis: { type: 'string', multiple: true, default: ['none'] },
     'nemesis-interval': { type: 'string', default: '10' },
@@ -63,6 +54,7 @@ export function readOptions(argv: readonly string[], freshSeed: () => number) {
     'log-stderr': { type: 'boolean', default: false },
     'clock-offset-ms': { type: 'string', default: '' },
     'recovery-timeout': { type: 'string', default: '10' },
+    'settle-time': { type: 'string', default: '10' },
     'data-dir': { type: 'string' },
     'keep-data': { type: 'boolean', default: false },
     'durable-args': { type: 'string' },
@@ -118,6 +110,8 @@ export function readOptions(argv: readonly string[], freshSeed: () => number) {
       given.seed === undefined
         ? freshSeed()
         : numberOption('--seed', given.seed, { min: 0, max: 2 ** 32 - 1, whole: true }),
+    settings: readSettings(given, workload),
+    settleMs: secondsMs('--settle-time', given['settle-time']),
     initTimeoutMs: INIT_TIMEOUT_MS,
     logStderr: given['log-stderr'],
     recoveryTimeoutMs: secondsMs('--recovery-timeout', given['recovery-timeout']),
@@ -139,7 +133,7 @@ export function readOptions(argv: readonly string[], freshSeed: () => number) {
     /** The least share of operations that must be served; null for none. */
     availability: readAvailability(given.availability),
     /** Options that were given, and have no effect. */
-    ignored: Object.keys(WITHOUT_EFFECT).filter((name) => Object.hasOwn(given, name)),
+    ignored: ignoredOptions(given, workload),
     quiet: given.quiet,
     json: given.json,
   };
@@ -174,12 +168,15 @@ function readNodes(names: string | undefined, count: string | undefined): string
     );
   }
   const isBad = (name: string, place: number): boolean =>
-    !/^[\w.-]+$/.test(name) || /^c\d+$/.test(name) || list.indexOf(name) !== place;
+    !/^[\w.-]+$/.test(name) ||
+    /^c\d+$/.test(name) ||
+    SERVICE_NAMES.includes(name) ||
+    list.indexOf(name) !== place;
   const bad = list.find(isBad);
   if (bad === undefined && list.length <= MOST_NODES) return list;
   throw new UsageError(
     `--nodes is "${names}"`,
-    `it takes up to ${MOST_NODES} different names of letters and digits, such as n1,n2,n3; c1, c2, … are clients`,
+    `it takes up to ${MOST_NODES} different names of letters and digits, such as n1,n2,n3; c1, c2, … are clients, and lin-kv is a service`,
   );
 }
 
@@ -201,7 +198,7 @@ function readConcurrency(text: string, nodes: number): number {
 }
 
 function refuseSmall(nemesis: readonly Injection[], { length }: readonly string[]): readonly Injection[] {
-  const large = nemesis.find(({ fault }) => fault === 'partition' || fault === 'membership');
+  const large = nemesis.find(({ fault }) => fault === 'membership');
   if (large === undefined || length >= 3) return nemesis;
   throw new UsageError(`there are ${length} nodes`, `--nemesis ${large.fault} needs at least 3`);
 }
@@ -264,8 +261,8 @@ function readProgram(
   const ours = struck.find(({ needsOwnNodes }) => needsOwnNodes);
   if (bin === undefined) {
     return ownProgram([
-      // Our nodes serve the requests of all other workloads, too, as far as they can.
-      ...(OWN_WORKLOADS.some((own) => own === name) ? ['--workload', name] : []),
+      '--workload',
+      name,
       ...(isPlain ? ['--no-accelerate'] : []),
       ...(isTraced ? ['--trace', `fd:${TRACE_FD}`] : []),
       ...(ours === undefined ? [] : ['--allow-faults']),
@@ -300,7 +297,7 @@ function readDurableArgs(
   const wish = needing === undefined ? `--data-dir ${dataDir}` : `--nemesis ${needing.name}`;
   throw new UsageError(
     `${wish} needs nodes that keep their state on disk, and --durable-args is missing`,
-    `add the arguments that tell ${bin} its directory, such as --durable-args "--data {dir}"`,
+    `add the arguments that tell ${bin} its directory, such as --durable-args "--data {dir}", or "" if it needs none`,
   );
 }
 

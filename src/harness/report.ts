@@ -4,6 +4,7 @@ import type { Headline } from '../workloads/workload.ts';
 import { formatMs, formatNumber, formatPairs, formatTable, type Style } from './text.ts';
 
 const SHOWN_ERRORS = 6;
+const SHOWN_TYPES = 4;
 const LEGEND =
   '  (refused: no such key, or the cas did not match; failed: it did not happen; unknown: it may have happened)';
 
@@ -77,16 +78,20 @@ function errorLines(summary: Summary | undefined): string[] {
   return others === 0 ? lines : [...lines, `  ${formatNumber(others)} × other errors`];
 }
 
-/** The failures of nodes, then the first anomaly of the history in full; results.json contains the others. */
+/** The failures of nodes, then the first anomaly of each type in full; results.json contains the others. */
 function findingLines({ source }: Reported, isOneOfSeveral: boolean): string[] {
   const { anomalies, notes = [] } = source.judgement;
   const prefix = isOneOfSeveral ? `${source.mode}: ` : '';
   const ofNodes = anomalies.filter(({ node }) => node !== undefined);
-  const [first, ...others] = anomalies.filter(({ node }) => node === undefined);
+  const ofHistory = anomalies.filter(({ node }) => node === undefined);
+  const firsts = ofHistory
+    .filter((one) => one === ofHistory.find(({ type }) => type === one.type))
+    .slice(0, SHOWN_TYPES);
+  const others = ofHistory.length - firsts.length;
   return [
     ...ofNodes.map(({ text }) => `${prefix}${text}`),
     ...notes.map((note) => `${prefix}${note}`),
-    ...(first === undefined ? [] : [`${prefix}${first.text}`, '']),
-    ...(others.length === 0 ? [] : [`results.json explains ${others.length} more.`, '']),
+    ...firsts.flatMap(({ text }) => [`${prefix}${text}`, '']),
+    ...(others === 0 ? [] : [`results.json explains ${others} more.`, '']),
   ];
 }

@@ -86,6 +86,7 @@ const FAILURES = {
   protocol: 'the protocol was violated',
   progress: 'a node did not recover',
   workload: 'the program does not support this workload',
+  'no-success': 'one kind of operation never succeeded',
 } as const;
 
 /**
@@ -135,7 +136,8 @@ export function judgeRun(
   return {
     ...judgement,
     valid,
-    headlines: [...judgement.headlines, ...overall],
+    // A checker knows only the history, so its VALID must not stand above another verdict.
+    headlines: [...judgement.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'), ...overall],
     anomalies: [
       ...findings.kept.map((finding) => ({
         type: finding.kind,
@@ -144,6 +146,14 @@ export function judgeRun(
         text: describeFinding(finding),
       })),
       ...judgement.anomalies,
+      ...(isTooLittle
+        ? [
+            {
+              type: 'availability',
+              text: `${formatShare(share)} of the operations were served; --availability requires ${formatShare(availability)}.`,
+            },
+          ]
+        : []),
     ],
     notes: [
       ...(load !== null && !interrupted && absent.length > 0

@@ -1,54 +1,26 @@
 import { setMaxListeners } from 'node:events';
-import { join } from 'node:path';
 import type { Operators } from '../admin/operators.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import type { Injection } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Address } from '../host/line-server.ts';
 import { Dice } from '../kit/dice.ts';
 import { counted } from '../page/numbers.ts';
 import type { RunSource } from '../report/source.ts';
 import type { Circumstances } from '../verify/index.ts';
-import type { Clients, Mix, Reply, Request, Workload } from '../workloads/workload.ts';
+import type { Clients, Reply, Request } from '../workloads/workload.ts';
 import { Client, ClientRunner, timeoutMsFor } from './clients.ts';
-import { Cluster, type ClusterOptions, StartError } from './cluster.ts';
+import { Cluster, StartError } from './cluster.ts';
 import { openDoor } from './door.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
 import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
-import { type Latency, Network } from './network.ts';
+import { Network } from './network.ts';
 import { Pace } from './pace.ts';
 import { Recorder } from './recorder.ts';
 import { awaitAgreement, awaitAnswers, type RecoveryOptions } from './recovery.ts';
+import { argsOf, type RunOptions } from './run-options.ts';
 import { RunTrace, type TraceHost } from './run-trace.ts';
 import { sleep } from './sleep.ts';
-
-export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeoutMs'> & {
-  /** Arguments that make a node durable, with `{dir}` for its directory and `{node}` for its name; null: memory. */
-  readonly durableArgs: readonly string[] | null;
-  /** Nodes that run, but are not members until a fault adds them. */
-  readonly spares: readonly string[];
-  readonly latency: Latency;
-  readonly nemesis: readonly Injection[];
-  /** How long faults without a rate are on, and how long they are off. */
-  readonly nemesisIntervalMs: number;
-  /** Whether lines that nodes write to stderr are printed at once. */
-  readonly logStderr?: boolean;
-  readonly workload: Workload;
-  readonly concurrency: number;
-  /** Operations per second over all clients; 0: as many as possible. */
-  readonly rate: number;
-  readonly timeMs: number;
-  /** Weights of the kinds of operations (default: the workload's own). */
-  readonly mix?: Mix | undefined;
-  /** How many keys are in use at a time (default: the workload's own number). */
-  readonly keys?: number | undefined;
-  /** The error of each node's wall clock, in milliseconds; 0 for nodes that are not named. */
-  readonly clockOffsetsMs: { readonly [node: string]: number };
-  readonly seed: number;
-  /** After the last fault, every node must answer within this time. */
-  readonly recoveryTimeoutMs: number;
-};
 
 export type RunHost = {
   readonly nowMs: () => number;
@@ -108,7 +80,7 @@ export class Run {
     this.#host = host;
     this.#startMs = nowMs();
     this.#dice = new Dice(options.seed);
-    this.#timeoutMs = timeoutMsFor(options.latency.meanMs);
+    this.#timeoutMs = options.workload.timeoutMs ?? timeoutMsFor(options.latency.meanMs);
     interrupted.addEventListener('abort', () => this.#abandon.abort());
     // Every wait in the run listens to this signal.
     setMaxListeners(0, this.#abandoned);
@@ -126,7 +98,8 @@ export class Run {
       ...options,
       logDir,
       network: this.network,
-      argsOf: (node) => this.#argsOf(node),
+      argsOf: (node) => argsOf(node, options, host.dataDir ?? null),
+      setup: options.workload.setup?.(options.nodes, options.settings),
       onExit: (node, how) => this.#lose(node, how),
       onTraceLine: this.trace?.takeLine,
       onStderrLine: options.logStderr ? (node, line) => this.#tell(`${node}: ${line}`) : undefined,
@@ -165,18 +138,23 @@ export class Run {
   /** Starts the nodes, runs load and faults, ends all faults, and makes the final calls at every node. */
   async start(): Promise<void> {
     if (!(await this.#startNodes())) return;
-    const { workload, concurrency, mix, keys, nodes } = this.options;
+    const { workload, concurrency, mix, keys, nodes, settings } = this.options;
     const clients = workload.clients({
       dice: this.#dice.fork(),
       count: concurrency,
       nodes: () => this.members,
       mix,
       keys,
+      settings,
     });
     const runner = new ClientRunner(clients, {
       network: this.network,
       timeoutMs: this.#timeoutMs,
       replies: workload.replies,
+      onMalformed: workload.eachKindMustSucceed
+        ? (node, text) =>
+            this.findings.tolerate({ kind: 'protocol', node, timeMs: this.sinceStartMs(), text })
+        : undefined,
       observer: this.recorder,
       nowMs: this.#host.nowMs,
       firstClient: nodes.length + 1,
@@ -187,6 +165,8 @@ export class Run {
       if (listen) this.#door = await openDoor(listen, this.network, all, (text) => this.#tell(text));
       await this.#loadAndFaults(runner);
       await this.#awaitRecovery(runner, clients);
+      if (workload.eachKindMustSucceed && !this.#abandoned.aborted)
+        this.findings.requireEachKind(this.recorder.events);
     } finally {
       runner.close();
       await this.#door?.close();
@@ -276,7 +256,7 @@ export class Run {
 
   /** Checks that every node answers, and that stores hold the same data. */
   async #awaitRecovery(runner: ClientRunner, clients: Clients): Promise<void> {
-    const { recoveryTimeoutMs: limitMs, workload } = this.options;
+    const { recoveryTimeoutMs: limitMs, workload, settleMs = 0 } = this.options;
     const { members } = this;
     const options: RecoveryOptions = {
       workload: workload.name,
@@ -287,6 +267,10 @@ export class Run {
       onLate: (node, problem) => this.#noteLate(node, problem, limitMs),
       onUnsupported: (node, problem) => this.#note('workload', node, problem),
     };
+    if (workload.settles && !this.#abandoned.aborted) {
+      this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
+      await sleep(settleMs, this.#abandoned);
+    }
     if (workload.nodesMustAgree) {
       // These calls are not in the history.
       const about = { timeoutMs: this.#timeoutMs, replies: workload.replies };
@@ -295,8 +279,11 @@ export class Run {
       for (const reader of readers) reader.close();
     }
     if (this.#abandoned.aborted) return;
+    const { events } = this.recorder;
+    const before = events.length;
     const answered = members.map((node) => awaitAnswers(options, node, runner.performer(-1)));
-    if (!(await Promise.all(answered)).includes(false)) this.#tell('every node has answered the last reads');
+    if (!(await Promise.all(answered)).includes(false) && events.length > before)
+      this.#tell('every node has answered the last reads');
   }
 
   #client(options: ConstructorParameters<typeof Client>[2]): Client {
@@ -309,19 +296,6 @@ export class Run {
     const reply = await client.call(node, request);
     client.close();
     return reply;
-  }
-
-  #argsOf(node: string): string[] {
-    const { durableArgs, spares, workload, clockOffsetsMs } = this.options;
-    const { dataDir = null } = this.#host;
-    const dir = dataDir === null ? '' : join(dataDir, node);
-    const filled = (arg: string): string => arg.replaceAll('{dir}', dir).replaceAll('{node}', node);
-    return [
-      ...(dataDir === null ? [] : (durableArgs ?? []).map(filled)),
-      ...(spares.includes(node) ? ['--join'] : []),
-      ...(workload.mode === undefined ? [] : [`--mode=${workload.mode}`]),
-      ...(Object.hasOwn(clockOffsetsMs, node) ? [`--clock-offset-ms=${clockOffsetsMs[node]}`] : []),
-    ];
   }
 
   #lose(node: string, how: string): void {

@@ -4,6 +4,9 @@ import { unwritable } from '../host/command-line.ts';
 import { makeDirectory } from '../host/make-directory.ts';
 import type { HistoryEvent } from '../verify/index.ts';
 
+/** Reads of large sets make a history longer than a string can be, so it is written in parts. */
+const EVENTS_AT_ONCE = 1000;
+
 /** The output of a run: a new directory in the store. */
 export class Store {
   /** The run's own directory. */
@@ -57,8 +60,11 @@ export class Store {
   }
 
   writeHistory(events: readonly HistoryEvent[], part: string): void {
-    const lines = events.map((event) => `${JSON.stringify(event)}\n`);
-    writeFileSync(this.fileOf(part === '' ? 'history.jsonl' : `history-${part}.jsonl`), lines.join(''));
+    const file = this.fileOf(part === '' ? 'history.jsonl' : `history-${part}.jsonl`);
+    for (let from = 0; from <= events.length; from += EVENTS_AT_ONCE) {
+      const lines = events.slice(from, from + EVENTS_AT_ONCE).map((event) => `${JSON.stringify(event)}\n`);
+      writeFileSync(file, lines.join(''), { flag: from === 0 ? 'w' : 'a' });
+    }
   }
 
   writeResults(results: object): void {

@@ -45,7 +45,7 @@ export const kafka: Workload = {
   judge(history, context) {
     const result = checkKafka(history);
     // In Maelstrom, a commit is a part of its poll.
-    const withoutCommits = history.filter(({ f }) => f !== 'commit_offsets');
+    const withoutCommits = history.filter(({ f }) => !f.endsWith('commit_offsets'));
     return {
       ...judgementOf(result, {
         ok: `${counted(result.acknowledged, 'message')} in ${counted(result.keys, 'log')}, all polled in order`,
@@ -103,8 +103,7 @@ class KafkaClients implements Clients {
     const keys = [...new Set([String(this.#keys.read()), ...behind])];
     // Maelstrom's client asks for the committed offsets, too, and begins at 0 whatever they are.
     consumer.positions = new Map(keys.map((key) => [key, positions.get(key) ?? 0]));
-    const type = 'list_committed_offsets';
-    return { node, operation: { f: type, value: keys }, request: { type, keys } };
+    return listCall(node, keys);
   }
 
   continues(client: number): boolean {
@@ -123,8 +122,17 @@ class KafkaClients implements Clients {
     });
   }
 
-  /** Polls every key from its beginning to its last acknowledged message. */
   *finalCalls(node: string): Iterable<Call> {
+    yield* this.#finalPolls(node);
+    // These two are rare under load, and each kind of operation must succeed once.
+    const { uncommitted } = this.#consumer(node);
+    if (uncommitted === null) return;
+    yield callWith(node, 'commit_offsets', uncommitted, 'final_');
+    yield listCall(node, Object.keys(uncommitted), 'final_');
+  }
+
+  /** Polls every key from its beginning to its last acknowledged message. */
+  *#finalPolls(node: string): Iterable<Call> {
     const { positions } = this.#consumer(node);
     positions.clear();
     let missing = Number.POSITIVE_INFINITY;
@@ -136,7 +144,7 @@ class KafkaClients implements Clients {
       if (open.length === 0) return;
       if (open.length >= missing) emptyPolls += 1;
       missing = open.length;
-      yield callWith(node, 'poll', Object.fromEntries([...positions, ...open]), 'final_poll');
+      yield callWith(node, 'poll', Object.fromEntries([...positions, ...open]), 'final_');
     }
   }
 
@@ -163,6 +171,11 @@ class KafkaClients implements Clients {
   }
 }
 
-function callWith(node: string, type: string, value: Offsets, f = type): Call {
-  return { node, operation: { f, value }, request: { type, offsets: value } };
+function listCall(node: string, keys: readonly string[], prefix = ''): Call {
+  const type = 'list_committed_offsets';
+  return { node, operation: { f: prefix + type, value: keys }, request: { type, keys } };
+}
+
+function callWith(node: string, type: string, value: Offsets, prefix = ''): Call {
+  return { node, operation: { f: prefix + type, value }, request: { type, offsets: value } };
 }

@@ -86,13 +86,11 @@ export function judgementOf(
     illegal: { kind: 'bad', mark: 'NOT VALID', text: `${texts.illegal} (${found.join(', ')})` },
     unknown: { kind: 'fair', mark: 'UNKNOWN', text: texts.unknown },
   };
-  // A cycle explains the most, so cycles come first.
-  const sorted = problems.toSorted((a, b) => Number('cycle' in b) - Number('cycle' in a));
   return {
     valid: verdict === 'unknown' ? verdict : verdict === 'ok',
     headlines: [headlines[verdict]],
-    anomalies: sorted.map(({ type, text }) => ({ type, text })),
-    contradictions: sorted,
+    anomalies: problems.map(({ type, text }) => ({ type, text })),
+    contradictions: problems,
     notes: notes.map((note) => `allowed, as in Maelstrom: ${note}`),
     figures: [],
     details: { checker: result },

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { programOf } from '../../src/harness/program.ts';
-import { Run, type RunOptions } from '../../src/harness/run.ts';
+import { Run } from '../../src/harness/run.ts';
+import type { RunOptions } from '../../src/harness/run-options.ts';
 import { sleep } from '../../src/harness/sleep.ts';
 import { linKv } from '../../src/workloads/lin-kv.ts';
 

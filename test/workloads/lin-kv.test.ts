@@ -144,7 +144,7 @@ describe('the clients of registers', () => {
     expect(clients.next(3).operation.key).toBe(2);
     expect(clients.next(4).operation.key).toBe(0);
     // A store that loses keys which nobody uses any more was judged linearizable.
-    expect(clients.finalCalls('n2').map(({ operation }) => operation.key)).toEqual([0, 2, 1]);
+    expect([...clients.finalCalls('n2')].map(({ operation }) => operation.key)).toEqual([0, 2, 1]);
   });
 
   test('leave a key with many operations of unknown outcome, for the checker', () => {

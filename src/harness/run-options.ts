@@ -1,0 +1,49 @@
+import { join } from 'node:path';
+import type { Injection } from '../faults/grammar.ts';
+import type { Mix, Settings, Workload } from '../workloads/workload.ts';
+import type { ClusterOptions } from './cluster.ts';
+import type { Latency } from './network.ts';
+
+/** What a run does: its cluster, its load and its faults. */
+export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeoutMs'> & {
+  /** Arguments that make a node durable, with `{dir}` for its directory and `{node}` for its name; null: memory. */
+  readonly durableArgs: readonly string[] | null;
+  /** Nodes that run, but are not members until a fault adds them. */
+  readonly spares: readonly string[];
+  readonly latency: Latency;
+  readonly nemesis: readonly Injection[];
+  /** How long faults without a rate are on, and how long they are off. */
+  readonly nemesisIntervalMs: number;
+  /** Whether lines that nodes write to stderr are printed at once. */
+  readonly logStderr?: boolean;
+  readonly workload: Workload;
+  readonly settings?: Settings;
+  /** The time without faults and requests before the final calls, if the workload needs one. */
+  readonly settleMs?: number;
+  readonly concurrency: number;
+  /** Operations per second over all clients; 0: as many as possible. */
+  readonly rate: number;
+  readonly timeMs: number;
+  /** Weights of the kinds of operations (default: the workload's own). */
+  readonly mix?: Mix | undefined;
+  /** How many keys are in use at a time (default: the workload's own number). */
+  readonly keys?: number | undefined;
+  /** The error of each node's wall clock, in milliseconds; 0 for nodes that are not named. */
+  readonly clockOffsetsMs: { readonly [node: string]: number };
+  readonly seed: number;
+  /** After the last fault, every node must answer within this time. */
+  readonly recoveryTimeoutMs: number;
+};
+
+/** The arguments that a run adds to those of its program. @param dataDir the parent of the nodes' directories */
+export function argsOf(node: string, options: RunOptions, dataDir: string | null): string[] {
+  const { durableArgs, spares, workload, clockOffsetsMs } = options;
+  const dir = dataDir === null ? '' : join(dataDir, node);
+  const filled = (arg: string): string => arg.replaceAll('{dir}', dir).replaceAll('{node}', node);
+  return [
+    ...(dataDir === null ? [] : (durableArgs ?? []).map(filled)),
+    ...(spares.includes(node) ? ['--join'] : []),
+    ...(workload.mode === undefined ? [] : [`--mode=${workload.mode}`]),
+    ...(Object.hasOwn(clockOffsetsMs, node) ? [`--clock-offset-ms=${clockOffsetsMs[node]}`] : []),
+  ];
+}
