@@ -13,6 +13,12 @@ import { siblingsRegisterMachine } from './register/siblings.machine.ts';
 import { requestMachine } from './requests/request.machine.ts';
 import { rywReadMachine } from './session/ryw-read.machine.ts';
 import { sessionMachine } from './session/session.machine.ts';
+import { broadcastMachine } from './solutions/broadcast.machine.ts';
+import { counterMachine } from './solutions/counter.machine.ts';
+import { gSetMachine } from './solutions/g-set.machine.ts';
+import { kafkaLogMachine } from './solutions/kafka-log.machine.ts';
+import { transactionMachine } from './solutions/transaction.machine.ts';
+import { uniqueIdsMachine } from './solutions/unique-ids.machine.ts';
 
 /** All charts, each with its purpose in one line. */
 export const catalogue = [
@@ -192,6 +198,60 @@ export const catalogue = [
       'Wuu and Bernstein 1984, Efficient Solutions to the Replicated Log and Dictionary Problems: what everybody knows may be forgotten',
     ],
   },
+  {
+    name: 'unique-ids',
+    machine: uniqueIdsMachine,
+    title: 'Unique ids',
+    purpose: 'Ids that no other node issues, without a message or a write.',
+    sources: ["Maelstrom's workload unique-ids"],
+  },
+  {
+    name: 'broadcast',
+    machine: broadcastMachine,
+    title: 'Broadcast',
+    purpose: 'How a node passes new messages along a tree, in batches.',
+    sources: [
+      "Maelstrom's workload broadcast",
+      'Birman et al. 1999, Bimodal Multicast: an unreliable tree first, then anti-entropy',
+    ],
+  },
+  {
+    name: 'g-set',
+    machine: gSetMachine,
+    title: 'Grow-only set',
+    purpose: 'One element of a set that every node can add to.',
+    sources: [
+      "Maelstrom's workload g-set",
+      'Shapiro, Preguiça, Baquero, Zawirski 2011, A Comprehensive Study of Convergent and Commutative Replicated Data Types: G-Set',
+    ],
+  },
+  {
+    name: 'counter',
+    machine: counterMachine,
+    title: 'Counter',
+    purpose: 'One replica of a counter that every node can change.',
+    sources: [
+      "Maelstrom's workloads g-counter and pn-counter",
+      'Shapiro, Preguiça, Baquero, Zawirski 2011, A Comprehensive Study of Convergent and Commutative Replicated Data Types: G-Counter and PN-Counter',
+    ],
+  },
+  {
+    name: 'kafka-log',
+    machine: kafkaLogMachine,
+    title: 'Kafka-style log',
+    purpose: 'The offsets of one append-only log.',
+    sources: ["Maelstrom's workload kafka"],
+  },
+  {
+    name: 'transaction',
+    machine: transactionMachine,
+    title: 'Transaction',
+    purpose: 'One transaction over lists or registers, which takes effect completely or not at all.',
+    sources: [
+      "Maelstrom's workloads txn-list-append and txn-rw-register",
+      'Thomson et al. 2012, Calvin: replicas agree on an order first, and then execute deterministically',
+    ],
+  },
 ] as const;
 
 export { InvariantViolation, invariant } from './assert.ts';
@@ -224,10 +284,20 @@ export type * from './requests/context.ts';
 export type * from './requests/events.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
+export type * from './solutions/broadcast.machine.ts';
+export type * from './solutions/counter.machine.ts';
+export type * from './solutions/g-set.machine.ts';
+export type * from './solutions/kafka-log.machine.ts';
+export type * from './solutions/transaction.machine.ts';
+export type * from './solutions/unique-ids.machine.ts';
 export type * from './store/items.ts';
 export * from './store/operations.ts';
 export {
+  broadcastMachine,
+  counterMachine,
   gossipMachine,
+  gSetMachine,
+  kafkaLogMachine,
   linearRegisterMachine,
   lwwRegisterMachine,
   maelstromIoMachine,
@@ -237,4 +307,6 @@ export {
   sessionMachine,
   siblingsRegisterMachine,
   tombstoneMachine,
+  transactionMachine,
+  uniqueIdsMachine,
 };

@@ -2,9 +2,7 @@ import type { Json } from './json.ts';
 import type { Membership } from './raft/types.ts';
 import type { StoreOperation, StoreOutcome } from './store/operations.ts';
 
-/** The workloads of a cluster. The workload decides which requests a node accepts, and the fields of its replies. */
-export const WORKLOADS = ['lin-kv', 'ryw-kv', 'lww-kv'] as const;
-export type Workload = (typeof WORKLOADS)[number];
+export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
 
 /** Reads a key. Here and below, keys and values are any JSON. */
 export type ReadOperation = { readonly type: 'read'; readonly key: Json };
@@ -112,9 +110,15 @@ export type ActorView = {
 
 /** Forgets the names (`once`) that no request after this index has. The leader asks for it when they are old. */
 export type ForgetOperation = { readonly type: 'forget'; readonly through: number };
+/** A request of a workload that is not a key-value store. The solution of the workload interprets the body. */
+export type CallOperation = { readonly type: 'call'; readonly body: JsonEvent };
+/** The outcome of a call: the body of its reply, or an error. */
+export type CallOutcome = Extract<Outcome, { type: 'call_ok' | 'error' }>;
+
 /** The operations that go through the log. */
 export type LoggedOperation =
   | Exclude<Operation, ReadOperation>
+  | CallOperation
   | SendOperation
   | SettleOperation
   | DeclareOperation
@@ -185,6 +189,7 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'write',
   'cas',
   'delete',
+  'call',
   'send',
   'settle',
   'declare',
@@ -253,6 +258,7 @@ export type Outcome =
   | { readonly type: 'cas_ok' }
   | { readonly type: 'delete_ok' }
   | { readonly type: 'forget_ok' }
+  | { readonly type: 'call_ok'; readonly body: JsonEvent }
   | {
       readonly type: 'send_ok';
       /** The actor after the event and everything that followed from it at once. */

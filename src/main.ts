@@ -19,6 +19,7 @@ Try:
 
 Commands:
   test          test a cluster of processes, also of your own program: clients, faults, a verdict and a report
+  new           write a minimal Maelstrom node in TypeScript, JavaScript, Python or Go
   sim           simulate a whole cluster in one process, in virtual time; a seed repeats a run exactly
   worker        simulate seeds for "actorum sim" on another machine
   check         explore every state of a protocol, or of your own machines
@@ -49,6 +50,7 @@ const check = () => partOfPackage(() => import('./check/command.ts'));
 const charts = () => partOfPackage(() => import('./charts/command.ts'));
 const workers = () => partOfPackage(() => import('./workers/command.ts'));
 const serve = () => partOfPackage(() => import('./serve/command.ts'));
+const create = () => partOfPackage(() => import('./new/command.ts'));
 const lab = () => partOfPackage(() => import('./lab/index.ts'));
 
 const COMMANDS: { readonly [name: string]: Command } = {
@@ -67,6 +69,10 @@ const COMMANDS: { readonly [name: string]: Command } = {
   serve: {
     run: async (args) => exit(await (await serve()).serveCommand(args)),
     help: async () => (await serve()).SERVE_HELP,
+  },
+  new: {
+    run: async (args) => (await create()).newCommand(args),
+    help: async () => (await create()).NEW_HELP,
   },
   admin: { run: adminCommand, help: () => ADMIN_HELP },
   backup: {

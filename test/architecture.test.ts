@@ -137,7 +137,7 @@ describe('the rules', () => {
   it('report the file, the line, the rule and what to do', () => {
     const source = sourceOf('src/sim/run.ts', "\nimport { wallMs } from '../host/clock.ts';\n");
     expect(report(importViolations([source]))).toBe(
-      'src/sim/run.ts:2: Allowed imports: src/sim/ may not import src/host/clock.ts: it may import machines/, src/actors/, src/maelstrom/, src/verify/, src/storage/, src/faults/, src/workloads/, src/kit/, src/trace/, src/page/, src/report/source.ts, src/host/command-line.ts, src/inspect/observers.ts',
+      'src/sim/run.ts:2: Allowed imports: src/sim/ may not import src/host/clock.ts: it may import machines/, src/actors/, src/solutions/, src/maelstrom/, src/verify/, src/storage/, src/faults/, src/workloads/, src/kit/, src/trace/, src/page/, src/report/source.ts, src/host/command-line.ts, src/inspect/observers.ts',
     );
   });
 

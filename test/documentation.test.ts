@@ -9,6 +9,7 @@ import { checkCommand } from '../src/check/command.ts';
 import { testCommand } from '../src/harness/command.ts';
 import { inspectCommand } from '../src/inspect/command.ts';
 import { labCommand } from '../src/lab/command.ts';
+import { newCommand } from '../src/new/command.ts';
 import { nodeCommand } from '../src/node/command.ts';
 import { inspectDataCommand } from '../src/node/inspect-data.ts';
 import { serveCommand } from '../src/serve/command.ts';
@@ -39,6 +40,7 @@ const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<
   inspect: inspectCommand,
   'inspect-data': inspectDataCommand,
   lab: labCommand,
+  new: newCommand,
   node: nodeCommand,
   restore: restoreCommand,
   serve: serveCommand,

@@ -94,6 +94,8 @@ export function outcomeFields(outcome: ClientOutcome): Body {
       return { type: 'write_ok' };
     case 'cas_ok':
       return { type: 'cas_ok' };
+    case 'call_ok':
+      return { ...outcome.body };
     case 'send_ok':
       return { type: outcome.type, ...outcome.actor, emitted: outcome.emitted };
     case 'look_ok':

@@ -109,13 +109,14 @@ type Group = { readonly origin: Life; readonly outcomes: ForwardedOutcome[]; byt
 /** From this size on, a value is sent only to a node that has room for it. */
 const LARGE_VALUE_BYTES = 64 * 1024;
 
-/** The outcome, or only its size if it is a large value and the node does not know that. */
+/** The outcome, or only its size if it is a large value and the node does not know that. Only a read can be repeated. */
 function valueIfRoom(outcome: Outcome, room: number | undefined): LeaderOutcome {
-  const bytes = room === undefined ? outcomeBytes(outcome) : 0;
+  const bytes = room === undefined && outcome.type === 'read_ok' ? outcomeBytes(outcome) : 0;
   return bytes < LARGE_VALUE_BYTES ? outcome : { type: 'read_large', bytes };
 }
 
-/** About how many bytes an outcome takes in a message. Only a value that was read can be long. */
+/** About how many bytes an outcome takes in a message. Only values that were read can be long. */
 function outcomeBytes(outcome: LeaderOutcome): number {
+  if (outcome.type === 'call_ok') return 100 + lengthOf(outcome.body);
   return 100 + (outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0);
 }

@@ -1,3 +1,4 @@
+import type { Json } from '../json.ts';
 import type { LwwEntry } from '../register/lww-entry.ts';
 import type { Versions } from '../register/versions.ts';
 
@@ -7,4 +8,6 @@ import type { Versions } from '../register/versions.ts';
  */
 export type Item =
   | { readonly kind: 'lww'; readonly name: string; readonly entry: LwwEntry }
-  | { readonly kind: 'vv'; readonly name: string; readonly versions: Versions };
+  | { readonly kind: 'vv'; readonly name: string; readonly versions: Versions }
+  /** A part of a set or a counter instead. The solution of the workload names it and merges it. */
+  | { readonly kind: 'crdt'; readonly name: string; readonly value: Json };

@@ -1,11 +1,13 @@
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import { emit, listen } from './cell.ts';
 import { ClusterIdentity, identityOf } from './cluster-identity.ts';
+import type { LeaderlessReplica } from './leaderless-replica.ts';
 import { runMachines } from './machine-runner.ts';
 import { strangerNotice } from './notices.ts';
 import type { Ports } from './ports.ts';
 import { RaftReplica } from './raft-replica.ts';
 import type { Memory, NodeOptions, Replica, ReplicaOptions, Streams } from './replica.ts';
+import { SolutionReplica } from './solution-replica.ts';
 import { StoreReplica } from './store-replica.ts';
 
 /**
@@ -13,7 +15,7 @@ import { StoreReplica } from './store-replica.ts';
  * from the I/O chart of `Node`, or from the doors of `actorum serve`.
  */
 export class Member {
-  readonly replica: RaftReplica | StoreReplica;
+  readonly replica: RaftReplica | LeaderlessReplica;
   readonly #identity: ClusterIdentity;
   readonly #streams: Streams;
   /** The sender of the latest message from another cluster. */
@@ -31,7 +33,7 @@ export class Member {
     options: NodeOptions,
     streams: Streams,
   ) {
-    const { workload, joins, store } = options;
+    const { joins, store } = options;
     const identity = new ClusterIdentity(
       restored.raft?.cluster ?? (joins === true ? null : identityOf(ids)),
       (cluster) => disk.write({ type: 'persist', hardState: null, log: null, cluster }),
@@ -45,8 +47,7 @@ export class Member {
       ...(restored.raft === null ? {} : { restored: restored.raft }),
       store: isDurable ? { ...store, restored: restored.store } : store,
     };
-    const ReplicaOfWorkload = workload === 'lww-kv' ? StoreReplica : RaftReplica;
-    this.replica = new ReplicaOfWorkload(id, ids, { ...ports, disk, wire }, replicaOptions, streams);
+    this.replica = createReplica(id, ids, { ...ports, disk, wire }, replicaOptions, streams);
     this.#identity = identity;
     this.#streams = streams;
     if (this.replica instanceof RaftReplica && options.machines?.size)
@@ -77,4 +78,18 @@ export class Member {
     }
     return false;
   }
+}
+
+function createReplica(
+  id: string,
+  ids: readonly string[],
+  ports: Ports,
+  options: ReplicaOptions,
+  streams: Streams,
+) {
+  const { workload, solution } = options;
+  if (workload === 'lww-kv') return new StoreReplica(id, ids, ports, options, streams);
+  if (solution === undefined || solution.replication === 'log')
+    return new RaftReplica(id, ids, ports, options, streams);
+  return new SolutionReplica(id, ids, ports, { ...options, solution }, streams);
 }

@@ -51,18 +51,19 @@ export class Node {
     this.#io.start({ workload: options.workload });
   }
 
-  get #replica(): Member['replica'] | null {
+  /** The replica of the workload, after `init`. */
+  get replica(): Member['replica'] | null {
     return this.#member?.replica ?? null;
   }
 
-  /** The replica of lin-kv and ryw-kv, after `init`. For checks and tools. */
+  /** The replica of a workload with a log, after `init`. For checks and tools. */
   get raftReplica(): RaftReplica | null {
-    return this.#replica instanceof RaftReplica ? this.#replica : null;
+    return this.replica instanceof RaftReplica ? this.replica : null;
   }
 
   /** The replica of lww-kv, after `init`. For checks and tools. */
   get storeReplica(): StoreReplica | null {
-    return this.#replica instanceof StoreReplica ? this.#replica : null;
+    return this.replica instanceof StoreReplica ? this.replica : null;
   }
 
   /**
@@ -70,13 +71,13 @@ export class Node {
    * holds for a node without a data directory.
    */
   get isAlone(): boolean {
-    if (this.#replica === null) return true;
-    return this.#replica.isAlone && this.#memory?.isDurable !== true;
+    if (this.replica === null) return true;
+    return this.replica.isAlone && this.#memory?.isDurable !== true;
   }
 
   receive(event: MaelstromEvent): void {
     if (this.#waiting !== null) this.#waiting.push(event);
-    else if (event.type === 'init.received' && this.#replica === null) this.#open(event);
+    else if (event.type === 'init.received' && this.replica === null) this.#open(event);
     else this.#io.inbox.next(event);
   }
 
@@ -101,7 +102,7 @@ export class Node {
 
   /** Ends the turn: sends everything that the events since the last turn have caused. */
   endTurn(): void {
-    this.#replica?.endTurn();
+    this.replica?.endTurn();
   }
 
   #carryOut(effect: MaelstromEffect): void {
@@ -111,7 +112,7 @@ export class Node {
       case 'start':
         return this.#start(effect.nodeId, effect.nodeIds);
       case 'submit':
-        return this.#replica?.submit(effect.requests);
+        return this.replica?.submit(effect.requests);
       case 'deliver':
         return this.#member?.deliver(effect.messages);
       case 'drain':
@@ -139,7 +140,7 @@ export class Node {
 
   #drain(): void {
     const completed = () => this.#io.inbox.next({ type: 'drain.completed' });
-    if (this.#replica === null) completed();
-    else this.#replica.drain(completed);
+    if (this.replica === null) completed();
+    else this.replica.drain(completed);
   }
 }

@@ -27,7 +27,7 @@ const MAX_SESSIONS = 100_000;
 const MAX_READERS = 10_000;
 
 /**
- * The replica of lin-kv and ryw-kv: the `raft` cell, open requests, waiting reads, and the registers that the
+ * The replica of workloads with a log: the `raft` cell, open requests, waiting reads, and the registers that the
  * log changes.
  */
 export class RaftReplica {
@@ -70,7 +70,8 @@ export class RaftReplica {
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Replies of lin-kv contain no index, so there is nothing to remember for a client.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
-    this.registers = new Registers(steps, membershipOf(this.#input.voters), options.machines);
+    const { machines, solution } = options;
+    this.registers = new Registers(steps, membershipOf(this.#input.voters), machines, solution);
     this.#state = new AppliedState(this.registers, ports.disk, {
       onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
       endTurn: () => this.endTurn(),

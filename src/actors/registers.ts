@@ -25,6 +25,7 @@ import { MachineVersions } from './machine-versions.ts';
 import { Origins } from './origins.ts';
 import type { StateChange } from './ports.ts';
 import { Repeats } from './repeats.ts';
+import { type Solution, solutionActors } from './solution.ts';
 import { Trail } from './trail.ts';
 
 /** Prefixes of items of the replicated state: origins by their node, and named requests by the name of their series. */
@@ -73,11 +74,13 @@ export class Registers {
    * @param steps emits each step; costs nothing without an observer
    * @param membership the members before the first entry
    * @param types the user's machines
+   * @param solution applies the calls in the log
    */
   constructor(
     steps?: Subject<CellStep>,
     membership: Membership = membershipOf([]),
     types: ReadonlyMap<string, MachineType> = new Map(),
+    solution?: Solution,
   ) {
     this.#membership = membership;
     this.versions = new MachineVersions(types);
@@ -92,7 +95,13 @@ export class Registers {
       this.audit.record(applied);
       trail.record(applied);
     };
-    const all: readonly ActorType[] = [new KeyRegisters(store, steps), this.actors, this.audit, trail];
+    const all: readonly ActorType[] = [
+      new KeyRegisters(store, steps),
+      this.actors,
+      this.audit,
+      trail,
+      solutionActors(solution, store, steps),
+    ];
     this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
   }
 

@@ -10,6 +10,7 @@ import type { Notice } from './notices.ts';
 import type { Disk, DiskFailure, Restored } from './ports.ts';
 import type { raftGate } from './raft-core.ts';
 import type { RequestsSettings } from './requests.ts';
+import type { Solution } from './solution.ts';
 
 /** The options of a node of the conflict store. */
 export type StoreOptions = {
@@ -37,7 +38,9 @@ export type Memory = {
 export type ReplicaOptions = {
   /** Selects the requests that the node accepts, and the fields of its replies. */
   readonly workload: Workload;
-  /** Only for lww-kv. */
+  /** Serves the workload, unless that is a key-value store. */
+  readonly solution?: Solution | undefined;
+  /** Only for workloads without a log. */
   readonly store: StoreOptions;
   /** How long a follower that is behind the token of a read waits before it passes the read to the leader. */
   readonly rywWaitMs: number;

@@ -5,7 +5,7 @@ import type { PersistFirst } from './persist-first.ts';
 import type { DiskWrite, Restored } from './ports.ts';
 
 /** The counters of the conflict store that must survive a restart, beside its items. */
-type StoreCounters = {
+export type StoreCounters = {
   /** The name of this node in version vectors. It stays the same as long as the node has its disk (owner.ts). */
   readonly life: string;
   /** New events have higher numbers than this (owner.ts). */

@@ -115,7 +115,7 @@ export class StoreRegisters {
    * ones.
    */
   forget(item: Item): void {
-    if (item.kind === 'lww' || !isAlone(this.#owner)) return;
+    if (item.kind !== 'vv' || !isAlone(this.#owner)) return;
     this.#raise(item.versions.reduce((most, { count }) => Math.max(most, count), this.#owner.floor));
   }
 
@@ -128,7 +128,7 @@ export class StoreRegisters {
   #stepEntry(name: string, event: EventFromLogic<Lww>) {
     const { effects } = this.#step(`lww ${name}`, lwwGate, this.#activateEntry(name), event);
     for (const effect of effects) {
-      if (effect.type === 'entry.changed') this.#gossip.keepEntry(name, effect.entry);
+      if (effect.type === 'entry.changed') this.#gossip.keep({ kind: 'lww', name, entry: effect.entry });
     }
     return effects;
   }
@@ -136,7 +136,8 @@ export class StoreRegisters {
   #stepVersions(name: string, event: EventFromLogic<Siblings>) {
     const { effects } = this.#step(`siblings ${name}`, siblingsGate, this.#activateVersions(name), event);
     for (const effect of effects) {
-      if (effect.type === 'versions.changed') this.#gossip.keepVersions(name, effect.versions);
+      if (effect.type === 'versions.changed')
+        this.#gossip.keep({ kind: 'vv', name, versions: effect.versions });
       else if (effect.type === 'number.spent') this.#spend();
     }
     return effects;

@@ -1,4 +1,5 @@
 import { accessSync, closeSync, constants, existsSync, openSync, readSync, statSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { UsageError } from '../host/command-line.ts';
@@ -18,7 +19,7 @@ const SCRIPT = /\.[cm]?js$/;
 
 /**
  * The program that `--bin` names, started directly, as by Maelstrom. If a JavaScript file is not executable, the
- * current Node runs it.
+ * current Node runs it. So it does with TypeScript.
  * @throws UsageError if there is no such file, or it cannot be run
  */
 export function programOf(bin: string, args: readonly string[]): Program {
@@ -30,9 +31,19 @@ export function programOf(bin: string, args: readonly string[]): Program {
       stats === undefined ? 'does not exist' : stats.isDirectory() ? 'is a directory' : 'is not a file';
     throw new UsageError(`--bin is "${bin}", which ${problem}`, 'it takes the path of a program');
   }
+  if (isTypeScriptForNode(file)) {
+    // Node before 22.18 cannot run TypeScript by itself.
+    const jiti = join(createRequire(import.meta.url).resolve('jiti/package.json'), '../lib/jiti-cli.mjs');
+    return { name, file: process.execPath, args: [jiti, file, ...args] };
+  }
   if (isExecutable(file)) return { name, file, args };
   if (SCRIPT.test(file)) return { name, file: process.execPath, args: [file, ...args] };
   throw new UsageError(`--bin is "${bin}", which is not executable`, `try: chmod +x ${bin}`);
+}
+
+/** Whether a file is TypeScript, and its first line names no interpreter except plain Node. */
+function isTypeScriptForNode(file: string): boolean {
+  return /\.[cm]?ts$/.test(file) && !/^#!(?!\/usr\/bin\/env node\r?\n)/.test(beginningOf(file));
 }
 
 function isExecutable(file: string): boolean {

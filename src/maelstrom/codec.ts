@@ -1,8 +1,8 @@
 import type { Json } from '../../machines/json.ts';
 import { hasLong, lengthen, parseShortened, spellInPieces } from '../../machines/long-strings.ts';
 import type { ClientRequest, MaelstromEvent, NodeMessage, ReplyTo } from '../../machines/maelstrom/events.ts';
-import { ERROR, type Workload } from '../../machines/operations.ts';
-import { ECHO, INIT, type Operations, operationsOf, read } from './messages.ts';
+import { ERROR } from '../../machines/operations.ts';
+import { ECHO, INIT, keyValueProtocol, type Operations, type Protocol, read } from './messages.ts';
 import { isPeerType, peerMessage } from './peer-messages.ts';
 import {
   excerpt,
@@ -56,6 +56,8 @@ export type Decoded =
 type Message = { readonly [name: string]: Json };
 type Body = Fields & { readonly type: string };
 
+/** The messages between its nodes are also those of ryw-kv. */
+export const LIN_KV = keyValueProtocol('lin-kv');
 const MSG_ID_RULE = `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`;
 
 /**
@@ -63,22 +65,22 @@ const MSG_ID_RULE = `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`;
  *
  * @param text the line without its terminator
  * @param bytes its length on the wire
- * @param workload selects the known requests
+ * @param protocol selects the known requests
  * @param strings long strings that were taken out of the text
  */
 export function decode(
   text: string,
   bytes: number,
-  workload: Workload = 'lin-kv',
+  protocol: Protocol = LIN_KV,
   strings: readonly string[] = [],
 ): Decoded {
   if (nestsTooDeep(text)) return garbage(`nested deeper than ${MAX_LINE_LEVELS} levels`, text);
   if (strings.length > 0) {
     const message = parseShortened({ text, strings });
-    const decoded = message === undefined ? null : decodeMessage(message, bytes, text, workload);
+    const decoded = message === undefined ? null : decodeMessage(message, bytes, text, protocol);
     // A warning quotes the whole text.
     if (decoded !== null && decoded.type !== 'garbage') return decoded;
-    return decode(lengthen({ text, strings }), bytes, workload);
+    return decode(lengthen({ text, strings }), bytes, protocol);
   }
   let message: unknown;
   try {
@@ -86,17 +88,17 @@ export function decode(
   } catch {
     return garbage('not JSON', text);
   }
-  return decodeMessage(message, bytes, text, workload);
+  return decodeMessage(message, bytes, text, protocol);
 }
 
-function decodeMessage(message: unknown, bytes: number, text: string, workload: Workload): Decoded {
+function decodeMessage(message: unknown, bytes: number, text: string, protocol: Protocol): Decoded {
   if (!isFields(message)) return garbage('a message must be an object', text);
   const { src, dest, body } = message;
   if (typeof src !== 'string') return garbage('"src" must be a string', text);
   if (typeof dest !== 'string') return garbage('"dest" must be a string', text);
   if (!isFields(body)) return garbage('"body" must be an object', text);
   if (typeof body.type !== 'string') return garbage('"body.type" must be a string', text);
-  return decodeBody({ src, dest }, body as Body, bytes, text, workload);
+  return decodeBody({ src, dest }, body as Body, bytes, text, protocol);
 }
 
 /**
@@ -105,12 +107,12 @@ function decodeMessage(message: unknown, bytes: number, text: string, workload: 
  */
 export function decodeHanded(
   { src, dest, body }: Envelope & { readonly body: { readonly [name: string]: Json } },
-  workload: Workload,
+  protocol: Protocol,
 ): Decoded {
   if (typeof body.type !== 'string') return garbage('"body.type" must be a string', encode(src, dest, body));
   // The length of messages between nodes is not needed.
   const bytes = isPeerType(body.type) ? 0 : encode(src, dest, body).length;
-  return decodeBody({ src, dest }, body as Body, bytes, '', workload);
+  return decodeBody({ src, dest }, body as Body, bytes, '', protocol);
 }
 
 function decodeBody(
@@ -118,7 +120,7 @@ function decodeBody(
   body: Body,
   bytes: number,
   text: string,
-  workload: Workload,
+  protocol: Protocol,
 ): Decoded {
   if (isReply(body)) return { type: 'reply' };
   const msgId = replyTo(body.msg_id);
@@ -133,12 +135,12 @@ function decodeBody(
       msgId,
       messageType: body.type,
       namesCluster: typeof body.cluster === 'string',
-      message: peerMessage(src, body, workload),
+      message: peerMessage(src, body, protocol),
     };
   }
-  const known = operationsOf(workload);
+  const known = protocol.operations;
   if (!known.has(body.type) && body.type !== 'init' && body.type !== 'echo') {
-    return unknown({ src, dest }, msgId, body.type, workload);
+    return unknown({ src, dest }, msgId, body.type, protocol);
   }
   if (msgId !== null && !isCount(msgId)) {
     const fault = wrongField('msg_id', MSG_ID_RULE, inBrief(msgId));
@@ -199,13 +201,13 @@ function hasLongValue({ entries, outcomes, items, value = null }: Message): bool
 /** The error for a client that sends a message whose type only nodes use. */
 export function unknownToClients(
   { src, dest, msgId, messageType }: Extract<Decoded, { type: 'peer' }>,
-  workload: Workload = 'lin-kv',
+  protocol: Protocol = LIN_KV,
 ): Refusal {
-  return unknown({ src, dest }, msgId, messageType, workload);
+  return unknown({ src, dest }, msgId, messageType, protocol);
 }
 
-function unknown({ src, dest }: Envelope, msgId: ReplyTo, type: string, workload: Workload): Refusal {
-  const text = unknownType(type, workload, ['init', 'echo', ...operationsOf(workload).keys()]);
+function unknown({ src, dest }: Envelope, msgId: ReplyTo, type: string, protocol: Protocol): Refusal {
+  const text = unknownType(type, protocol.workload, ['init', 'echo', ...protocol.operations.keys()]);
   return { type: 'invalid.received', client: src, dest, msgId, code: ERROR.notSupported, text };
 }
 

@@ -11,6 +11,7 @@ import { type Fields, isCount, isFields, isListOf, isStorable } from './values.t
 /** Whether a value is an item (machines/store/items.ts). */
 export function isItem(value: unknown): boolean {
   if (!isFields(value) || typeof value.name !== 'string') return false;
+  if (value.kind === 'crdt') return isStorable(value.value);
   if (value.kind === 'lww') return isEntry(value.entry);
   return value.kind === 'vv' && isOrdered(value.versions, ({ actor }) => actor, isSlot);
 }
@@ -137,7 +138,7 @@ function isDigest(value: unknown): boolean {
 
 /** An id consists of a letter for the kind of item, and the canonical text of its key. */
 function isId(value: unknown): boolean {
-  return typeof value === 'string' && value.length > 1 && (value[0] === 'l' || value[0] === 'v');
+  return typeof value === 'string' && value.length > 1 && 'lvc'.includes(value.charAt(0));
 }
 
 function isTuple(value: unknown, length: number): value is readonly unknown[] {

@@ -21,7 +21,7 @@ import {
 
 /** Schemas of fields that several kinds of requests have. */
 
-const ANY_JSON = v.custom<Json>(isStorable, STORABLE);
+export const ANY_JSON = v.custom<Json>(isStorable, STORABLE);
 
 /**
  * The longest name of a node, in UTF-16 units. The limit matters because names are part of every message and every
@@ -95,7 +95,7 @@ const TRANSFER_LEADERSHIP = v.pipe(
 );
 
 /** The schema of each operation, by the type of its request. */
-const ADMIN_OPERATIONS: ReadonlyMap<string, v.GenericSchema<unknown, AdminOperation>> = new Map<
+export const ADMIN_OPERATIONS: ReadonlyMap<string, v.GenericSchema<unknown, AdminOperation>> = new Map<
   string,
   v.GenericSchema<unknown, AdminOperation>
 >([
@@ -154,8 +154,8 @@ function contextFault(value: unknown): Fault | null {
 }
 
 /** One invalid entry is enough to refuse a merge, because a merge takes effect completely or not at all. */
-function entriesFault(value: unknown): Fault | null {
-  if (!isFields(value)) return { message: ENTRIES_RULE };
+function entriesFault(entries: unknown): Fault | null {
+  const value = entries as Fields;
   for (const [key, entry] of Object.entries(value)) {
     const to = step(value, key);
     if (!isFields(entry)) return { message: ENTRY_RULE, path: [to] };
@@ -197,8 +197,11 @@ const CONTEXT = v.optional(
   {},
 );
 
-const ENTRIES = byHand(entriesFault, (fields) =>
-  Object.entries(fields).map(([key, entry]) => [key, entryOf(entry as Fields)] as const),
+const ENTRIES = v.pipe(
+  v.custom<unknown>(isFields, ENTRIES_RULE),
+  byHand(entriesFault, (fields) =>
+    Object.entries(fields).map(([key, entry]) => [key, entryOf(entry as Fields)] as const),
+  ),
 );
 
 /** The schema of each operation of the conflict store, by the type of its request. */
@@ -233,21 +236,6 @@ const NAMES = v.pipe(
   v.array(NAME, NAMES_RULE),
   v.check((names) => new Set(names).size === names.length, NAMES_RULE),
 );
-
-/** The rule for each field, for the error when the field is missing: for one type of request, or for all. */
-const ALLOWED: { readonly [field: string]: string } = {
-  key: STORABLE,
-  value: STORABLE,
-  from: STORABLE,
-  to: STORABLE,
-  'transfer_leadership.to': NAME_RULE,
-  echo: STORABLE,
-  node_id: NAME_RULE,
-  node_ids: NAMES_RULE,
-  context: CONTEXT_RULE,
-  entries: ENTRIES_RULE,
-  mode: MODE_RULE,
-};
 
 const READ = v.pipe(
   v.object({ key: ANY_JSON }),
@@ -291,9 +279,12 @@ const LOG_OPERATIONS: Operations = new Map<string, v.GenericSchema<unknown, Clie
   ...ADMIN_OPERATIONS,
 ]);
 
-/** The operations that clients of this workload may request. */
-export function operationsOf(workload: Workload): Operations {
-  return workload === 'lww-kv' ? STORE_OPERATIONS : LOG_OPERATIONS;
+/** A workload, and the operations that its clients may request. */
+export type Protocol = { readonly workload: Workload; readonly operations: Operations };
+
+/** The protocol of a key-value store. */
+export function keyValueProtocol(workload: Workload): Protocol {
+  return { workload, operations: workload === 'lww-kv' ? STORE_OPERATIONS : LOG_OPERATIONS };
 }
 
 export const ECHO = v.object({ echo: ANY_JSON });
@@ -312,21 +303,22 @@ export type Read<T> =
   | { readonly ok: false; readonly text: string };
 
 /** Parses a body with a schema. An error text names the first wrong field. */
-export function read<T>(schema: v.GenericSchema<unknown, T>, body: { readonly type?: unknown }): Read<T> {
+export function read<T>(schema: v.GenericSchema<unknown, T>, body: object): Read<T> {
   const result = v.safeParse(schema, body, { abortEarly: true });
   if (result.success) return { ok: true, value: result.output };
-  return { ok: false, text: explain(result.issues[0], String(body.type)) };
+  return { ok: false, text: explain(result.issues[0], schema) };
 }
 
 /** The text of error 12 for the first error of a schema. */
-function explain(issue: v.BaseIssue<unknown>, type: string): string {
+function explain(issue: v.BaseIssue<unknown>, schema: object): string {
   const [top, ...below] = issue.path ?? [];
   if (top === undefined) return `the body must be ${issue.message}`;
   const name = String(top.key);
   const field = below.reduce((path, { key }) => `${path}[${placeOf(key)}]`, name);
   const last = below.at(-1) ?? top;
   if (last === top && top.origin === 'key') {
-    return missingField(name, ALLOWED[`${type}.${name}`] ?? ALLOWED[name] ?? 'present');
+    const { entries } = schema as { entries: { [field: string]: { message?: string } } };
+    return missingField(name, entries[name]?.message ?? 'present');
   }
   if (last.origin === 'key') return missingField(field, issue.message);
   // Takes the value from the path, because the input of a check over two fields is the whole body.

@@ -1,8 +1,9 @@
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
-import type { Workload } from '../../machines/operations.ts';
-import type { PeerMessage } from '../../machines/raft/events.ts';
+import { hasLog } from '../../machines/operations.ts';
+import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
-import { type Fields, isCount, isFields, isListOf, isStorable } from './values.ts';
+import { type Protocol, read } from './messages.ts';
+import { type Fields, isBody, isCount, isFields, isListOf, isStorable } from './values.ts';
 
 /**
  * The shapes of the messages between nodes. They are checked by hand for speed: an append.request has dozens of
@@ -72,15 +73,27 @@ export function isPeerType(type: string): boolean {
 export function peerMessage(
   src: string,
   body: Fields & { readonly type: string },
-  workload: Workload,
+  { workload, operations }: Protocol,
 ): NodeMessage | null {
-  const isStore = workload === 'lww-kv';
+  const isStore = !hasLog(workload);
   const shape = (isStore ? GOSSIP_SHAPES : logShapes).get(body.type);
   if (shape === undefined || !(isStore || isCount(body.term)) || !shape(body, src)) return null;
+  if (body.type === 'append.request' || body.type === 'forward.request') {
+    // A call that this node cannot apply must not reach its log.
+    for (const { op } of body.entries as readonly Entry[]) {
+      if (op?.type === 'call' && !isCall(op.body, operations)) return null;
+    }
+  }
   // No other code uses the parsed body, so it becomes the message without a copy.
   const message = body as { from?: unknown };
   message.from = src;
   return message as unknown as NodeMessage;
+}
+
+function isCall(body: { readonly type: string }, operations: Protocol['operations']): boolean {
+  const schema = operations.get(body.type);
+  const result = schema === undefined ? null : read(schema, body);
+  return result?.ok === true && result.value.type === 'call';
 }
 
 function isOptionalCount(value: unknown): boolean {
@@ -179,6 +192,7 @@ function isSet(value: unknown): value is readonly string[] {
 
 function isLoggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
+  if (value.type === 'call') return isBody(value.body);
   if (value.type === 'forget') return isCount(value.through);
   if (value.type === 'declare')
     return isText(value.node) && isFields(value.machines) && isStorable(value.machines);
@@ -257,6 +271,8 @@ function isOutcome(value: unknown): boolean {
       return isStorable(value.value) && isOptionalCount(value.written);
     case 'read_large':
       return isCount(value.bytes);
+    case 'call_ok':
+      return isBody(value.body);
     case 'send_ok':
       return isFields(value.actor) && isStorable(value.actor) && isListOf(value.emitted, isJsonEvent);
     case 'look_ok':

@@ -1,7 +1,9 @@
 import type { ClientRequest, MaelstromEvent, NodeMessage } from '../../machines/maelstrom/events.ts';
-import { type ClientOperation, ERROR, type Workload } from '../../machines/operations.ts';
+import { type ClientOperation, ERROR, hasLog, type Workload } from '../../machines/operations.ts';
+import { type Calls, protocolOf } from './calls.ts';
 import { type Decoded, decode, decodeHanded, type Refusal, unknownToClients } from './codec.ts';
-import { excerpt, wrongField } from './values.ts';
+import { keyValueProtocol } from './messages.ts';
+import { bytesOfJson, excerpt, KEY_LIMIT_BYTES, wrongField } from './values.ts';
 
 /**
  * Turns the lines that arrived together into events for the I/O chart. All messages of nodes become one event, and
@@ -18,12 +20,6 @@ export type Handed = Parameters<typeof decodeHanded>[0];
 
 /** The longest line that a node accepts: 16 MiB. */
 export const LINE_LIMIT_BYTES = 16 * 1024 * 1024;
-
-/**
- * The longest key in a log, in bytes of JSON: 128 KiB. A chunk of a snapshot (machines/raft/events.ts) contains three
- * keys and a value, and every byte of a key may need an escape there.
- */
-export const KEY_LIMIT_BYTES = 128 * 1024;
 
 /**
  * The space around one operation in a message between nodes: the envelope, the fields of the message, and the entry's
@@ -67,11 +63,17 @@ type Batch = {
  *
  * @param warn called with one sentence for each line that cannot be answered
  * @param workload selects the requests that clients may send
+ * @param calls the requests of the workload, unless it is a key-value store
  */
-export function createReceiver(warn: (text: string) => void, workload: Workload = 'lin-kv'): Receiver {
+export function createReceiver(
+  warn: (text: string) => void,
+  workload: Workload = 'lin-kv',
+  calls?: Calls,
+): Receiver {
   let peers: ReadonlySet<string> | null = null;
   let self = '';
-  const isStore = workload === 'lww-kv';
+  const isStore = !hasLog(workload);
+  const protocol = calls === undefined ? keyValueProtocol(workload) : protocolOf(workload, calls);
 
   function take(batch: Batch, decoded: Decoded): void {
     switch (decoded.type) {
@@ -106,7 +108,7 @@ export function createReceiver(warn: (text: string) => void, workload: Workload 
   }
 
   function takePeer(batch: Batch, decoded: Peer): void {
-    if (!isFromNode(decoded)) refuse(batch, unknownToClients(decoded, workload));
+    if (!isFromNode(decoded)) refuse(batch, unknownToClients(decoded, protocol));
     else if (decoded.message !== null) batch.peers.push(decoded.message);
     else warn(`ignored a malformed ${decoded.messageType} from ${excerpt(decoded.src)}`);
   }
@@ -145,7 +147,7 @@ export function createReceiver(warn: (text: string) => void, workload: Workload 
       batch.requests.push({ ...request, bytes: Math.max(bytes, request.bytes) });
       return;
     }
-    const text = `${request.op.type} takes ${bytes} bytes as JSON; a message between nodes can carry at most ${limit}`;
+    const text = `${(request.op.type === 'call' ? request.op.body : request.op).type} takes ${bytes} bytes as JSON; a message between nodes can carry at most ${limit}`;
     refuse(batch, { type: 'invalid.received', client, dest, msgId, code: ERROR.malformedRequest, text });
   }
 
@@ -165,8 +167,8 @@ export function createReceiver(warn: (text: string) => void, workload: Workload 
         take(
           batch,
           'body' in line
-            ? decodeHanded(line, workload)
-            : decode(line.text, line.bytes, workload, line.strings),
+            ? decodeHanded(line, protocol)
+            : decode(line.text, line.bytes, protocol, line.strings),
         );
       }
       flush(batch);
@@ -179,8 +181,4 @@ export function createReceiver(warn: (text: string) => void, workload: Workload 
 function largestPart(op: ClientOperation): number {
   const parts = op.type === 'kv_merge' ? op.entries : [op];
   return parts.reduce((largest, part) => Math.max(largest, bytesOfJson(part)), 0);
-}
-
-function bytesOfJson(value: unknown): number {
-  return Buffer.byteLength(JSON.stringify(value));
 }

@@ -75,6 +75,11 @@ export function isStorable(value: unknown): value is Json {
   return value !== undefined && faultWithin(value, MAX_LEVELS) === null;
 }
 
+/** Whether a value is the body of a request or a reply, with a few levels around its storable values. */
+export function isBody(value: unknown): value is Fields & { readonly type: string } {
+  return isFields(value) && typeof value.type === 'string' && faultWithin(value, MAX_LEVELS + 8) === null;
+}
+
 function faultWithin(value: unknown, levels: number): string | null {
   if (typeof value === 'number') {
     return Number.isFinite(value) ? null : 'a number beyond 1.8e308';
@@ -87,6 +92,19 @@ function faultWithin(value: unknown, levels: number): string | null {
     if (fault !== null) return fault;
   }
   return null;
+}
+
+/**
+ * The longest key in a log, in bytes of JSON: 128 KiB. A chunk of a snapshot (machines/raft/events.ts) contains three
+ * keys and a value, and every byte of a key may need an escape there.
+ */
+export const KEY_LIMIT_BYTES = 128 * 1024;
+
+const UTF8 = new TextEncoder();
+
+/** The length of a value as JSON, in bytes. */
+export function bytesOfJson(value: unknown): number {
+  return UTF8.encode(JSON.stringify(value)).length;
 }
 
 /** Deeper lines are not parsed. */
@@ -137,7 +155,17 @@ const CLOSE_OBJECT = 0x7d;
  */
 
 /** Fields whose values are stored or compared, and so must be exact. */
-const KEPT_FIELDS: ReadonlySet<string> = new Set(['key', 'value', 'from', 'to', 'echo']);
+const KEPT_FIELDS: ReadonlySet<string> = new Set([
+  'key',
+  'value',
+  'from',
+  'to',
+  'echo',
+  'message',
+  'element',
+  'msg',
+  'txn',
+]);
 /** The field with entries by their keys. The `value` of each entry is stored. */
 const ENTRIES = 'entries';
 

@@ -1,6 +1,6 @@
 import { map } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import { WORKLOADS } from '../../machines/operations.ts';
+import { hasLog, WORKLOADS } from '../../machines/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { MODES } from '../../machines/store/operations.ts';
 import { Node } from '../actors/node.ts';
@@ -24,6 +24,7 @@ import {
 } from '../inspect/observers.ts';
 import { encodeForPipe } from '../maelstrom/codec.ts';
 import { createReceiver, LINE_LIMIT_BYTES, type Line } from '../maelstrom/receiver.ts';
+import { SOLUTIONS } from '../solutions/index.ts';
 import { Tracer } from '../trace/tracer.ts';
 import { FaultDoor, slowed } from './fault-door.ts';
 import { openMemory, passingMemory } from './memory.ts';
@@ -36,6 +37,7 @@ logs to stderr.
 
 Examples:
   maelstrom test -w lin-kv --bin dist/actorum.js --time-limit 30 --concurrency 2n --nemesis partition
+  ACTORUM_WORKLOAD=broadcast maelstrom test -w broadcast --bin dist/actorum.js
   npx actorum node --data-dir data/n1
   npx actorum node --workload lww-kv --mode vv
   echo '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}' | npx actorum node
@@ -44,6 +46,10 @@ Options:
   --workload NAME             lin-kv: linearizable reads, writes and compare-and-sets through Raft (default)
                               ryw-kv: the same, and followers serve reads that see the client's own writes
                               lww-kv: every node accepts every write at once and replicates in the background
+                              kafka, txn-list-append, txn-rw-register: Maelstrom's workloads, through Raft
+                              broadcast, g-set, g-counter, pn-counter: Maelstrom's workloads, by gossip
+                              echo, unique-ids: Maelstrom's workloads, without messages between nodes
+                              The variable ACTORUM_WORKLOAD changes the default
   --data-dir DIR              keep state in DIR, so that the node survives a crash (default: in memory)
   --listen ADDRESS            also accept requests on a local socket, for "actorum admin": a path, or
                               127.0.0.1:PORT
@@ -57,7 +63,7 @@ ${observerHelp(30)}
   --allow-faults              accept "inject" messages that change clock and disk, for experiments
   -h, --help                  print this text
 
-lin-kv and ryw-kv:
+Workloads through Raft:
   --join                      start outside any cluster and wait until "actorum admin add" adds this node; also needed
                               at each later start
   --election-timeout-ms N     shortest time without a leader before an election; the longest is twice that (default 400)
@@ -72,7 +78,7 @@ lww-kv:
   --mode MODE                 lww: the write with the latest timestamp wins; concurrent writes are lost (default)
                               vv: version vectors keep concurrent writes side by side
   --clock-offset-ms N         skew the wall clock of this node, for experiments; may be negative (default 0)
-  --gossip-interval-ms N      interval between comparisons with each other node (default 500)
+  --gossip-interval-ms N      interval between comparisons with each other node, also for gossip workloads (default 500)
   --tombstone-grace-ms N      shortest time to remember a deletion (default 3600000)
 `;
 
@@ -86,7 +92,7 @@ const MAX_GRACE_MS = 2 ** 31 - 1;
 
 function readOptions(args: readonly string[]) {
   const given = parseOptions('node', withInspectValue(args), {
-    workload: { type: 'string', default: 'lin-kv' },
+    workload: { type: 'string' },
     'ryw-wait-ms': { type: 'string', default: '100' },
     'election-timeout-ms': { type: 'string', default: '400' },
     'heartbeat-ms': { type: 'string', default: '80' },
@@ -112,10 +118,14 @@ function readOptions(args: readonly string[]) {
   const logLevel = oneOf('--log-level', given['log-level'], LOG_LEVELS);
   const delay = { min: 1, max: MAX_DELAY_MS, whole: true };
   const count = { min: 1, max: 2 ** 31 - 1, whole: true };
-  if (given.join && given.workload === 'lww-kv') {
+  const workload =
+    given.workload === undefined
+      ? oneOf('ACTORUM_WORKLOAD', process.env.ACTORUM_WORKLOAD || 'lin-kv', WORKLOADS)
+      : oneOf('--workload', given.workload, WORKLOADS);
+  if (given.join && !hasLog(workload)) {
     throw new UsageError(
-      '--join does not work with --workload lww-kv',
-      'leave it out: the nodes of the conflict store are those that init lists',
+      `--join does not work with --workload ${workload}`,
+      'leave it out: without a log, the nodes are those that init lists',
     );
   }
   type Name = Extract<keyof typeof given, `${string}-${'ms' | 'entries' | 'bytes'}`>;
@@ -124,7 +134,7 @@ function readOptions(args: readonly string[]) {
   const electionTimeoutMs = number('election-timeout-ms', delay);
   return {
     help: given.help,
-    workload: oneOf('--workload', given.workload, WORKLOADS),
+    workload,
     rywWaitMs: number('ryw-wait-ms', { min: 0, max: MAX_RYW_WAIT_MS }),
     settings: {
       electionTimeoutMs,
@@ -196,6 +206,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
   const memory =
     options.dataDir === null ? passingMemory() : await openMemory(options.dataDir, options.workload, log);
   if (memory === null) return 1;
+  const solution = SOLUTIONS[options.workload];
   let hear: (lines: readonly Line[]) => void = () => {};
   const operators = await operatorsAt(options.listen, (line) => hear([line]), log);
   return new Promise((resolve) => {
@@ -227,6 +238,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
         seed: options.seed,
         nonce: freshSeed(),
         workload: options.workload,
+        solution,
         joins: options.joins,
         rywWaitMs: options.rywWaitMs,
         settings: options.settings,
@@ -241,7 +253,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     );
     let exitCode = 0;
     hear = take;
-    const receiver = createReceiver(log.warn, options.workload);
+    const receiver = createReceiver(log.warn, options.workload, solution?.requests);
     node.leaderChanges.pipe(map(describeLeader)).subscribe(log.info);
     node.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
     if (tracer !== null) node.steps.subscribe((step) => tracer.step(step));

@@ -5,6 +5,7 @@ import { wallMs } from '../host/clock.ts';
 import { partOfPackage, UsageError } from '../host/command-line.ts';
 import { openDirectory } from '../host/durable-directory.ts';
 import type { Logger } from '../host/log.ts';
+import { SOLUTIONS } from '../solutions/index.ts';
 import { openDisk } from '../storage/durable-disk.ts';
 import { PassingDisk } from '../storage/passing-disk.ts';
 import { CheckedRecords } from '../storage/records.ts';
@@ -63,6 +64,8 @@ export async function directoryMemory(
         openDisk(engine, codec, found, { identity: { node, cluster }, nowMs: wallMs() }, (result) => {
           if (!('disk' in result)) return opened(result);
           disk = result.disk;
+          // Writes keep their order, so the name is durable before any data of the workload.
+          if (workload in SOLUTIONS) disk.write({ type: 'store', changes: [], counters: { workload } });
           opened({ disk, restored: result.restored, isDurable: true });
         });
       } catch (error) {
@@ -99,19 +102,25 @@ export async function openMemory(
   }
 }
 
-/**
- * The log and the conflict store do not see each other's data. Without this check, a directory with data of the other
- * kind would look empty.
- */
+const LOG = 'a log (lin-kv, ryw-kv)';
+const CONFLICT_STORE = 'a conflict store (lww-kv)';
+
+/** What a directory holds, in words; null for nothing. */
+function contentOf({ term, last, store, counters }: Superblock): string | null {
+  if (counters.workload !== undefined) return `data of ${counters.workload}`;
+  if (term > 0 || last > 0) return LOG;
+  return store.count > 0 || Object.keys(counters).length > 0 ? CONFLICT_STORE : null;
+}
+
+/** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
 function checkWorkload({ superblock }: Found, workload: Workload): void {
-  if (superblock === null) return;
-  const { term, last, store, counters } = superblock;
-  const isStore = workload === 'lww-kv';
-  const isOther = isStore ? term > 0 || last > 0 : store.count > 0 || Object.keys(counters).length > 0;
-  if (!isOther) return;
+  const content = superblock === null ? null : contentOf(superblock);
+  const expected =
+    workload in SOLUTIONS ? `data of ${workload}` : workload === 'lww-kv' ? CONFLICT_STORE : LOG;
+  if (content === null || content === expected) return;
   throw new StorageError(
     'identity',
-    `the directory holds ${isStore ? 'a log (lin-kv, ryw-kv)' : 'a conflict store (lww-kv)'}, and this node was started with --workload ${workload}`,
+    `the directory holds ${content}, and this node was started with --workload ${workload}`,
     'start it with the workload that wrote the directory, or give it its own directory',
   );
 }

@@ -1,3 +1,4 @@
+import type { Workload } from '../../machines/operations.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import { isQuorum, membershipOf } from '../../machines/raft/membership.ts';
 import type { Membership } from '../../machines/raft/types.ts';
@@ -134,7 +135,8 @@ What may appear: writes in the log of ${best.name} that were never acknowledged.
 /** Appends a membership with only this node to its log, in a new term and a new cluster. */
 async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise<void> {
   try {
-    const memory = await directoryMemory(directory, 'lin-kv', () => {});
+    const workload = (superblock.counters.workload ?? 'lin-kv') as Workload;
+    const memory = await directoryMemory(directory, workload, () => {});
     try {
       const { disk } = await new Promise<Memory>((resolve, reject) => {
         memory.open(name, superblock.identity.cluster, (result) => {

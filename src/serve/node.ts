@@ -17,7 +17,7 @@ import { type LeaderChange, type Memory, Streams } from '../actors/replica.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
 import { freshLife, freshSeed } from '../host/entropy.ts';
 import type { Line } from '../host/lines.ts';
-import { decode, encodeForPipe } from '../maelstrom/codec.ts';
+import { decode, encodeForPipe, LIN_KV } from '../maelstrom/codec.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
 import { copyOfItems, itemOf, KeyIndex, keyOf } from './key-index.ts';
@@ -183,7 +183,7 @@ export class ClusterNode implements ServedNode {
   /** Takes messages that have arrived together from another node. */
   receive(lines: readonly Line[], from: string): void {
     for (const { text, bytes, strings } of lines) {
-      const decoded = decode(text, bytes, 'ryw-kv', strings);
+      const decoded = decode(text, bytes, LIN_KV, strings);
       if (decoded.type !== 'peer' || decoded.message === null || decoded.src !== from) continue;
       for (const tracer of this.#tracers) {
         const { from: _, ...body } = decoded.message;

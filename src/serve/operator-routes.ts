@@ -4,7 +4,7 @@ import { outcomeFields } from '../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../machines/operations.ts';
 import { backupOf } from '../backup/format.ts';
 import { pause } from '../host/clock.ts';
-import { operationsOf, read } from '../maelstrom/messages.ts';
+import { ADMIN_OPERATIONS, read } from '../maelstrom/messages.ts';
 import { isFields } from '../maelstrom/values.ts';
 import { addResource, type Door } from './door.ts';
 import { malformed, operationFailed, unavailable } from './errors.ts';
@@ -100,7 +100,7 @@ async function ask(
   type: AdminOperation['type'],
   fields: object,
 ): Promise<{ readonly [name: string]: unknown }> {
-  const schema = operationsOf('lin-kv').get(type);
+  const schema = ADMIN_OPERATIONS.get(type);
   if (schema === undefined) throw new Error(`there is no schema of ${type}`);
   const op = read(schema, { ...fields, type });
   if (!op.ok) throw malformed(op.text);

@@ -29,7 +29,7 @@ export type ClusterOptions = {
   readonly network: Network;
   readonly dice: Dice;
   readonly tracer: Tracer | null;
-  /** Only for lww-kv. */
+  /** Only for workloads without a log. */
   readonly store?: Omit<StoreOptions, 'life' | 'restored'>;
   readonly watcher: ClusterWatcher;
   record(fault: string, nodes: readonly string[], text: string): void;

@@ -1,7 +1,7 @@
 import { WORKLOADS } from '../../machines/operations.ts';
 import { MODES } from '../../machines/store/operations.ts';
 import { readNemesis, readStrikes, spellNemesis } from '../faults/grammar.ts';
-import { numberOption, oneOf, UsageError } from '../kit/usage.ts';
+import { inWords, numberOption, oneOf, UsageError } from '../kit/usage.ts';
 import { BUG_NAMES } from './bugs.ts';
 import { readMoves } from './moves.ts';
 import {
@@ -53,7 +53,7 @@ export function readFixed(given: Given): Fixed {
   }
   const mode = textOf('mode');
   if (mode !== undefined) {
-    refuseOthers('mode', 'lww-kv', fixed.workload);
+    refuseOthers('mode', ['lww-kv'], fixed.workload);
     fixed.mode = oneOf('--mode', mode, MODES);
   }
   const nemesis = textOf('nemesis');
@@ -76,10 +76,10 @@ export function readFixed(given: Given): Fixed {
   return fixed;
 }
 
-function refuseOthers(name: string, only: string, workload: string | undefined): void {
-  if (workload === only) return;
+function refuseOthers(name: string, only: readonly string[], workload: string | undefined): void {
+  if (only.includes(workload ?? '')) return;
   const given = workload === undefined ? 'without --workload' : `with --workload ${workload}`;
-  throw new UsageError(`--${name} has no effect ${given}`, `add --workload ${only}`);
+  throw new UsageError(`--${name} has no effect ${given}`, `add --workload ${inWords(only, 'or')}`);
 }
 
 /** The options of the run with this seed: those that were given, and those that the seed draws. */

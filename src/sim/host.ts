@@ -10,6 +10,7 @@ import type { NodeOptions, StoreOptions } from '../actors/replica.ts';
 import type { DiskCopy, Fate, FaultyNode } from '../faults/fault.ts';
 import { Dice } from '../kit/dice.ts';
 import { createReceiver, type Handed, type Line, type Receiver } from '../maelstrom/receiver.ts';
+import { SOLUTIONS } from '../solutions/index.ts';
 import { StorageError } from '../storage/storage-error.ts';
 import { DiskWitness } from './disk-witness.ts';
 import { CHECKED, type Opening, PLAIN, type Records, type Refusal, SimulatedDrive } from './drive.ts';
@@ -47,7 +48,7 @@ export type Surroundings = Pick<NodeOptions, 'raftGate'> & {
   readonly workload: Workload;
   /** How long a read waits for its follower to catch up. */
   readonly rywWaitMs: number;
-  /** Only for lww-kv. */
+  /** Only for workloads without a log. */
   readonly store?: Omit<StoreOptions, 'life'>;
   /** The user's machines. */
   readonly machines?: NodeOptions['machines'];
@@ -204,12 +205,12 @@ export class SimulatedHost implements FaultyNode {
   }
 
   #begin(disk: Disk, restored: Restored): void {
-    const { schedule, dice, settings, joins, machines, watcher } = this.#world;
+    const { schedule, dice, settings, joins, machines, watcher, workload } = this.#world;
     const life = this.life;
     const warn = (text: string) => {
       throw new Error(`${this.name} could not read a message of its own cluster: ${text}`);
     };
-    this.#receiver = createReceiver(warn, this.#world.workload);
+    this.#receiver = createReceiver(warn, workload, SOLUTIONS[workload]?.requests);
     this.node = new Node(
       {
         nowMs: () => schedule.nowMs,
@@ -225,7 +226,8 @@ export class SimulatedHost implements FaultyNode {
       },
       {
         seed: dice.seed(),
-        workload: this.#world.workload,
+        workload,
+        solution: SOLUTIONS[workload],
         rywWaitMs: this.#world.rywWaitMs,
         raftGate: this.#world.raftGate,
         isNew: this.witness.syncs === 0,
@@ -327,12 +329,10 @@ export class SimulatedHost implements FaultyNode {
   }
 
   #take(lines: readonly (Line | Handed)[]): void {
-    const node = this.node;
-    if (node === null || this.#receiver === null) return;
+    const [node, receiver] = [this.node, this.#receiver];
+    if (node === null || receiver === null) return;
     // In a cluster of one, each message is a turn of its own, so that a crash can come between any two.
-    const isAlone = (node.raftReplica ?? node.storeReplica)?.isAlone ?? true;
-    const batches = isAlone ? lines.map((line) => [line]) : [lines];
-    const receiver = this.#receiver;
+    const batches = (node.replica?.isAlone ?? true) ? lines.map((line) => [line]) : [lines];
     this.#run(() => {
       for (const batch of batches) {
         for (const event of receiver.receive(batch)) node.receive(event);

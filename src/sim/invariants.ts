@@ -4,6 +4,7 @@ import type { RaftContext } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import { entryAt, type Log, lastIndex, termAt } from '../../machines/raft/log.ts';
 import type { Membership, MembershipAt } from '../../machines/raft/types.ts';
+import type { Solution } from '../actors/solution.ts';
 import { Reference } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */
@@ -44,8 +45,8 @@ export class Invariants {
   longestLog = 0;
 
   /** @param founders the members before the first entry */
-  constructor(founders: Membership | null = null) {
-    this.#reference = new Reference(founders);
+  constructor(founders: Membership | null = null, solution?: Solution) {
+    this.#reference = new Reference(founders, solution);
   }
 
   get committedCount(): number {

@@ -1,4 +1,4 @@
-import type { Workload } from '../../machines/operations.ts';
+import { hasLog, type Workload } from '../../machines/operations.ts';
 import type { Mode } from '../../machines/store/operations.ts';
 import type { Fault } from '../faults/fault.ts';
 import {
@@ -27,7 +27,7 @@ export type SimulationOptions = {
   readonly opsPerSecond: number;
   readonly concurrency: number;
   readonly keys: number;
-  /** The size of a written value; 0 for plain numbers. Not for lww-kv. */
+  /** The size of a written value; 0 for plain numbers. Only for lin-kv and ryw-kv. */
   readonly valueBytes: number;
   /** The shortest and the longest delay of a message. A wide range reorders messages. */
   readonly minDelayMs: number;
@@ -41,7 +41,7 @@ export type SimulationOptions = {
   readonly trailingEntries: number;
   /** How long a read waits for its follower to catch up before the leader serves it. */
   readonly rywWaitMs: number;
-  /** These three are only for lww-kv. */
+  /** These three are only for workloads without a log. */
   readonly mode: Mode;
   readonly gossipIntervalMs: number;
   readonly tombstoneGraceMs: number;
@@ -82,8 +82,8 @@ type NumberOption = {
   readonly max: number;
   readonly whole?: true;
   readonly help: string;
-  /** The workload that has this option; absent for all. */
-  readonly only?: Workload;
+  /** The workloads that have this option; absent for all. */
+  readonly only?: readonly Workload[];
 };
 
 /** The options that are numbers, by their names on the command line. */
@@ -98,7 +98,7 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
     min: 0,
     max: 10_000_000,
     whole: true,
-    help: 'size of a written value; 0 for numbers (not lww-kv)',
+    help: 'size of a written value; 0 for numbers (lin-kv, ryw-kv)',
   },
   'min-delay-ms': { field: 'minDelayMs', min: 0, max: 10_000, help: 'shortest time that a message takes' },
   'max-delay-ms': { field: 'maxDelayMs', min: 0, max: 10_000, help: 'longest time that a message takes' },
@@ -124,20 +124,23 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
     min: 1,
     max: 60_000,
     whole: true,
-    help: 'as in "actorum node" (lww-kv)',
-    only: 'lww-kv',
+    help: 'as in "actorum node" (workloads with gossip)',
+    only: ['lww-kv', 'broadcast', 'g-set', 'g-counter', 'pn-counter'],
   },
   'tombstone-grace-ms': {
     field: 'tombstoneGraceMs',
     min: 0,
     max: 2 ** 31 - 1,
     help: 'as in "actorum node" (lww-kv)',
-    only: 'lww-kv',
+    only: ['lww-kv'],
   },
 };
 
 /** No faults, and a fast network with fast disks. */
 export const CALM = { minDelayMs: 0.5, maxDelayMs: 3, syncMs: 0, nemesis: [] } as const;
+
+/** The workloads whose clients can write large values. */
+export const WITH_LARGE_VALUES: readonly Workload[] = ['lin-kv', 'ryw-kv'];
 
 /** The number of spare nodes, for faults that change the membership. */
 const SPARES = 3;
@@ -155,7 +158,11 @@ export function spareNodes({ nodes, nemesis }: SimulationOptions): string[] {
 
 /** The faults that make sense for a workload. */
 export function faultsFor(workload: Workload): readonly Fault[] {
-  return workload === 'lww-kv' ? FAULTS.filter(({ needsLog }) => needsLog !== true) : FAULTS;
+  if (hasLog(workload)) return FAULTS;
+  // A damaged disk loses the writes that no other node has yet. Only the judge of lww-kv can leave those out.
+  return FAULTS.filter(
+    ({ name, needsLog }) => needsLog !== true && (workload === 'lww-kv' || name !== 'bit-flip'),
+  );
 }
 
 /** The options that a seed draws. @param given the workload; if absent, the seed draws lin-kv or ryw-kv */
@@ -187,7 +194,7 @@ export function drawOptions(seed: number, given?: Workload): SimulationOptions {
     opsPerSecond,
     concurrency,
     keys: dice.pick([1, 2, 5]),
-    valueBytes: dice.pick([1000, 20_000]) * (isNarrow && workload !== 'lww-kv' ? 1 : 0),
+    valueBytes: dice.pick([1000, 20_000]) * (isNarrow && WITH_LARGE_VALUES.includes(workload) ? 1 : 0),
     minDelayMs,
     maxDelayMs,
     clientDelayMs: 0,

@@ -2,6 +2,7 @@ import { invariant } from '../../machines/assert.ts';
 import { canonical, type Json } from '../../machines/json.ts';
 import type { Entry, Origin } from '../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../machines/raft/types.ts';
+import { type Solution, solutionActors } from '../actors/solution.ts';
 
 /**
  * A second implementation of the state machine, independent of the node's own. It applies the committed log of a run,
@@ -9,14 +10,20 @@ import type { Checkpoint, Membership, MembershipAt } from '../../machines/raft/t
  */
 export class Reference {
   readonly #entries: Entry[] = [];
-  readonly #state = new ReferenceState();
+  readonly #state: ReferenceState;
+  readonly #solution: Solution | undefined;
   /** The digest of the state after each entry; the first is that of the empty state. */
   readonly #digests: bigint[] = [0n];
 
   readonly #memberships: MembershipAt[];
 
-  /** @param founders the members before the first entry; null if memberships are not checked */
-  constructor(founders: Membership | null = null) {
+  /**
+   * @param founders the members before the first entry; null if memberships are not checked
+   * @param solution applies calls. It is the node's own code, so only the judge of the history checks its answers
+   */
+  constructor(founders: Membership | null = null, solution?: Solution) {
+    this.#solution = solution;
+    this.#state = new ReferenceState(solution);
     this.#memberships = founders === null ? [] : [{ index: 0, membership: founders }];
   }
 
@@ -77,7 +84,7 @@ export class Reference {
   }
 
   #valuesAt(index: number): ReadonlyMap<string, Json> {
-    const state = new ReferenceState();
+    const state = new ReferenceState(this.#solution);
     for (const entry of this.#entries.slice(0, index)) state.apply(entry);
     return state.values;
   }
@@ -94,10 +101,19 @@ class ReferenceState {
   #index = 0;
   /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
   digest = 0n;
+  readonly #calls: ReturnType<typeof solutionActors>;
+
+  constructor(solution: Solution | undefined) {
+    this.#calls = solutionActors(solution, {
+      get: (name) => this.values.get(name),
+      set: (name, stored) => this.#put(name, stored?.[1]),
+    });
+  }
 
   apply({ op, origin, number }: Entry): void {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
+    if (op.type === 'call') return void this.#calls.perform(op, this.#index);
     if (op.type === 'forget') return this.#named.clear();
     // The checkers of their workloads judge all other actors.
     if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;

@@ -1,4 +1,5 @@
 import { InvariantViolation } from '../../machines/assert.ts';
+import { hasLog } from '../../machines/operations.ts';
 import type { CellStep } from '../actors/cell.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { Dice } from '../kit/dice.ts';
@@ -17,7 +18,7 @@ import type { SimulatedHost } from './host.ts';
 import { Mover } from './mover.ts';
 import type { Move } from './moves.ts';
 import { Network } from './network.ts';
-import type { SimulationOptions } from './options.ts';
+import { type SimulationOptions, WITH_LARGE_VALUES } from './options.ts';
 import { Schedule } from './schedule.ts';
 import { Trace } from './trace.ts';
 
@@ -83,7 +84,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       network: this.network,
       dice,
       tracer: this.#tracer,
-      ...(workload === 'lww-kv' ? { store: options } : {}),
+      ...(hasLog(workload) ? {} : { store: options }),
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
     });
@@ -92,7 +93,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       count: options.concurrency,
       nodes: this.cluster.names,
       keys: options.keys,
-      valueBytes: workload === 'lww-kv' ? 0 : options.valueBytes,
+      valueBytes: WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
       onEnd: (ended) => this.onEnd(ended),
     });
     this.#mover = new Mover(this, options.seconds * 1000);

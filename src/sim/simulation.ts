@@ -6,6 +6,7 @@ import type { raftMachine } from '../../machines/raft/raft.machine.ts';
 import type { CellStep } from '../actors/cell.ts';
 import { someFault } from '../faults/grammar.ts';
 import { counted, formatNumber } from '../page/numbers.ts';
+import { SOLUTIONS } from '../solutions/index.ts';
 import type { TraceSink } from '../trace/format.ts';
 import { isServed } from '../verify/history.ts';
 import type { Figure } from '../workloads/workload.ts';
@@ -56,7 +57,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 
   constructor(options: SimulationOptions, observe: (line: string) => void, records: TraceSink | null) {
     super(options, observe, records);
-    this.#invariants = new Invariants(membershipOf(simulatedNodes(options)));
+    this.#invariants = new Invariants(membershipOf(simulatedNodes(options)), SOLUTIONS[options.workload]);
     this.#availability = new Availability({
       schedule: this.schedule,
       network: this.network,

@@ -9,17 +9,14 @@ import type { StoreReplica } from '../actors/store-replica.ts';
 import { counted, formatNumber } from '../page/numbers.ts';
 import type { TraceSink } from '../trace/format.ts';
 import type { Figure } from '../workloads/workload.ts';
-import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
+import type { EndedCall } from './clients.ts';
 import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
+import { LeaderlessRun } from './leaderless-run.ts';
 import type { SimulationOptions } from './options.ts';
-import { type Course, type RunResult, SimulatedRun, until } from './run.ts';
+import { type Course, type RunResult, until } from './run.ts';
 
-/** After the end of all faults, all nodes must hold exactly the same data within this time. */
-const CONVERGENCE_LIMIT_MS = 20_000;
-/** The interval between two comparisons of their data. */
-const PROBE_MS = 50;
-/** After that there are no requests for this time. Nodes may forget tombstones, and nothing else may change. */
+/** After the nodes agree, there are no requests for this time. Nodes may forget tombstones, and nothing else may change. */
 const QUIET_MS = 3000;
 
 /**
@@ -46,25 +43,21 @@ export type StoreStats = {
 export type StoreSimulationResult = RunResult<StoreStats>;
 
 /** A run of the conflict store: see `simulateStore`. */
-export class StoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
+export class StoreRun extends LeaderlessRun<StoreStats> implements ClusterWatcher {
   readonly #invariants = new StoreInvariants();
   readonly #tombstones: [number, number] = [0, 0];
   readonly #acknowledged: Acknowledged[] = [];
 
   protected override *recover(): Course {
-    const healedMs = this.schedule.nowMs;
-    // The last requests may still be on their way, or wait at a node that was paused.
-    yield until(healedMs + CLIENT_TIMEOUT_MS);
-    yield* this.#awaitAgreement();
-    this.recoveryMs = this.schedule.nowMs - healedMs;
+    yield* this.converge();
     this.#tombstones[0] = this.#countTombstones();
-    yield* this.#readEverything();
-    const [agreed = ''] = this.#snapshots(isAlive);
+    yield* this.readEverything();
+    const [agreed = ''] = this.snapshots(isAlive);
     yield until(this.schedule.nowMs + QUIET_MS);
     // Nodes do not forget deletions at the same time. They agree again when all have done so.
-    yield* this.#awaitAgreement();
+    yield* this.awaitAgreement();
     this.#tombstones[1] = this.#countTombstones();
-    const after = this.#snapshots(isAlive);
+    const after = this.snapshots(isAlive);
     invariant(
       after.every((snapshot) => snapshot === agreed),
       'without writes no value changes',
@@ -124,55 +117,13 @@ export class StoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher
     });
   }
 
-  /** The machines without damaged disks: all of them run after the end of the faults. */
-  get #survivors(): readonly SimulatedHost[] {
-    return this.cluster.hosts.filter(({ isDown }) => !isDown);
-  }
-
   #forget(writes: readonly Acknowledged[]): void {
     if (writes.length === 0) return;
     this.clients.record({ process: 'nemesis', type: 'info', f: 'forget', value: writes.map(({ id }) => id) });
   }
 
-  /**
-   * Waits until all nodes hold the same data. If a disk failed just before the end of the faults, its node has to
-   * restart first. It then lacks its unsynced writes until another node sends them.
-   */
-  *#awaitAgreement(): Course {
-    const untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
-    const agree = () =>
-      this.#survivors.every(({ isRunning }) => isRunning) && new Set(this.#snapshots()).size === 1;
-    while (!agree()) {
-      invariant(
-        this.schedule.nowMs < untilMs,
-        `all nodes hold the same within ${CONVERGENCE_LIMIT_MS} ms after healing`,
-        () => this.#snapshots(),
-      );
-      yield until(this.schedule.nowMs + PROBE_MS);
-    }
-  }
-
-  *#readEverything(): Course {
-    let waiting = this.#survivors.length;
-    for (const { name } of this.#survivors) {
-      this.clients.finish(name, () => {
-        waiting -= 1;
-      });
-    }
-    yield until(this.schedule.nowMs + CONVERGENCE_LIMIT_MS, () => waiting === 0);
-    invariant(waiting === 0, 'every node answers at once when there are no faults', () => waiting);
-  }
-
-  /** The data of each node as one string. The strings are equal if all data is equal. */
-  #snapshots(isShown: (item: Item) => boolean = () => true): string[] {
-    return this.#survivors.map(({ node }) => {
-      const items = [...(node?.storeReplica?.items() ?? [])].filter(isShown);
-      return items.map(canonical).sort().join('\n');
-    });
-  }
-
   #countTombstones(): number {
-    const items = this.#survivors.flatMap(({ node }) => [...(node?.storeReplica?.items() ?? [])]);
+    const items = this.survivors.flatMap(({ node }) => [...(node?.storeReplica?.items() ?? [])]);
     return items.filter(isTombstone).length;
   }
 }
@@ -240,7 +191,7 @@ export class StoreInvariants {
   /** Called when a node has started. @param items the data that it has restored from its disk */
   restarted(node: string, items: Iterable<Item>): void {
     for (const item of items) {
-      if (item.kind !== 'lww') this.#meet(node, `siblings ${item.name}`, item.versions);
+      if (item.kind === 'vv') this.#meet(node, `siblings ${item.name}`, item.versions);
     }
   }
 

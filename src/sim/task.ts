@@ -1,7 +1,9 @@
+import { hasLog } from '../../machines/operations.ts';
 import { stepWithStockXState } from '../actors/step.ts';
 import type { RunSource } from '../report/source.ts';
 import type { TraceSink } from '../trace/format.ts';
 import type { SurvivalResult } from '../verify/index.ts';
+import { SolutionRun } from './leaderless-run.ts';
 import type { SimulationOptions } from './options.ts';
 import { linesAbout, sourceOf, type Wanted } from './report.ts';
 import type { SimulatedRun } from './run.ts';
@@ -54,7 +56,8 @@ export function createRun(
   observe: (line: string) => void = () => {},
   records: TraceSink | null = null,
 ): SimulatedRun<object> {
-  return new (options.workload === 'lww-kv' ? StoreRun : LogRun)(options, observe, records);
+  if (hasLog(options.workload)) return new LogRun(options, observe, records);
+  return new (options.workload === 'lww-kv' ? StoreRun : SolutionRun)(options, observe, records);
 }
 
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */

@@ -52,6 +52,12 @@ export const FOLDERS: readonly Folder[] = [
     packages: ['rxjs', 'xstate'],
   },
   { path: 'src/maelstrom/', folders: ['machines/'], packages: ['valibot'], runsNoChart: true },
+  // Solutions reach the node only through one file.
+  {
+    path: 'src/solutions/',
+    folders: ['machines/', 'src/actors/solution.ts', 'src/maelstrom/'],
+    packages: ['valibot'],
+  },
   // Uses no modules of Node, because it also runs in the simulator.
   {
     path: 'src/storage/',
@@ -85,6 +91,7 @@ export const FOLDERS: readonly Folder[] = [
     folders: [
       'machines/',
       'src/actors/',
+      'src/solutions/',
       'src/maelstrom/',
       'src/verify/',
       'src/storage/',
@@ -99,6 +106,7 @@ export const FOLDERS: readonly Folder[] = [
     ],
     packages: ['rxjs', 'xstate', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
   },
+  { path: 'src/new/', folders: ['src/host/'], packages: ['node:'] },
   // Simulates seeds on other machines.
   {
     path: 'src/workers/',

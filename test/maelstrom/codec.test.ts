@@ -4,6 +4,7 @@ import type { Json } from '../../machines/json.ts';
 import { shorten } from '../../machines/long-strings.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
 import { type Decoded, decode, encode, encodeForPipe, unknownToClients } from '../../src/maelstrom/codec.ts';
+import { keyValueProtocol } from '../../src/maelstrom/messages.ts';
 
 const read = (text: string): Decoded => decode(text, Buffer.byteLength(text));
 const fromClient = (body: unknown): Decoded => read(JSON.stringify({ src: 'c1', dest: 'n1', body }));
@@ -580,13 +581,17 @@ describe('messages with long strings', () => {
     expect(line.toString()).toBe(encode('n2', 'n1', body));
     const { text, strings } = shorten(line) ?? {};
     expect(strings).toEqual([value]);
-    expect(decode(text ?? '', line.length, 'lin-kv', strings)).toEqual(read(line.toString()));
+    expect(decode(text ?? '', line.length, keyValueProtocol('lin-kv'), strings)).toEqual(
+      read(line.toString()),
+    );
   });
 
   it('are quoted in warnings as they were', () => {
     const text = JSON.stringify({ src: value });
     const shortened = shorten(Buffer.from(text));
-    expect(decode(shortened?.text ?? '', text.length, 'lin-kv', shortened?.strings)).toEqual(read(text));
+    expect(
+      decode(shortened?.text ?? '', text.length, keyValueProtocol('lin-kv'), shortened?.strings),
+    ).toEqual(read(text));
   });
 });
 

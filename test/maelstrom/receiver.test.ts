@@ -1,12 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Workload } from '../../machines/operations.ts';
 import { encode } from '../../src/maelstrom/codec.ts';
-import {
-  createReceiver,
-  KEY_LIMIT_BYTES,
-  LINE_LIMIT_BYTES,
-  OPERATION_LIMIT_BYTES,
-} from '../../src/maelstrom/receiver.ts';
+import { createReceiver, LINE_LIMIT_BYTES, OPERATION_LIMIT_BYTES } from '../../src/maelstrom/receiver.ts';
+import { KEY_LIMIT_BYTES } from '../../src/maelstrom/values.ts';
 
 function start(nodeIds: readonly string[] | null = ['n1', 'n2'], workload: Workload = 'lin-kv') {
   const warnings: string[] = [];

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { type Decoded, decode } from '../../src/maelstrom/codec.ts';
+import { keyValueProtocol } from '../../src/maelstrom/messages.ts';
 
 const read = (body: string): Decoded => {
   const text = `{"src":"c1","dest":"n1","body":${body}}`;
-  return decode(text, Buffer.byteLength(text), 'lww-kv');
+  return decode(text, Buffer.byteLength(text), keyValueProtocol('lww-kv'));
 };
 const operation = (body: string): unknown => {
   const decoded = read(body);
@@ -90,7 +91,7 @@ describe('requests of the conflict store', () => {
       expect(refusal(`{"type":"${type}","key":1}`)).toEqual([10, text]);
     }
     const text = '{"src":"c1","dest":"n1","body":{"type":"vv_read","key":1}}';
-    expect(decode(text, text.length, 'ryw-kv')).toMatchObject({
+    expect(decode(text, text.length, keyValueProtocol('ryw-kv'))).toMatchObject({
       type: 'invalid.received',
       code: 10,
       text: 'unknown type "vv_read"; with --workload ryw-kv this node accepts init, echo, read, write, cas, ryw_read, members, change_members, transfer_leadership',

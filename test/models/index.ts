@@ -1,4 +1,8 @@
+import { broadcastTests } from './broadcast.model.ts';
+import { counterTests } from './counter.model.ts';
+import { gSetTests } from './g-set.model.ts';
 import { gossipTests } from './gossip.model.ts';
+import { kafkaLogTests } from './kafka-log.model.ts';
 import { lwwTests } from './lww.model.ts';
 import { maelstromIoTests } from './maelstrom-io.model.ts';
 import { raftTests } from './raft.model.ts';
@@ -9,6 +13,8 @@ import { sessionTests } from './session.model.ts';
 import { siblingsTests } from './siblings.model.ts';
 import type { ChartTests } from './subject.ts';
 import { tombstoneTests } from './tombstone.model.ts';
+import { transactionTests } from './transaction.model.ts';
+import { uniqueIdsTests } from './unique-ids.model.ts';
 
 /** The tests of every chart in the catalogue, each in its own file. */
 export const MODELS: readonly ChartTests[] = [
@@ -22,6 +28,12 @@ export const MODELS: readonly ChartTests[] = [
   rywReadTests,
   gossipTests,
   tombstoneTests,
+  broadcastTests,
+  counterTests,
+  gSetTests,
+  kafkaLogTests,
+  transactionTests,
+  uniqueIdsTests,
 ];
 
 /** Charts of the catalogue without a model, each with the reason. */

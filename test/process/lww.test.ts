@@ -296,7 +296,7 @@ describe('the command line', () => {
     [['--clock-offset-ms', '-4e12'], '--clock-offset-ms is "-4e12"'],
     [['--gossip-interval-ms', '0'], '--gossip-interval-ms is "0"'],
     [['--tombstone-grace-ms', '-1'], '--tombstone-grace-ms is "-1"'],
-    [['--workload', 'lww'], '--workload is "lww"; it takes lin-kv, ryw-kv or lww-kv'],
+    [['--workload', 'lww'], '--workload is "lww"; it takes lin-kv, ryw-kv, lww-kv, echo,'],
   ])('refuses %j', async (args, message) => {
     const node = new NodeProcess(args);
     nodes.push(node);

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { keyValueProtocol } from '../../src/maelstrom/messages.ts';
 import { peerMessage } from '../../src/maelstrom/peer-messages.ts';
 
 /**
@@ -23,6 +24,6 @@ it.each([{ output: null }, { error: null }, { output: 0 }])(
       commitIndex: 1,
       round: 1,
     };
-    expect(peerMessage('n1', body, 'lin-kv')).not.toBeNull();
+    expect(peerMessage('n1', body, keyValueProtocol('lin-kv'))).not.toBeNull();
   },
 );

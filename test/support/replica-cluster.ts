@@ -8,6 +8,7 @@ import type { Timers } from '../../src/actors/ports.ts';
 import { Streams } from '../../src/actors/replica.ts';
 import { StoreReplica } from '../../src/actors/store-replica.ts';
 import { Dice } from '../../src/kit/dice.ts';
+import { keyValueProtocol } from '../../src/maelstrom/messages.ts';
 import { peerMessage } from '../../src/maelstrom/peer-messages.ts';
 import { Schedule, type Scheduled } from '../../src/sim/schedule.ts';
 import { PassingDisk } from '../../src/storage/passing-disk.ts';
@@ -187,7 +188,7 @@ export class ReplicaCluster {
   deliver({ src, dest, text }: Sent): void {
     const replica = this.#replicas.get(dest);
     const body = JSON.parse(text) as Body;
-    const message = peerMessage(src, body, 'lww-kv');
+    const message = peerMessage(src, body, keyValueProtocol('lww-kv'));
     if (message === null) throw new Error(`${src} has sent what ${dest} cannot read: ${text.slice(0, 500)}`);
     if (replica === undefined) return;
     replica.deliver([message]);

@@ -34,6 +34,7 @@ export class TombstoneWatch {
         this.#entries.set(item.name, item.entry);
       return;
     }
+    if (item.kind !== 'vv') return;
     const counts = this.#counts.get(item.name) ?? new Map<string, number>();
     this.#counts.set(item.name, counts);
     for (const { actor, count } of item.versions) counts.set(actor, Math.max(count, counts.get(actor) ?? 0));

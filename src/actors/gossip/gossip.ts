@@ -2,15 +2,13 @@ import type { Subject } from 'rxjs';
 import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossip.machine.ts';
 import type { Content, GossipMessage, MessageOf } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
-import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
-import type { Versions } from '../../../machines/register/versions.ts';
 import type { Item } from '../../../machines/store/items.ts';
 import { Cell, type CellStep, emit, listen } from '../cell.ts';
 import type { Timers } from '../ports.ts';
 import { createGate } from '../step.ts';
 import { answer, itemBytes, MESSAGE_BYTES, opening } from './comparison.ts';
 import { placeOf } from './digest-trie.ts';
-import { Items, idOf, isTombstone, isTombstoneText, spellItem } from './items.ts';
+import { Items, idOf, isTombstone, isTombstoneText, readItem, spellItem } from './items.ts';
 import { Link } from './link.ts';
 import { Tombstones } from './tombstones.ts';
 
@@ -18,8 +16,6 @@ const gate = createGate(gossipMachine);
 
 /** The time that a peer has to start before the first message to it. */
 const START_DELAY_MS = 500;
-/** How long a round waits for an answer, in intervals. */
-const REPLY_TIMEOUT_INTERVALS = 4;
 
 /** The ports of `Gossip`. */
 export type GossipHost = {
@@ -28,6 +24,8 @@ export type GossipHost = {
   readonly cluster: readonly string[];
   /** The interval between comparisons with each other node. */
   readonly intervalMs: number;
+  /** How long a comparison waits for an answer. */
+  readonly replyTimeoutMs: number;
   /** The shortest time to keep a tombstone. */
   readonly graceMs: number;
   readonly seed: number;
@@ -40,8 +38,8 @@ export type GossipHost = {
   nowMs(): number;
   /** Milliseconds since 1970 by the clock of this node. */
   wallMs(): number;
-  /** Merges an item of a peer. Changes come back through `keepEntry` or `keepVersions`. */
-  merge(item: Item): void;
+  /** Merges an item of a peer. Changes come back through `keep`. */
+  merge(item: Item, from: string): void;
   /** An item has this new text. */
   onChange(id: string, text: string): void;
   /** A tombstone was removed. Its event numbers must not be used again. */
@@ -121,26 +119,19 @@ export class Gossip {
 
   start(): void {
     this.#scheduleSweep();
-    const { id, seed, intervalMs } = this.#host;
+    const { id, seed, intervalMs, replyTimeoutMs } = this.#host;
     for (const { name, cell } of this.#peers.values()) {
       cell.start({
         intervalMs,
         startDelayMs: START_DELAY_MS,
-        replyTimeoutMs: REPLY_TIMEOUT_INTERVALS * intervalMs,
+        replyTimeoutMs,
         seed: (seed ^ placeOf(`${id} ${name}`)) >>> 0,
       });
     }
   }
 
-  keepEntry(name: string, entry: LwwEntry): void {
-    this.#keep({ kind: 'lww', name, entry });
-  }
-
-  keepVersions(name: string, versions: Versions): void {
-    this.#keep({ kind: 'vv', name, versions });
-  }
-
-  #keep(item: Item): void {
+  /** Stores a changed item. @param pushes whether a change by this node goes to all peers at the end of the turn */
+  keep(item: Item, pushes = true): void {
     const id = idOf(item);
     const text = spellItem(item);
     this.items.set(id, text);
@@ -149,23 +140,30 @@ export class Gossip {
     this.#scheduleSweep();
     // If a peer changes an item after this node did in the same turn, the merged item is sent.
     const isOwn = !this.#isMerging || this.#changed.has(id);
-    if (isOwn && this.#peers.size > 0) this.#changed.set(id, item);
+    if (pushes && isOwn && this.#peers.size > 0) this.#changed.set(id, item);
   }
 
   /** Sends the changes of this turn to all peers that this node has heard from. */
   endTurn(): void {
     if (this.#changed.size === 0) return;
-    const chunks = this.#chunks();
+    const chunks = this.#chunks(this.#changed);
     this.#changed.clear();
     for (const { cell } of this.#peers.values()) {
       for (const items of chunks) cell.inbox.next({ type: 'items.changed', items });
     }
   }
 
-  #chunks(): Item[][] {
+  /** Sends items of a CRDT to one peer, even before its first message. */
+  push(to: string, ids: readonly string[]): void {
+    const found = ids.map((id) => [id, readItem(id, this.items.text(id) as string)] as const);
+    const peer = this.#peers.get(to) as Peer;
+    for (const items of this.#chunks(found)) this.#send(peer, { type: 'gossip.push', items });
+  }
+
+  #chunks(items: Iterable<readonly [id: string, item: Item]>): Item[][] {
     const chunks: Item[][] = [];
     let room = 0;
-    for (const [id, item] of this.#changed) {
+    for (const [id, item] of items) {
       const bytes = itemBytes(id, this.items.text(id) ?? '');
       if (bytes > room) {
         chunks.push([]);
@@ -188,7 +186,9 @@ export class Gossip {
     if (outlivedBy !== null || isNewLife) this.#tombstones.startOver();
     if (isNewLife) peer.cell.inbox.next({ type: 'peer.met' });
     if (greets) this.#send(peer, { type: 'gossip.hello' });
-    if (taken) this.#take(peer, message);
+    // Epochs protect the removal of tombstones. A CRDT has none, so its items are valid at any time.
+    const isCrdt = message.type === 'gossip.push' && message.items[0]?.kind === 'crdt';
+    if (taken || isCrdt) this.#take(peer, message);
     else this.passedOver += 1;
   }
 
@@ -202,10 +202,10 @@ export class Gossip {
       case 'gossip.hello':
         return;
       case 'gossip.push':
-        this.#merge(message.items);
+        this.#merge(message);
         return;
       case 'gossip.compare': {
-        this.#merge(message.items);
+        this.#merge(message);
         const { round, step } = message;
         const found = answer(this.items, message, round);
         return peer.cell.inbox.next({ type: 'step.asked', round, step, answer: found });
@@ -224,20 +224,20 @@ export class Gossip {
 
   #takeAnswer(peer: Peer, message: MessageOf<'gossip.differ'>): void {
     peer.view = message.view;
-    const received = this.#merge(message.items);
+    const received = this.#merge(message);
     const { round, step, cut } = message;
     const found = answer(this.items, message, round);
     peer.cell.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
   }
 
   /** @returns how many items have changed */
-  #merge(items: readonly Item[]): number {
+  #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>): number {
     let changed = 0;
     this.#isMerging = true;
     for (const item of items) {
       const id = idOf(item);
       const before = this.items.text(id);
-      this.#host.merge(item);
+      this.#host.merge(item, from);
       if (this.items.text(id) !== before) changed += 1;
       else if (this.items.isAside(id) && spellItem(item) !== before) this.#tombstones.doubt(id);
     }
@@ -304,6 +304,7 @@ export class Gossip {
 
   #isPast(item: Item): boolean {
     if (item.kind === 'lww') return this.#host.wallMs() / 1000 > item.entry.ts;
+    if (item.kind === 'crdt') return false;
     // A single node continues above the event numbers of removed tombstones. Beyond this limit it could run out of
     // numbers.
     return this.#peers.size > 0 || item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);

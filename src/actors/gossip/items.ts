@@ -12,14 +12,17 @@ import { DigestTrie, hashItem, spellLanes } from './digest-trie.ts';
  *
  * - with timestamps: `[ts,value]`, or `[ts]` for a deletion
  * - with version vectors: for each actor `[actor,count,value,vector]`, or `[actor,count]` if its version was replaced
+ * - of a CRDT: its value
  */
 export function spellItem(item: Item): string {
+  if (item.kind === 'crdt') return canonical(item.value);
   return item.kind === 'lww' ? spellEntry(item.entry) : spellVersions(item.versions);
 }
 
 /** Reads an item from its id and its text. */
 export function readItem(id: string, text: string): Item {
   const name = nameOf(id);
+  if (kindOf(id) === 'crdt') return { kind: 'crdt', name, value: JSON.parse(text) as Json };
   if (kindOf(id) === 'lww') return { kind: 'lww', name, entry: readEntry(text) };
   return { kind: 'vv', name, versions: readVersions(text) };
 }
@@ -30,7 +33,7 @@ export function idOf({ kind, name }: Item): string {
 }
 
 function kindOf(id: string): Item['kind'] {
-  return id.startsWith('l') ? 'lww' : 'vv';
+  return id.startsWith('l') ? 'lww' : id.startsWith('v') ? 'vv' : 'crdt';
 }
 
 function nameOf(id: string): string {
@@ -141,5 +144,6 @@ export function isTombstoneText(id: string, text: string): boolean {
 
 /** Whether an item has no value. */
 export function isTombstone(item: Item): boolean {
+  if (item.kind === 'crdt') return false;
   return item.kind === 'lww' ? item.entry.deleted : read(item.versions).length === 0;
 }

@@ -1,0 +1,29 @@
+/** The workloads of a cluster. The workload decides which requests a node accepts, and the fields of its replies. */
+export const WORKLOADS = [
+  'lin-kv',
+  'ryw-kv',
+  'lww-kv',
+  'echo',
+  'unique-ids',
+  'broadcast',
+  'g-set',
+  'g-counter',
+  'pn-counter',
+  'kafka',
+  'txn-list-append',
+  'txn-rw-register',
+] as const;
+export type Workload = (typeof WORKLOADS)[number];
+
+const WITH_LOG: ReadonlySet<string> = new Set<Workload>([
+  'lin-kv',
+  'ryw-kv',
+  'kafka',
+  'txn-list-append',
+  'txn-rw-register',
+]);
+
+/** Whether the nodes of this workload elect a leader and replicate a log. */
+export function hasLog(workload: string): boolean {
+  return WITH_LOG.has(workload);
+}

@@ -1,0 +1,68 @@
+import * as v from 'valibot';
+import { canonical, type Json } from '../../machines/json.ts';
+import { ERROR } from '../../machines/operations.ts';
+import { transactionMachine } from '../../machines/solutions/transaction.machine.ts';
+import { reply } from '../actors/solution.ts';
+import { KEY } from '../maelstrom/calls.ts';
+import { ANY_JSON } from '../maelstrom/messages.ts';
+import { isStorable, MAX_LEVELS } from '../maelstrom/values.ts';
+import { defineSolution } from './define.ts';
+
+/** A node handles no heartbeats while it runs a transaction, so their length is limited. */
+const MAX_OPERATIONS = 1000;
+/** In characters of JSON. Each takes at most three bytes, so replies and lists fit into a line of 16 MiB. */
+const BUDGET = 4 * 1024 * 1024;
+
+const TOO_LARGE = {
+  type: 'error',
+  code: ERROR.abort,
+  text: `the transaction reads and writes more than ${BUDGET} characters of JSON; use fewer or shorter values`,
+} as const;
+
+/** The list around an element takes one level. */
+const ELEMENT = v.custom<Json>(
+  (value) => value !== undefined && isStorable([value]),
+  `any JSON value of at most ${MAX_LEVELS - 1} levels and finite numbers`,
+);
+
+/**
+ * Transactions that every node executes in the order of the log (Thomson et al. 2012, Calvin, section 3).
+ * @param write the name of the operation that changes a key
+ * @param written the schema of its value
+ */
+function transactions(write: 'append' | 'w', written: v.GenericSchema<unknown, Json>) {
+  const shape = `["r", key, null] or ["${write}", key, value]`;
+  const rule = `a list of at most ${MAX_OPERATIONS} operations, each ${shape}`;
+  const operation = v.strictTuple([v.picklist(['r', write], `"r" or "${write}"`), KEY, written], shape);
+  return defineSolution(
+    { txn: { txn: v.pipe(v.array(operation, rule), v.maxLength(MAX_OPERATIONS, rule)) } },
+    {
+      replication: 'log',
+      apply({ txn }, state, charts) {
+        // The reply repeats the request.
+        const chart = charts.start(transactionMachine, { budget: BUDGET - JSON.stringify(txn).length });
+        for (const [f, name, value] of txn) {
+          if (chart.snapshot.matches('aborted')) return TOO_LARGE;
+          const key = canonical(name);
+          const stored = state.get(key) ?? null;
+          if (f === 'r') chart.send({ type: 'read', key, stored });
+          else if (f === 'w') chart.send({ type: 'write', key, value });
+          else chart.send({ type: 'append', key, value, stored });
+        }
+        const [published] = chart.send({ type: 'commit' });
+        if (published === undefined) return TOO_LARGE;
+        for (const [key, value] of published.writes) state.set(key, value);
+        const reads = published.reads.values();
+        const completed = txn.map(([f, key, value]) => [
+          f,
+          key,
+          f === 'r' ? (reads.next().value as Json) : value,
+        ]);
+        return reply({ type: 'txn_ok', txn: completed });
+      },
+    },
+  );
+}
+
+export const txnListAppend = transactions('append', ELEMENT);
+export const txnRwRegister = transactions('w', ANY_JSON);
