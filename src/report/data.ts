@@ -58,6 +58,7 @@ export type ShownOperation = Asked & {
   readonly outcome: Outcome;
   /** The reason of a failure or an unknown outcome; empty otherwise. */
   readonly error: string;
+  /** Empty if the operation has none. */
   readonly key: string;
   readonly process: number;
   /**
@@ -100,7 +101,7 @@ export function dataOf(source: RunSource, share = 1): RunData {
     faults: faults.slice(0, MOST_FAULTS).map((band) => shownFault(band, endMs)),
     // The final reads all take place at the same time, and are not part of the load.
     levels: levelsOf(
-      all.filter(({ deed }) => !deed.startsWith('final read')),
+      all.filter(({ deed }) => !deed.startsWith('final ')),
       endMs,
     ),
     service: serviceOf(all, nodes, endMs, load ?? { fromMs: 0, toMs: endMs }),
@@ -138,7 +139,7 @@ function shownOperations(all: readonly Operation[], runEndMs: number): ShownOper
       served: outcome === 'ok' || outcome === 'refused',
       node: invocation.node ?? '',
       error: shortened(error, MOST_ERROR_LETTERS),
-      key: shortened(textOf(key), MOST_LETTERS),
+      key: invocation.key === undefined ? '' : shortened(textOf(key), MOST_LETTERS),
       process,
       lane: laneOf.get(process) ?? 0,
       beganMs: invocation.timeMs,

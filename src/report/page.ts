@@ -5,6 +5,7 @@ import { counted, formatMs, formatNumber } from '../page/numbers.ts';
 import type { Contradiction } from '../verify/index.ts';
 import { dataOf, packed, type RunData } from './data.ts';
 import { drawContradiction } from './draw/contradiction.ts';
+import { drawCycle } from './draw/cycle.ts';
 import { PICTURES } from './draw/pictures.ts';
 import { headlineOf, headlineOfAll, verdictMarkup } from './headline.ts';
 import type { RunSource } from './source.ts';
@@ -100,7 +101,7 @@ function overTime(run: ReportedRun): string {
   if (operations.length + faults.length + messages.types.length === 0) {
     return '<p class="note">The run ended before anything happened that could be drawn.</p>';
   }
-  const [first = '', ...others] = figuresOf(run.data, run.source.workload !== 'lww-kv');
+  const [first = '', ...others] = figuresOf(run.data);
   return `<section class="over-time" aria-label="The run over time">
 ${first}
 ${tiles(run)}
@@ -112,10 +113,14 @@ ${leftOut.map((note) => `<p class="note">${escaped(note)}</p>`).join('\n')}
 }
 
 /** The figures that show the run over time, the most important one first. */
-function figuresOf(data: RunData, hasLeaders: boolean): string[] {
+function figuresOf(data: RunData): string[] {
   const { service, messages } = data;
+  const hasLeaders = data.leaderships.length > 0;
+  const outcomes = OUTCOMES.filter(
+    ([kind]) => kind !== 'refused' || data.operations.some(({ outcome }) => outcome === kind),
+  );
   return [
-    figure(data, ['throughput', 'faults'], 'Operations a second, and faults', OUTCOMES),
+    figure(data, ['throughput', 'faults'], 'Operations a second, and faults', outcomes),
     figure(
       data,
       ['latency'],
@@ -133,7 +138,7 @@ function figuresOf(data: RunData, hasLeaders: boolean): string[] {
       ['vain', 'clients asked, and none was served'],
     ]),
     ...(hasLeaders ? [figure(data, ['elections'], 'Leaders and their terms', [['reign', 'leads']])] : []),
-    figure(data, ['timeline'], 'Operations of every client', OUTCOMES),
+    figure(data, ['timeline'], 'Operations of every client', outcomes),
     figure(
       data,
       ['messages'],
@@ -181,8 +186,23 @@ function contradictions(source: RunSource): string {
       : 'Each picture shows the smallest group of operations that contradict each other.';
   return `<section class="evidence" aria-label="What is wrong">
 ${pictures(judgement.contradictions, source)}
-<p class="note">${about} A bar is an operation, from its request to its answer; it took effect at some moment in between. If it
-is dashed, its outcome is not known. An arrow leads from a write to a read that returned it.</p></section>`;
+<p class="note">${about} ${[...new Set(judgement.contradictions.flatMap(keyTo))].join(' ')}</p></section>`;
+}
+
+/** The sentences that say how to read the picture of a contradiction. */
+function keyTo({ cycle, labels }: Contradiction): string[] {
+  if (cycle)
+    return [
+      'A box is a transaction: r(5) reads key 5. Each red arrow says why one must come before another.',
+    ];
+  const bar =
+    'A bar is an operation, from its request to its answer. If it is dashed, its outcome is not known.';
+  return labels
+    ? [bar]
+    : [
+        bar,
+        'It took effect at some moment in between. An arrow leads from a write to a read that returned it.',
+      ];
 }
 
 /** Draws one contradiction of each kind in full. Similar ones are folded. */
@@ -194,7 +214,7 @@ function pictures(found: readonly Contradiction[], { workload }: RunSource): str
     [{ class: 'reads' }, 'read'],
     [{ class: 'culprit' }, workload === 'lww-kv' ? 'lost write' : 'contradicts the others'],
   ] as const;
-  return `${legend(entries)}
+  return `${found.every(({ cycle }) => cycle) ? '' : legend(entries)}
 ${groups(kinds.flatMap(([first]) => first ?? []))}
 ${similar.length === 0 ? '' : `<details><summary>${similar.length} more like this</summary>${groups(similar)}</details>`}`;
 }
@@ -204,8 +224,10 @@ function groups(some: readonly Contradiction[]): string {
 }
 
 /** Identifies the kind of a contradiction. Those of one kind differ only in keys, values and nodes. */
-function sortOf({ operations }: Contradiction): string {
-  return operations.map(({ f, outcome, completion }) => `${f} ${outcome} ${completion?.error}`).join(', ');
+function sortOf({ type, operations }: Contradiction): string {
+  return (
+    type ?? operations.map(({ f, outcome, completion }) => `${f} ${outcome} ${completion?.error}`).join(', ')
+  );
 }
 
 function violation(found: Contradiction): string {
@@ -213,7 +235,7 @@ function violation(found: Contradiction): string {
   const drawn =
     operations.length === 0
       ? ''
-      : `<div class="scroll" tabindex="0" role="region" aria-label="the operations, drawn">${drawContradiction(found)}</div>`;
+      : `<div class="scroll" tabindex="0" role="region" aria-label="the operations, drawn">${(found.cycle ? drawCycle : drawContradiction)(found)}</div>`;
   return `<figure class="violation bad"><figcaption>${escaped(title)}</figcaption>${drawn}
 <details><summary>in words</summary><pre>${escaped(text)}</pre></details></figure>`;
 }

@@ -36,8 +36,8 @@ export function tiles({ source, summary }: ReportedRun): string {
     ['operations', formatNumber(total)],
     ['  failed', formatNumber(fail)],
     ['  unknown', formatNumber(info)],
-    // The verdict contains what the workload adds.
-    ...rowsOf(source, summary).slice(source.judgement.figures.length),
+    // The figures of a workload with modes are in its verdict, and in the table that compares them.
+    ...rowsOf(source, summary).slice(source.mode === null ? 0 : source.judgement.figures.length),
   ] as const;
   const cells: string[] = [];
   for (const [name, value] of all) {

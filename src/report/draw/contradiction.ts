@@ -18,6 +18,7 @@ const END = 46;
 const FOOT = 30;
 /** The most operations in a picture. The text below it contains all. */
 const MOST = 40;
+const MOST_LABEL_LETTERS = 100;
 const MOST_NODE_LETTERS = 10;
 
 type Bar = {
@@ -35,17 +36,19 @@ type Bar = {
  * Draws the operations of a contradiction: a row for each process, with time from left to right, in order but not to
  * scale. Arrows lead from writes to the reads that returned their values.
  */
-export function drawContradiction({ title, operations, culprits }: Contradiction): string {
+export function drawContradiction({ title, operations, culprits, labels }: Contradiction): string {
   const shown = operations.slice(0, MOST);
   const processes = [...new Set(shown.map(({ process }) => process))];
-  const { places, end } = placesOf(shown);
+  const labelOf = (one: Operation) =>
+    shortened(labels?.[shown.indexOf(one)] ?? deedOf(one), MOST_LABEL_LETTERS);
+  const { places, end } = placesOf(shown, labelOf);
   const bars = shown.map((operation): Bar => {
     const { f, process, invocation } = operation;
     const culprit = culprits.includes(operation) ? ' culprit' : '';
     return {
       operation,
-      kind: `${f.endsWith('read') ? 'reads' : 'writes'} ${outcomeOf(operation)}${culprit}`,
-      label: deedOf(operation),
+      kind: `${/(read|poll)$/.test(f) ? 'reads' : 'writes'} ${outcomeOf(operation)}${culprit}`,
+      label: labelOf(operation),
       detail: detailOf(operation),
       from: places.get(invocation.index) ?? end,
       to: places.get(endOf(operation) ?? -1) ?? end,
@@ -84,10 +87,10 @@ function endOf({ outcome, completion }: Operation): number | undefined {
 }
 
 /** The position of every event by its index, as close as the labels allow, and the end of the picture. */
-function placesOf(operations: readonly Operation[]) {
+function placesOf(operations: readonly Operation[], labelOf: (operation: Operation) => string) {
   const places = new Map<number, number>();
   const leastEnd = (operation: Operation): number => {
-    const letters = Math.max(deedOf(operation).length * LETTER, detailOf(operation).length * SMALL_LETTER);
+    const letters = Math.max(labelOf(operation).length * LETTER, detailOf(operation).length * SMALL_LETTER);
     return (places.get(operation.invocation.index) ?? 0) + letters + 16;
   };
   const events = operations.flatMap((operation) => [operation.invocation.index, endOf(operation)]);
@@ -125,7 +128,8 @@ function markupOf({ operation, kind, label, detail, from, to, y }: Bar): string 
   const isOpen = endOf(operation) === undefined;
   const until = isOpen ? 'on' : `to ${formatMs(completion?.timeMs ?? 0)}`;
   const when = `from ${formatMs(invocation.timeMs)} ${until}`;
-  const about = `${label} ${detail}, key ${shortened(JSON.stringify(key), 26)}, process ${process}, ${when}`;
+  const onKey = key === null ? '' : `, key ${shortened(JSON.stringify(key), 26)}`;
+  const about = `${label} ${detail}${onKey}, process ${process}, ${when}`;
   const look = { class: `deed ${kind}${isOpen ? ' open' : ''}` };
   const size = { x: from, y: y - BAR / 2, width: Math.max(4, to - from), height: BAR, rx: 5 };
   return [

@@ -56,7 +56,7 @@ export const drawTimeline: Draw = (run, view) => {
     }
     const room = end - Math.max(0, from) - 8;
     if (each < 12 || room < 3 * LETTER || labels.length >= MOST_LABELS) continue;
-    const label = [`${deed} @ ${key}`, deed, deed.split(' ')[0] ?? ''].find(
+    const label = [key === '' ? deed : `${deed} @ ${key}`, deed, deed.split(' ')[0] ?? ''].find(
       (words) => words.length * LETTER <= room,
     );
     labels.push(

@@ -224,5 +224,5 @@ function describe({ process, deed, key, node, outcome, error, beganMs, endedMs }
   const where = node === '' ? '' : ` at ${node}`;
   const how = `${OUTCOMES[outcome]}${error === '' ? '' : `: ${error}`}`;
   const tookMs = (endedMs - beganMs).toFixed(1);
-  return `process ${process}: ${deed}, key ${key}${where}: ${how} after ${tookMs} ms (${(beganMs / 1000).toFixed(4)} s)`;
+  return `process ${process}: ${deed}${key === '' ? '' : `, key ${key}`}${where}: ${how} after ${tookMs} ms (${(beganMs / 1000).toFixed(4)} s)`;
 }

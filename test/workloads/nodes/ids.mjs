@@ -1,0 +1,12 @@
+import { node, serve, variant } from './node.mjs';
+
+let count = 0;
+const variants = {
+  // Right, until the node restarts.
+  'name-and-count': () => ({ id: [node.id, count++] }),
+  count: () => ({ id: count++ }),
+  // As with Go's omitempty. Maelstrom counts such a reply as none.
+  'omits-zero': () => (count++ === 0 ? {} : { id: [node.id, count] }),
+  refuses: () => ({ type: 'error', code: 11 }),
+};
+serve({ generate: variants[variant] });
