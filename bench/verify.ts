@@ -1,10 +1,16 @@
 /**
  * How fast the judge is: `npx tsx bench/verify.ts [seed]`. The histories are linearizable by construction, and
  * then the same with one late read of an older value: mostly illegal where values are unique, and often still
- * explicable where they are few.
+ * explicable where they are few. Then transactions: strict-serializable ones, and ones with snapshot isolation.
  */
-import { checkLinearizability, type HistoryEvent, type Json } from '../src/verify/index.ts';
+import {
+  checkLinearizability,
+  checkTransactions,
+  type HistoryEvent,
+  type Json,
+} from '../src/verify/index.ts';
 import { type SimulationOptions, simulateRegisters } from '../test/verify/simulated-registers.ts';
+import { simulateTransactions } from '../test/verify/transactions/database.ts';
 
 const seed = Number(process.argv[2] ?? 1);
 const names = (count: number): Json[] => Array.from({ length: count }, (_, i) => `key ${i}`);
@@ -62,4 +68,27 @@ for (const [name, options] of SHAPES) {
   const events = simulateRegisters({ ...options, seed });
   measure(name, events, options.operations);
   measure('  the same, one late read of an older value', withStaleRead(events), options.operations);
+}
+
+// The peak of memory is that of this process so far, with the history. So the sizes ascend.
+for (const count of [10_000, 100_000, 1_000_000]) {
+  for (const write of ['w', 'append'] as const) {
+    for (const isolation of ['serial', 'snapshot'] as const) measureTransactions(count, write, isolation);
+  }
+}
+
+function measureTransactions(count: number, write: 'w' | 'append', isolation: 'serial' | 'snapshot'): void {
+  const events = simulateTransactions({ seed, count, write, isolation });
+  const [start, cpu] = [performance.now(), process.cpuUsage()];
+  const { verdict, counts } = checkTransactions(events);
+  const { user, system } = process.cpuUsage(cpu);
+  const [ms, cpuMs, peak] = [
+    performance.now() - start,
+    (user + system) / 1000,
+    process.resourceUsage().maxRSS / 1024,
+  ].map((number) => number.toFixed(0).padStart(6));
+  const name = `${count} transactions, ${write === 'w' ? 'registers' : 'lists'}, ${isolation}`;
+  process.stdout.write(
+    `${name.padEnd(48)} ${verdict.padEnd(8)} ${ms} ms ${cpuMs} ms of CPU ${peak} MiB at most  ${Object.keys(counts).join(' ')}\n`,
+  );
 }

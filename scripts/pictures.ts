@@ -8,9 +8,9 @@ import type { TraceRecord } from '../src/trace/format.ts';
 import { findBrowser, NO_BROWSER, startBrowser } from '../test/support/browser.ts';
 
 /**
- * Creates the pictures in docs/report and of the live view from runs of the built program:
+ * Creates the pictures in docs/report and docs/learn, and of the live view from runs of the built program:
  * `npm run pictures`. The reports show real processes, so they differ slightly each time. The live view shows
- * a simulation.
+ * a simulation. `npm run pictures -- learn` creates only those in docs/learn.
  */
 
 const RUN =
@@ -19,20 +19,47 @@ const RUN =
 const VIOLATION =
   '--bin test/harness/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
 const MOST_SEEDS = 50;
+/** For each page of docs/learn: the naive node in test/workloads/nodes, its variant, a part of the caption, options. */
+const LESSONS = {
+  echo: ['echo.mjs', 'constant', 'A client sent', ''],
+  'unique-ids': ['ids.mjs', 'count', 'twice', ''],
+  broadcast: ['set.mjs', 'send-once', 'lacks', '--nemesis partition --nemesis-interval 1'],
+  'g-set': ['set.py', 'no-cas', 'lacks', '--latency 5'],
+  'g-counter': ['counter.mjs', 'one-total', 'ends at', ''],
+  'pn-counter': ['counter.mjs', 'one-entry-each', 'ends at', ''],
+  kafka: ['kafka.mjs', 'local', 'two messages', ''],
+  'txn-list-append': ['txn.mjs', 'snapshot', '(G2)', '--rate 0 --concurrency 4n --max-txn-length 2'],
+  'txn-rw-register': ['txn.mjs', 'interleaved', '(G1c)', '--rate 0 --concurrency 4n --max-txn-length 2'],
+};
 
 const executable = findBrowser();
 if (executable === null) throw new Error(NO_BROWSER);
 const folder = mkdtempSync(join(tmpdir(), 'pictures-'));
 const browser = await startBrowser(executable);
 try {
-  const run = await open(reportOf(RUN), 1040, 1);
-  await shoot(run, '[data-panel="elections"]', 'run.png');
-  await shootViolation();
-  await shootLiveView();
-  await shootActors();
+  await shootLessons();
+  if (process.argv[2] !== 'learn') {
+    const run = await open(reportOf(RUN), 1040, 1);
+    await shoot(run, '[data-panel="elections"]', 'run.png');
+    await shootViolation();
+    await shootLiveView();
+    await shootActors();
+  }
 } finally {
   await browser.close();
   rmSync(folder, { recursive: true });
+}
+
+async function shootLessons(): Promise<void> {
+  for (const [workload, [file, variant, hasText = '', options]] of Object.entries(LESSONS)) {
+    const usual = `-w ${workload} --nodes n1,n2,n3 --rate 100 --time-limit 3 --settle-time 1 --seed 1`;
+    const own = `${usual} --bin test/workloads/nodes/${file} ${options}`.trim();
+    const page = await open(reportOf(`${own} -- ${variant}`), 600, 2);
+    await page.addStyleTag({ content: 'body { background: none; } .violation details { display: none; }' });
+    const found = page.locator('.violation', { hasText }).first();
+    await found.screenshot({ path: `docs/learn/${workload}.png`, omitBackground: true });
+    await page.close();
+  }
 }
 
 /**

@@ -1,8 +1,8 @@
 import { nemesisHelp } from '../faults/grammar.ts';
 import { observerHelp } from '../inspect/observers.ts';
+import { SERVICE_NAMES } from '../trace/format.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { PROCESS_FAULTS } from './options.ts';
-import { SERVICE_NAMES } from './services.ts';
 
 const COLUMN = 27;
 

@@ -57,6 +57,11 @@ export class Network {
   readonly #services: ReadonlyMap<string, Service>;
   /** Nodes that are not set up yet, each with the only client that reaches it. */
   readonly #reserved = new Map<string, string>();
+  /**
+   * Deliveries to processes that have written nothing yet. A node with a thread for each message could otherwise handle
+   * gossip before its `init`, and answer without knowing its name.
+   */
+  readonly #early = new Map<string, (() => void)[]>();
   #operators: OutsideClients | null = null;
   /** The current faults of links between nodes. */
   readonly links = new Links();
@@ -78,6 +83,7 @@ export class Network {
   /** From now on, this process receives the messages to its node. */
   attachNode(node: NodeProcess): void {
     this.#nodes.set(node.id, node);
+    this.#early.set(node.id, []);
   }
 
   /** A node counts as down for other nodes and all other clients, until this is called again with null. */
@@ -117,6 +123,7 @@ export class Network {
 
   /** Routes a line that a node wrote. */
   route(sender: string, line: string): void {
+    for (const deliver of this.#early.get(sender)?.splice(0) ?? []) deliver();
     const message = readMessage(line);
     if ('problem' in message) return this.onViolation(sender, message.problem);
     const { src } = message;
@@ -194,7 +201,9 @@ export class Network {
     // The current process of the node: it may have restarted since the message was sent.
     const node = this.#nodes.get(dest) as NodeProcess;
     const state = this.#reserved.has(dest) ? 'down' : obstacleAt(node);
-    this.#deliver(id, node, line, this.links.isCut(src, dest) ? 'partition' : state);
+    const obstacle = this.links.isCut(src, dest) ? 'partition' : state;
+    if (obstacle !== null || node.hasSpoken) this.#deliver(id, node, line, obstacle);
+    else this.#early.get(dest)?.push(() => this.#deliver(id, node, line, null));
   }
 
   /** @param obstacle why the message is lost; null if it arrives */

@@ -4,13 +4,13 @@ import { type Injection, readNemesis } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
 import { numberOption, oneOf, parseOptions, UsageError } from '../host/command-line.ts';
 import { OBSERVER_OPTIONS, readObservers, withInspectValue } from '../inspect/observers.ts';
+import { SERVICE_NAMES } from '../trace/format.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../workloads/index.ts';
 import type { Mix, Workload } from '../workloads/workload.ts';
 import { LATENCY_KINDS } from './network.ts';
 import { TRACE_FD } from './node-process.ts';
 import { ownProgram, programOf } from './program.ts';
 import type { RunOptions } from './run-options.ts';
-import { SERVICE_NAMES } from './services.ts';
 import { ignoredOptions, readSettings, SETTING_OPTIONS } from './settings.ts';
 
 /** The parsed command line of `actorum test`. */

@@ -16,8 +16,6 @@ const SERVICES = {
   'lin-tso': timestamps,
 };
 
-export const SERVICE_NAMES: readonly string[] = Object.keys(SERVICES);
-
 /** New, empty services by their names. */
 export function createServices(dice: Dice): ReadonlyMap<string, Service> {
   return new Map(Object.entries(SERVICES).map(([name, create]) => [name, create(dice)]));

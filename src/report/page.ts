@@ -101,7 +101,9 @@ function overTime(run: ReportedRun): string {
   if (operations.length + faults.length + messages.types.length === 0) {
     return '<p class="note">The run ended before anything happened that could be drawn.</p>';
   }
-  const [first = '', ...others] = figuresOf(run.data);
+  // Only with linearizable registers is the lack of a leader worth a picture.
+  const hasLeaders = run.data.leaderships.length > 0 || ['lin-kv', 'ryw-kv'].includes(run.source.workload);
+  const [first = '', ...others] = figuresOf(run.data, hasLeaders);
   return `<section class="over-time" aria-label="The run over time">
 ${first}
 ${tiles(run)}
@@ -113,9 +115,8 @@ ${leftOut.map((note) => `<p class="note">${escaped(note)}</p>`).join('\n')}
 }
 
 /** The figures that show the run over time, the most important one first. */
-function figuresOf(data: RunData): string[] {
+function figuresOf(data: RunData, hasLeaders: boolean): string[] {
   const { service, messages } = data;
-  const hasLeaders = data.leaderships.length > 0;
   const outcomes = OUTCOMES.filter(
     ([kind]) => kind !== 'refused' || data.operations.some(({ outcome }) => outcome === kind),
   );

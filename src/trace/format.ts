@@ -170,3 +170,6 @@ export type TraceRecord =
  * @returns false when the record was dropped
  */
 export type TraceSink = (record: TraceRecord) => boolean;
+
+/** Maelstrom's services. They send and receive messages, and are neither nodes nor clients. */
+export const SERVICE_NAMES: readonly string[] = ['lin-kv', 'seq-kv', 'lww-kv', 'lin-tso'];

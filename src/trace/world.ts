@@ -18,6 +18,8 @@ export type NodeView = {
   /** Why the node is not running, in one sentence; null while it runs. */
   readonly reason: string | null;
   readonly paused: boolean;
+  /** The node sends messages, but records no steps: it is not one of our programs. */
+  readonly isOpaque?: true;
   /** Ordered by their latest record, the oldest first. */
   readonly actors: Map<string, ActorView>;
 };
@@ -58,6 +60,10 @@ export function apply(world: World, record: TraceRecord): void {
       return applyStep(world, record);
     case 'fault':
       return applyFault(world, record);
+    case 'send':
+      if (record.body?.type === 'init_ok' && world.nodes.get(record.from)?.actors.size === 0)
+        change(world, record.from, { isOpaque: true });
+      return;
     case 'cluster':
       for (const node of record.nodes) nodeIn(world, node);
       return;

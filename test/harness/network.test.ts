@@ -28,6 +28,7 @@ function network() {
     const node = {
       id,
       running: true,
+      hasSpoken: true,
       overwhelmed: false,
       send: (line: string) => heard.get(id)?.push(JSON.parse(line).body.number ?? -1),
     };
@@ -43,7 +44,47 @@ function network() {
   return { net, nodes, heard: (node: string) => heard.get(node) ?? [], send, violations, notes };
 }
 
+test('a request to a service is answered despite faults, with all digits of its integers', () => {
+  const { net } = network();
+  const lines: string[] = [];
+  net.attachNode({
+    id: 'n1',
+    running: true,
+    send: (line: string) => lines.push(line),
+  } as unknown as NodeProcess);
+  net.links.disturb({ loss: 1 });
+  const value = '[9007199254740993,"9007199254740993",0.12345678901234568]';
+  net.route('n1', `{"src":"n1","dest":"lin-kv","body":{"type":"write","key":1,"value":${value},"msg_id":1}}`);
+  net.route(
+    'n1',
+    '{"src":"n1","dest":"lin-kv","body":{"type":"read","key":1,"msg_id":2,"in_reply_to":null}}',
+  );
+  expect(lines[1]).toBe(
+    `{"src":"lin-kv","dest":"n1","body":{"type":"read_ok","value":${value},"in_reply_to":2}}`,
+  );
+  expect([...net.sent.totals.keys()]).toEqual(['write', 'write_ok', 'read', 'read_ok']);
+});
+
 describe('messages between nodes', () => {
+  test('wait until their node has written its first line', () => {
+    const { nodes, heard, send } = network();
+    Object.assign(nodes[1] as object, { hasSpoken: false });
+    const early = [send('n1', 'n2'), send('n3', 'n2')];
+    expect(heard('n2')).toEqual([]);
+    send('n2', 'n1');
+    expect(heard('n2')).toEqual(early);
+  });
+
+  test('are lost while their node is reserved for the client that sets it up', () => {
+    const { net, heard, send } = network();
+    net.reserve('n2', 'c9');
+    send('n1', 'n2');
+    for (const number of [8, 9]) net.request('n2', JSON.stringify({ src: `c${number}`, body: { number } }));
+    net.reserve('n2', null);
+    send('n1', 'n2');
+    expect(heard('n2')).toEqual([9, 2]);
+  });
+
   test('are lost by chance at the share that was asked for, and counted', () => {
     const { net, heard, send } = network();
     const undo = net.links.disturb({ loss: 0.3 });
@@ -128,6 +169,7 @@ describe('messages between nodes', () => {
     const successor = {
       id: 'n2',
       running: true,
+      hasSpoken: true,
       overwhelmed: false,
       send: (line: string) => later.push(JSON.parse(line).body.number),
     };

@@ -18,13 +18,19 @@ export function headlineOf(world: World, chosen?: string): string {
     return `${chosen} ${is} ${text}${others === 0 ? '' : `, with ${counted(others, 'other actor')}`}.`;
   }
   const facts = [
-    leadershipOf(standings),
+    opaqueNodesOf(world) ?? leadershipOf(standings),
     troubleOf(standings, ({ role }) => role === 'down', 'down'),
     troubleOf(standings, ({ role }) => role === 'paused', 'paused'),
     troubleOf(standings, ({ role, isCutOff }) => isCutOff && role !== 'down', 'cut off from the others'),
     partitionOf(world, standings),
   ];
   return `${facts.filter((fact) => fact !== null).join('; ')}.`;
+}
+
+/** The roles of other programs are not known. */
+function opaqueNodesOf({ nodes }: World): string | null {
+  const { length } = [...nodes.values()].filter(({ isOpaque, actors }) => isOpaque && actors.size === 0);
+  return length === 0 ? null : counted(length, 'node runs', 'nodes run');
 }
 
 function leadershipOf(standings: readonly Standing[]): string {

@@ -1,5 +1,5 @@
 import { bisector } from 'd3-array';
-import type { TraceRecord } from '../../trace/format.ts';
+import { SERVICE_NAMES, type TraceRecord } from '../../trace/format.ts';
 import type { World } from '../../trace/world.ts';
 import { type Role, roleOf, termOf } from './standing.ts';
 import { eventText, stateText } from './words.ts';
@@ -69,6 +69,8 @@ export class Picture {
       case 'step':
         return this.#see(record.node, t, world, record.event.type);
       case 'send':
+        if (world.nodes.get(record.from)?.isOpaque) this.#see(record.from, t, world);
+        if (SERVICE_NAMES.includes(record.to)) this.#see(record.to, t, world);
         return this.#addArrow(record, record.body, { sentMs: t, receivedMs: [] });
       case 'receive': {
         const known = this.#byId.get(record.id);
@@ -200,7 +202,7 @@ export class Picture {
     const view = world.nodes.get(node);
     const phases = this.phases.get(node) ?? [];
     const last = phases.at(-1);
-    const role = view === undefined ? 'gone' : roleOf(view, true);
+    const role = SERVICE_NAMES.includes(node) ? 'other' : view === undefined ? 'gone' : roleOf(view, true);
     const single = view?.actors.get('');
     const term = termOf(view);
     const known = term === null ? last?.state : `term ${term}`;

@@ -1,3 +1,4 @@
+import { SERVICE_NAMES } from '../../trace/format.ts';
 import { type ActorView, activeIds, type NodeView, type World } from '../../trace/world.ts';
 import { stateText } from './words.ts';
 
@@ -30,6 +31,8 @@ export type Role =
 export function standingsOf(world: World, nodes: readonly string[]): Standing[] {
   const leader = leaderIn(world);
   return nodes.map((name) => {
+    if (SERVICE_NAMES.includes(name))
+      return { name, role: 'other', text: 'service', term: null, isCutOff: false };
     const node = world.nodes.get(name);
     const role = roleOf(node, name === leader);
     const single = node?.actors.get('');
@@ -43,7 +46,7 @@ export function standingsOf(world: World, nodes: readonly string[]): Standing[] 
 export function roleOf(node: NodeView | undefined, leads: boolean): Role {
   if (node?.up === false) return 'down';
   if (node?.paused === true) return 'paused';
-  if (node === undefined || node.actors.size === 0) return 'starting';
+  if (node === undefined || (node.actors.size === 0 && !node.isOpaque)) return 'starting';
   const raft = node.actors.get('raft');
   if (raft === undefined) return 'other';
   const state = activeIds(raft.chart, raft.state)[1]?.split('.').at(-1);
