@@ -15,6 +15,10 @@ const PEERS_PER_INTERVAL = 4;
 /** The replica of a leaderless solution. The values of its state are the items of `Gossip`. */
 export class SolutionReplica extends LeaderlessReplica {
   readonly #handlers: Handlers;
+  /** The nodes that get every change of this one. */
+  readonly #receivers: readonly string[];
+  /** The ids of the items that this node has changed in this turn. */
+  readonly #changed = new Set<string>();
 
   constructor(
     id: string,
@@ -26,13 +30,14 @@ export class SolutionReplica extends LeaderlessReplica {
     const { solution, incarnation, store } = options;
     const intervalMs = store.gossipIntervalMs * Math.max(1, (cluster.length - 1) / PEERS_PER_INTERVAL);
     super(id, solution.replication === 'none' ? [id] : cluster, ports, options, streams, intervalMs);
+    this.#receivers = solution.replication === 'gossip' ? cluster.filter((name) => name !== id) : [];
     this.#handlers = solution.start({
       id,
       cluster,
       // The number increases as long as the node has its disk. The random name covers a lost disk with a wrong clock.
       incarnation: `${id}-${Math.floor(incarnation).toString(36)}-${store.life}`,
       charts: new Charts(streams.steps),
-      state: this.#state(solution.replication === 'gossip'),
+      state: this.#state(),
       push: (to, names) =>
         this.gossip.push(
           to,
@@ -46,14 +51,23 @@ export class SolutionReplica extends LeaderlessReplica {
     });
   }
 
-  #state(pushesChanges: boolean): LeaderlessNode['state'] {
+  override endTurn(): void {
+    const ids = [...this.#changed];
+    this.#changed.clear();
+    if (ids.length > 0) for (const to of this.#receivers) this.gossip.push(to, ids);
+    super.endTurn();
+  }
+
+  #state(): LeaderlessNode['state'] {
     const { gossip } = this;
     return {
       get(name) {
         const text = gossip.items.text(itemId('crdt', name));
         return text === null ? undefined : (JSON.parse(text) as Json);
       },
-      set: (name, value) => gossip.keep({ kind: 'crdt', name, value }, pushesChanges),
+      set: (name, value) => {
+        if (gossip.keep({ kind: 'crdt', name, value })) this.#changed.add(itemId('crdt', name));
+      },
       entries: () =>
         [...gossip.items].flatMap((item) => (item.kind === 'crdt' ? [[item.name, item.value]] : [])),
     };

@@ -88,7 +88,7 @@ export class Clients {
     this.#perform(`c-${this.singles}`, -1, this.#newProcess(), call, () => {});
   }
 
-  /** Repeats each final call of a node until the node serves it. */
+  /** Repeats each final call of a node until the node serves it. Without final calls, any operation will do. */
   finish(node: string, done: () => void): void {
     const process = this.#newProcess();
     const calls = this.#drawn.finalCalls(node)[Symbol.iterator]();
@@ -98,7 +98,22 @@ export class Clients {
         next(isServed(outcome) ? calls.next().value : call),
       );
     };
-    next(calls.next().value);
+    const first = calls.next().value;
+    // A workload that settles allows no write after its final calls.
+    if (first === undefined && !this.#options.workload.settles) this.#probe(node, done);
+    else next(first);
+  }
+
+  /** Sends new operations to a node until it serves one. A write whose outcome is unknown must not be repeated. */
+  #probe(node: string, done: () => void): void {
+    const client = this.#options.count + this.#options.nodes.indexOf(node);
+    this.#perform(
+      `c-${node}`,
+      client,
+      this.#newProcess(),
+      { ...this.#drawn.next(client), node },
+      (outcome) => (isServed(outcome) ? done() : this.#probe(node, done)),
+    );
   }
 
   record(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {

@@ -88,7 +88,7 @@ type NumberOption = {
 
 /** The options that are numbers, by their names on the command line. */
 export const NUMBERS: { readonly [name: string]: NumberOption } = {
-  nodes: { field: 'nodes', min: 1, max: 9, whole: true, help: 'nodes at the beginning, 1 to 9' },
+  nodes: { field: 'nodes', min: 1, max: 25, whole: true, help: 'nodes at the beginning, 1 to 25' },
   seconds: { field: 'seconds', min: 0.1, max: 100_000, help: 'virtual seconds under faults' },
   ops: { field: 'opsPerSecond', min: 0, max: 10_000, help: 'client operations per second' },
   concurrency: { field: 'concurrency', min: 1, max: 1000, whole: true, help: 'clients' },

@@ -59,7 +59,7 @@ export class Reference {
       committed: this.length,
     }));
     let held = 0n;
-    for (const [key, value] of values) if (key.startsWith('key/')) held ^= hashOf(key, value);
+    for (const [key, value] of values) if (/^(key|value)\//.test(key)) held ^= hashOf(key, value);
     invariant(held === digest, 'the state at an index is the result of the committed log', () => ({
       node,
       index,

@@ -17,6 +17,9 @@ function describeResult({ options, stats, judgement, figures, traceHash }: RunRe
   const { ok, fail, info, served, recoveryMs } = stats;
   const faults = Object.entries(stats.faults).filter(([name]) => !/-end$|^heal$|^refused$/.test(name));
   const messages = Object.values(stats.messages).reduce((sum, count) => sum + count, 0);
+  const { messagesPerOperation } = judgement;
+  const cost =
+    messagesPerOperation === undefined ? '' : ` (${messagesPerOperation.toFixed(1)} per operation)`;
   const damaged =
     stats.refused.length === 0
       ? ''
@@ -31,14 +34,16 @@ function describeResult({ options, stats, judgement, figures, traceHash }: RunRe
     ...figures,
     [
       'network',
-      `${counted(messages, 'message')} between nodes, ${options.minDelayMs} to ${options.maxDelayMs} ms each; ${formatNumber(stats.lost)} lost, ${formatNumber(stats.duplicated)} duplicated`,
+      `${counted(messages, 'message')} between nodes${cost}, ${options.minDelayMs} to ${options.maxDelayMs} ms each; ${formatNumber(stats.lost)} lost, ${formatNumber(stats.duplicated)} duplicated`,
     ],
     // The number includes the first start of each node.
     [
       'disks',
       `${counted(stats.syncs, 'sync')}; no acknowledged data was missing at ${counted(stats.restarts, 'start')} of nodes${damaged}`,
     ],
-    ['checks', `${formatNumber(stats.invariantChecks)} checks of invariants`],
+    ...(stats.invariantChecks === 0
+      ? []
+      : [['checks', `${formatNumber(stats.invariantChecks)} checks of invariants`] as const]),
     [
       'recovery',
       recoveryMs === null

@@ -49,7 +49,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** Called for each step of a chart, before the invariants are checked. */
   onWatch: ((host: SimulatedHost, step: CellStep) => void) | null = null;
   protected recoveryMs: number | null = null;
-  readonly #workload: Workload;
+  protected readonly workload: Workload;
   readonly #trace = new Trace();
   readonly #tracer: Tracer | null;
   readonly #observe: (line: string) => void;
@@ -65,7 +65,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
 
   constructor(options: SimulationOptions, observe: (line: string) => void, records: TraceSink | null) {
     this.options = options;
-    this.#workload = workloadOf(options);
+    this.workload = workloadOf(options);
     this.#tracer = records === null ? null : new Tracer(records, () => this.schedule.nowMs);
     this.#observe = observe;
     const dice = new Dice(options.seed);
@@ -89,7 +89,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
     });
     this.clients = new Clients(this.schedule, clientDice, this.network, {
-      workload: this.#workload,
+      workload: this.workload,
       count: options.concurrency,
       nodes: this.cluster.names,
       keys: options.keys,
@@ -172,7 +172,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   #result(failed: string | null) {
     const { history } = this.clients;
     const { circumstances, bands } = this.cluster.faults;
-    const judgement = this.#workload.judge(history, { isCancelled: () => false, circumstances });
+    const messages = [...this.network.sent.totals.values()].reduce((sum, count) => sum + count, 0);
+    const judgement = this.workload.judge(history, { isCancelled: () => false, circumstances, messages });
     // A run without anything to check does not fail: the cluster may have been down all the time.
     const broken = judgement.headlines.find(({ kind }) => kind === 'bad');
     const failure = failed ?? (broken === undefined ? null : `${broken.mark}: ${broken.text}`);

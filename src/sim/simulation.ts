@@ -123,6 +123,8 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     yield until(healedMs + RECOVERY_LIMIT_MS, isUp);
     if (someFault(this.options.nemesis, ({ needsSpares }) => needsSpares))
       yield until(healedMs + MEMBERSHIP_SETTLES_MS);
+    // The final calls of such a workload must see every acknowledged write, so they follow the last request.
+    if (this.workload.settles) yield until(Math.max(this.schedule.nowMs, healedMs + CLIENT_TIMEOUT_MS));
     const startedMs = this.schedule.nowMs;
     const members = this.#members();
     const silent = new Set(members.map(({ name }) => name));

@@ -130,8 +130,8 @@ export class Gossip {
     }
   }
 
-  /** Stores a changed item. @param pushes whether a change by this node goes to all peers at the end of the turn */
-  keep(item: Item, pushes = true): void {
+  /** Stores a changed item. @returns whether the change is this node's own */
+  keep(item: Item): boolean {
     const id = idOf(item);
     const text = spellItem(item);
     this.items.set(id, text);
@@ -140,10 +140,11 @@ export class Gossip {
     this.#scheduleSweep();
     // If a peer changes an item after this node did in the same turn, the merged item is sent.
     const isOwn = !this.#isMerging || this.#changed.has(id);
-    if (pushes && isOwn && this.#peers.size > 0) this.#changed.set(id, item);
+    if (isOwn && item.kind !== 'crdt' && this.#peers.size > 0) this.#changed.set(id, item);
+    return isOwn;
   }
 
-  /** Sends the changes of this turn to all peers that this node has heard from. */
+  /** Sends the registers that have changed in this turn to all peers that this node has heard from. */
   endTurn(): void {
     if (this.#changed.size === 0) return;
     const chunks = this.#chunks(this.#changed);
