@@ -29,7 +29,12 @@ const LESSONS = {
   'pn-counter': ['counter.mjs', 'one-entry-each', 'ends at', ''],
   kafka: ['kafka.mjs', 'local', 'two messages', ''],
   'txn-list-append': ['txn.mjs', 'snapshot', '(G2)', '--rate 0 --concurrency 4n --max-txn-length 2'],
-  'txn-rw-register': ['txn.mjs', 'interleaved', '(G1c)', '--rate 0 --concurrency 4n --max-txn-length 2'],
+  'txn-rw-register': [
+    'txn.mjs',
+    'interleaved',
+    '(G1c)',
+    '--rate 0 --concurrency 2n --max-txn-length 3 --time-limit 10',
+  ],
 };
 
 const executable = findBrowser();

@@ -80,6 +80,7 @@ export async function testCommand(
       runs,
       [
         ['seed', String(first.seed)],
+        ...(all.valid === false ? [['run again', command] as const] : []),
         ['written to', `${store.directory} (history, results.json, nodes/)`],
         ...(page === null ? [] : [['report', page] as const]),
       ],
@@ -191,7 +192,10 @@ function commandOf(argv: readonly string[], seed: number): string {
   const own = end < 0 ? argv : argv.slice(0, end);
   const seeded = own.some((arg) => arg === '--seed' || arg.startsWith('--seed='));
   const more = end < 0 ? [] : argv.slice(end);
-  return ['npx actorum test', ...own, ...(seeded ? [] : [`--seed ${seed}`]), ...more].join(' ');
+  const args = [...own, ...(seeded ? [] : ['--seed', String(seed)]), ...more];
+  return ['npx actorum test', ...args.map((arg) => (/^\S+$/.test(arg) ? arg : JSON.stringify(arg)))].join(
+    ' ',
+  );
 }
 
 async function observersOf(

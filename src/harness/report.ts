@@ -5,8 +5,8 @@ import { formatMs, formatNumber, formatPairs, formatTable, type Style } from './
 
 const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;
-const LEGEND =
-  '  (refused: no such key, or the cas did not match; failed: it did not happen; unknown: it may have happened)';
+const REFUSED = 'refused: no such key, or the cas did not match; ';
+const LEGEND = 'failed: it did not happen; unknown: it may have happened';
 
 export type Reported = { readonly source: RunSource; readonly summary: Summary };
 
@@ -26,7 +26,7 @@ export function reportLines(
     first === undefined
       ? []
       : runs.length === 1
-        ? [...operationLines(first.summary), LEGEND, '', ...formatPairs(rowsOf(first.source, first.summary))]
+        ? [...operationLines(first.summary), '', ...formatPairs(rowsOf(first.source, first.summary))]
         : comparison(loaded);
   const errors = runs.length === 1 ? errorLines(first?.summary) : [];
   return [
@@ -54,11 +54,12 @@ function operationLines({ operations }: Summary): string[] {
       ? ['-', '-', '-', '-']
       : [latencyMs.p50, latencyMs.p95, latencyMs.p99, latencyMs.max].map(formatMs)),
   ];
-  return formatTable([
+  const table = formatTable([
     ['  operation', 'begun', 'ok', 'refused', 'failed', 'unknown', 'p50', 'p95', 'p99', 'max'],
     ...Object.entries(operations.byType).map(([f, counts]) => row(f, counts)),
     row('all', operations.all),
   ]);
+  return [...table, `  (${operations.all.refused > 0 ? REFUSED : ''}${LEGEND})`];
 }
 
 function comparison(runs: readonly Reported[]): string[] {

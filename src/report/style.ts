@@ -48,7 +48,7 @@ svg .start { stroke: var(--c); stroke-opacity: 0.45; }
 .contradiction .deed { stroke-width: 2; stroke: var(--c); fill: color-mix(in srgb, var(--c) 20%, var(--panel)); }
 .contradiction .open { stroke-dasharray: 5 4; }
 .cycle .precedes { fill: none; stroke: var(--bad); stroke-width: 2; stroke-linejoin: round; }
-.cycle .step { font-family: ui-monospace, monospace; }
+.cycle { margin-inline: auto; } .cycle .step { font-family: ui-monospace, monospace; }
 .scroll:has(.cycle) { max-height: none; }
 .contradiction .saw { fill: none; stroke: var(--soft); stroke-width: 1.6; }
 `;

@@ -31,11 +31,15 @@ export function checkCounter(events: readonly HistoryEvent[]): CounterResult {
   const countOf = ({ completion }: Operation) => integerOf(completion as HistoryEvent);
   const shown = (read: Operation): Evidence => [read, `final read → ${countOf(read)}`];
   const problems = new Problems();
-  for (const read of finals) {
-    const count = countOf(read);
-    if (acceptable.some(([least, most]) => least <= count && count <= most)) continue;
-    const title = `The counter ends at ${count} on ${nodeOf(read)}, but the adds sum to ${textOf(acceptable)}`;
-    problems.add('wrong-count', () => contradiction(title, finals.slice(0, SHOWN).map(shown), shown(read)));
+  const culprits = finals.filter((read) =>
+    acceptable.every(([least, most]) => countOf(read) < least || countOf(read) > most),
+  );
+  for (const read of culprits) {
+    const title = `The counter ends at ${countOf(read)} on ${nodeOf(read)}, but the adds sum to ${textOf(acceptable)}`;
+    problems.add('wrong-count', () => ({
+      ...contradiction(title, finals.slice(0, SHOWN).map(shown), shown(read)),
+      culprits,
+    }));
   }
   return { ...problems.result(finals.length > 0), sum, acceptable, finalReads: finals.map(countOf) };
 }

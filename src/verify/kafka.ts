@@ -35,20 +35,27 @@ type Report = (type: string, title: string, others: readonly (Claim | Operation)
  *   continues an earlier one.
  * - `commit_offsets`, and `list_committed_offsets` on ok, have {@link Offsets}. These lead only to notes.
  *
- * The history must end with polls of all keys: an acknowledged message that no poll returned is an anomaly.
+ * An acknowledged message that no poll returned is an anomaly. At the end of a log, it is one only if the history has
+ * a `final_poll`; otherwise the verdict is unknown.
  *
  * @throws HistoryError when the events are not a valid history, or a value has another form
  */
 export function checkKafka(events: readonly HistoryEvent[]): KafkaResult {
   const logs = logsOf(operations(events, false));
   const problems = new Problems();
+  const isComplete = events.some(({ f, type }) => f === 'final_poll' && type === 'ok');
+  let isOpen = false;
   let acknowledged = 0;
   for (const [key, log] of logs) {
-    const shown = (one: Claim | Operation) => evidenceOf('operation' in one ? one.operation : one, key);
-    const report: Report = (type, title, others, culprit) =>
-      problems.add(type, () =>
-        contradiction(`Key ${show(key)}: ${title}`, others.map(shown), shown(culprit)),
-      );
+    const report: Report = (type, title, others, culprit) => {
+      const shown = (one: Claim | Operation) =>
+        evidenceOf('operation' in one ? one.operation : one, key, culprit.offset);
+      if (type === 'unseen' && !isComplete) isOpen = true;
+      else
+        problems.add(type, () =>
+          contradiction(`Key ${show(key)}: ${title}`, others.map(shown), shown(culprit)),
+        );
+    };
     const polled = log.polls.flatMap(({ claims }) => claims);
     const order = orderOf([...log.acknowledged, ...polled], report);
     checkDelivery(log, polled, report);
@@ -57,7 +64,7 @@ export function checkKafka(events: readonly HistoryEvent[]): KafkaResult {
     acknowledged += log.acknowledged.length;
   }
   noteCommits(events, problems);
-  return { ...problems.result(acknowledged > 0), keys: logs.size, acknowledged };
+  return { ...problems.result(acknowledged > 0 && !isOpen), keys: logs.size, acknowledged };
 }
 
 function logsOf(all: readonly Operation[]): Map<string, Log> {
@@ -193,11 +200,16 @@ function noteCommits(events: readonly HistoryEvent[], problems: Problems): void 
   }
 }
 
-function evidenceOf(operation: Operation, key: string): Evidence {
+/** Of a poll, the label shows only the messages around an offset. */
+function evidenceOf(operation: Operation, key: string, near: number): Evidence {
   const { f, outcome, invocation, completion } = operation;
   if (f !== 'send') {
-    const entries = (completion as { value?: Polled }).value?.[key];
-    return [operation, `poll from ${startOf(operation, key)} → ${show(entries)}`];
+    const entries = (completion as { value?: Polled }).value?.[key] ?? [];
+    const exact = entries.findLastIndex(([offset]) => offset === near);
+    const place = exact >= 0 ? exact : entries.filter(([offset]) => offset < near).length;
+    const some = entries.slice(Math.max(0, place - 1), place + 2).map(show);
+    const list = `[${place > 1 ? '…,' : ''}${some.join(',')}${place + 2 < entries.length ? ',…' : ''}]`;
+    return [operation, `poll from ${startOf(operation, key)} → ${list}`];
   }
   const offset = outcome === 'ok' ? ` → offset ${claimOf(completion?.value, operation).offset}` : '';
   return [operation, `send ${show(invocation.value)}${offset}`];

@@ -27,7 +27,7 @@ type Element = {
 /**
  * Checks an eventually consistent set, such as the messages of a broadcast, after Jepsen's `set-full`. A `read` or
  * `final_read` returns a list; any other operation adds its `value`. An element that was acknowledged or read must be in
- * the last read and in every `final_read`. The time is linear in the size of the history.
+ * every `final_read`; without one, the verdict is unknown. The time is linear in the size of the history.
  *
  * @param noun what an element is called in texts, and in the type of the anomaly: `lost-element`
  * @throws HistoryError when the events are not a valid history, or a read has no list
@@ -53,7 +53,7 @@ export function checkSet(events: readonly HistoryEvent[], noun = 'element'): Set
     const { add, known, lastPresent, lastAbsent } = element;
     if (known === undefined) continue;
     const wasMissed = lastAbsent !== undefined && lastAbsent.invocation.index > endOf(known).index;
-    if (wasMissed && (lastAbsent.f === 'final_read' || lastAbsent === reads.at(-1))) {
+    if (wasMissed && lastAbsent.f === 'final_read') {
       lost.push(add.invocation.value ?? null);
       problems.add(`lost-${noun}`, () => lossOf(element, lastAbsent, noun));
     } else if (lastPresent !== undefined) {
@@ -61,7 +61,7 @@ export function checkSet(events: readonly HistoryEvent[], noun = 'element'): Set
     }
   }
   const stale = stableLatenciesMs.filter((ms) => ms > 0).length;
-  const result = problems.result(stableLatenciesMs.length > 0);
+  const result = problems.result(stableLatenciesMs.length > 0 && reads.at(-1)?.f === 'final_read');
   return { ...result, attempted: elements.size, lost, stale, stableLatenciesMs };
 }
 

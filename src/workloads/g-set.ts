@@ -40,11 +40,17 @@ export function setWorkload(add: string, noun: string, field: string): Omit<Work
       const { stableLatenciesMs, ...counts } = checkSet(history, noun);
       const result = { ...counts, stableLatencyMs: percentilesOf(stableLatenciesMs) };
       const { attempted, lost, stale, stableLatencyMs: latency } = result;
+      const perOperation = messagesPerOperation(history, context);
+      const speed =
+        latency === null
+          ? ''
+          : `, half of them within ${formatMs(latency.p50)} and all within ${formatMs(latency.max)}`;
+      const cost = perOperation === undefined ? '' : `; ${perOperation.toFixed(1)} messages per operation`;
       return {
         ...judgementOf(result, {
-          ok: `${counted(stableLatenciesMs.length, noun)} reached every node, and none was lost`,
+          ok: `${counted(stableLatenciesMs.length, noun)} reached every node${speed}${cost}`,
           illegal: `${formatNumber(lost.length)} of ${counted(attempted, noun)} did not reach every node`,
-          unknown: `no ${noun} was read`,
+          unknown: `no final read returned any ${noun}`,
         }),
         figures: [
           [`${noun}s of clients`, formatNumber(attempted)],
@@ -55,7 +61,7 @@ export function setWorkload(add: string, noun: string, field: string): Omit<Work
             latency === null ? [] : [[`  ${name}`, formatMs(latency[name])] as const],
           ),
         ],
-        messagesPerOperation: messagesPerOperation(history, context),
+        messagesPerOperation: perOperation,
       };
     },
   };

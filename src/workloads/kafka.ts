@@ -50,14 +50,16 @@ export const kafka: Workload = {
       ...judgementOf(result, {
         ok: `${counted(result.acknowledged, 'message')} in ${counted(result.keys, 'log')}, all polled in order`,
         illegal: 'the logs are not consistent',
-        unknown: 'no send was acknowledged',
+        unknown: 'no send was acknowledged, or the final polls are missing',
       }),
       messagesPerOperation: messagesPerOperation(withoutCommits, context),
     };
   },
 };
 
-/** The final polls of a node end after so many that brought no acknowledged message. Maelstrom makes about 50. */
+/** A poll of all keys could time out at a node that reads each message from a service. */
+const KEYS_OF_A_FINAL_POLL = 10;
+/** The final polls of some keys end after so many in a row without an acknowledged message. Maelstrom makes about 50. */
 const MOST_EMPTY_POLLS = 50;
 /** The share of assignments that also take all keys with messages that no client has polled. */
 const CATCH_UP_SHARE = 1 / 3;
@@ -135,16 +137,23 @@ class KafkaClients implements Clients {
   *#finalPolls(node: string): Iterable<Call> {
     const { positions } = this.#consumer(node);
     positions.clear();
-    let missing = Number.POSITIVE_INFINITY;
-    for (let emptyPolls = 0; emptyPolls < MOST_EMPTY_POLLS; ) {
-      const open = [...this.#sent].flatMap(([key, sent]) => {
-        const position = positions.get(key) ?? 0;
-        return sent.filter((offset) => offset >= position).map(() => [key, position] as const);
-      });
-      if (open.length === 0) return;
-      if (open.length >= missing) emptyPolls += 1;
-      missing = open.length;
-      yield callWith(node, 'poll', Object.fromEntries([...positions, ...open]), 'final_');
+    const logs = [...this.#sent];
+    let patience = MOST_EMPTY_POLLS;
+    while (logs.length > 0) {
+      const some = logs.splice(0, KEYS_OF_A_FINAL_POLL);
+      // The position of a key, once for each message from there on.
+      const missing = () =>
+        some.flatMap(([key, sent]) => {
+          const position = positions.get(key) ?? 0;
+          return sent.filter((offset) => offset >= position).map(() => [key, position] as const);
+        });
+      let emptyPolls = 0;
+      for (let open = missing(); open.length > 0 && emptyPolls < patience; open = missing()) {
+        yield callWith(node, 'poll', Object.fromEntries(open), 'final_');
+        emptyPolls = missing().length < open.length ? 0 : emptyPolls + 1;
+      }
+      // This node does not catch up, so its other keys are not waited for.
+      if (emptyPolls === patience) patience = 1;
     }
   }
 

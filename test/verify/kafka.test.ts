@@ -3,7 +3,7 @@ import { checkKafka } from '../../src/verify/index.ts';
 import { Recorder } from './recorder.ts';
 
 /** `a@0` sends a and gets offset 0, `a@fail` does not. `2: c@2 d@3` polls from 2. After `|` a new client goes on. */
-function check(text: string) {
+function check(text: string, poll = 'final_poll') {
   const recorder = new Recorder();
   for (const [process, own] of text.split('|').entries()) {
     for (const one of own.split(';')) {
@@ -13,8 +13,7 @@ function check(text: string) {
       ]);
       const [sent = []] = entries;
       const outcome = one.includes('fail') ? 'fail' : one.includes('info') ? 'info' : 'ok';
-      if (one.includes(':'))
-        recorder.begin(process, 'poll', null, { value: { k: Number.parseInt(one, 10) } });
+      if (one.includes(':')) recorder.begin(process, poll, null, { value: { k: Number.parseInt(one, 10) } });
       else recorder.begin(process, 'send', 'k', { value: sent[1] ?? null });
       recorder.end(process, outcome, { value: one.includes(':') ? { k: entries } : sent });
     }
@@ -43,6 +42,10 @@ it.each([
   const { counts, verdict } = check(history);
   expect(Object.keys(counts)).toEqual(types);
   expect(verdict).toBe(types.length === 0 ? 'ok' : 'illegal');
+});
+
+it('does not blame a run that ended before its final polls', () => {
+  expect(check('a@0; b@1 | 0: a@0', 'poll').verdict).toBe('unknown');
 });
 
 it('shows the send that a poll skipped', () => {

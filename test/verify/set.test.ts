@@ -19,13 +19,13 @@ it('measures the time from the acknowledgement to the last read without the elem
   expect(check('ok', [[1]], [[1]])).toMatchObject({ verdict: 'ok', stale: 0, stableLatenciesMs: [0] });
 });
 
-it('an element is lost if any final read lacks it, or the last read', () => {
+it('an element is lost if any final read lacks it, and not in a run that ended before those', () => {
   expect(check('ok', [], [[], [1]])).toMatchObject({
     verdict: 'illegal',
     lost: [1],
     counts: { 'lost-element': 1 },
   });
-  expect(check('ok', [[1], []], []).lost).toEqual([1]);
+  expect(check('ok', [[1], []], [])).toMatchObject({ verdict: 'unknown', lost: [] });
 });
 
 it('an add without an acknowledgement counts from when it was read', () => {

@@ -80,6 +80,6 @@ describe('the final polls of kafka', () => {
   }
 
   test('go on while they bring messages', () => expect(pollsWith(1, (from) => [from])).toBe(100));
-  test('end if a node returns nothing', () => expect(pollsWith(1, () => [])).toBe(51));
-  test('end if a node invents messages for ever', () => expect(pollsWith(1e9, (from) => [from])).toBe(52));
+  test('end if a node returns nothing', () => expect(pollsWith(1, () => [])).toBe(50));
+  test('end if a node invents messages for ever', () => expect(pollsWith(1e9, (from) => [from])).toBe(51));
 });

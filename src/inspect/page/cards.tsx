@@ -44,7 +44,9 @@ export function Cards(props: Props) {
           ) : null}
         </button>
         <p class="row quiet">
-          {main === undefined ? (node?.reason ?? 'It is starting.') : null}
+          {main === undefined
+            ? (node?.reason ?? (role === 'other' ? 'It reports no states.' : 'It is starting.'))
+            : null}
           {Object.entries(facts).map(([label, value]) =>
             value === undefined ? null : (
               <span key={label} data-fact={label}>

@@ -8,7 +8,7 @@ import { tint } from './words.ts';
 const LANE = 13;
 /** The space below for the times, and on the left for the names of nodes or of actors, in pixels. */
 const SCALE = 16;
-const LABEL = { node: 34, actor: 102 } as const;
+const LABEL = { node: 46, actor: 102 } as const;
 /** The most actors in the overview, and the most letters of their names. */
 const MOST = 12;
 

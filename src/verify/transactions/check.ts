@@ -53,7 +53,10 @@ export function checkTransactions(
   const graph = new Graph(transactions);
   for (const version of versionsOf(transactions, report)) graph.addVersion(version);
   for (const order of new Set(models.flatMap((model) => model.order ?? []))) graph.addOrder(order);
-  for (const cycle of forbiddenCycles(graph, models)) problems.add(typeOf(cycle), () => explained(cycle));
+  const cycles = forbiddenCycles(graph, models);
+  const types = cycles.map(typeOf);
+  for (const type of new Set(types))
+    problems.add(type, () => explained(cycles[types.indexOf(type)] as Link[]));
   const committed = transactions.filter(({ hasReads }) => hasReads).length;
   return { ...problems.result(committed > 0), consistencyModels, committed };
 }

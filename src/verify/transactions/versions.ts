@@ -1,7 +1,7 @@
 import { HistoryError, type Json } from '../history.ts';
 import { identity, show } from '../json.ts';
 import { placeOf } from '../operations.ts';
-import { isSame, type Report, type Transaction } from './transaction.ts';
+import { isSame, type MicroOperation, type Report, type Transaction } from './transaction.ts';
 
 /**
  * Recovers the versions of each key and their order from what transactions read (Kingsbury and Alvaro, VLDB 2020,
@@ -20,7 +20,7 @@ export type Version = {
   isFinal: boolean;
   readonly readers: Transaction[];
   /** Versions that are known to come later. */
-  readonly later: Version[];
+  later: Version[];
 };
 
 type Read = {
@@ -42,13 +42,16 @@ type Key = {
   readonly reads: Read[];
   /** How the key is written; undefined if it never is. */
   f?: 'w' | 'append';
-  /** What the latest transaction has done with the key so far. */
-  use?: { readonly by: Transaction; readonly writes: Version[]; read?: Read };
 };
+
+/** The steps that concern one key, in order, and the transaction of each. */
+type Uses = { readonly steps: MicroOperation[]; readonly by: Transaction[] };
 
 /** @throws HistoryError if a value is written to a key twice */
 export function* versionsOf(transactions: readonly Transaction[], report: Report): Iterable<Version> {
-  for (const key of keysOf(transactions)) {
+  for (const uses of usesOf(transactions)) {
+    // One key at a time, so that its reads need memory only briefly.
+    const key = keyOf(uses);
     const isList =
       key.f === undefined ? key.reads.some(({ value }) => Array.isArray(value)) : key.f === 'append';
     (isList ? orderList : orderRegister)(key, report);
@@ -57,33 +60,42 @@ export function* versionsOf(transactions: readonly Transaction[], report: Report
   }
 }
 
-function keysOf(transactions: readonly Transaction[]): Iterable<Key> {
-  const keys = new Map<unknown, Key>();
-  for (const by of transactions) {
-    for (const [f, name, value] of by.steps) {
-      let key = keys.get(identity(name));
-      if (key === undefined) {
-        key = {
-          name: `key ${show(name)}`,
-          initial: newVersion(name, null, null),
-          versions: new Map(),
-          reads: [],
-        };
-        keys.set(identity(name), key);
-      }
-      const isExternal = key.use?.by !== by;
-      if (key.use?.by !== by) key.use = { by, writes: [] };
-      const { writes, read: previous } = key.use;
-      if (f !== 'r') {
-        key.f = f;
-        writes.push(addVersion(key, value, by, writes.at(-1)));
-      } else if (by.hasReads) {
-        key.use.read = { reader: by, value, isExternal, previous, writes, written: writes.length };
-        key.reads.push(key.use.read);
-      }
+function usesOf(transactions: readonly Transaction[]): Iterable<Uses> {
+  const keys = new Map<unknown, Uses>();
+  for (const transaction of transactions) {
+    for (const step of transaction.steps) {
+      const uses = keys.get(identity(step[1]));
+      if (uses === undefined) keys.set(identity(step[1]), { steps: [step], by: [transaction] });
+      uses?.steps.push(step);
+      uses?.by.push(transaction);
     }
   }
   return keys.values();
+}
+
+function keyOf({ steps, by }: Uses): Key {
+  const [, name] = steps[0] as MicroOperation;
+  const key: Key = {
+    name: `key ${show(name)}`,
+    initial: newVersion(name, null, null),
+    versions: new Map(),
+    reads: [],
+  };
+  let writes: Version[] = [];
+  let previous: Read | undefined;
+  for (const [place, [f, , value]] of steps.entries()) {
+    const transaction = by[place] as Transaction;
+    const isExternal = place === 0 || transaction !== by[place - 1];
+    if (isExternal) [writes, previous] = [[], undefined];
+    if (f !== 'r') {
+      key.f = f;
+      writes.push(addVersion(key, value, transaction, writes.at(-1)));
+    } else if (transaction.hasReads) {
+      previous = { reader: transaction, value, isExternal, previous, writes, written: writes.length };
+      key.reads.push(previous);
+    }
+  }
+  return key;
 }
 
 function newVersion(key: Json, value: Json, writer: Transaction | null, ownPrevious?: Version): Version {
@@ -142,8 +154,8 @@ function orderList(key: Key, report: Report): void {
   for (const read of key.reads) {
     const list = listOf(read);
     checkOwnAppends(key, read, report);
-    const last = checkElements(key, read, report);
     const place = list.findIndex((element, i) => !isSame(element, order[i] as Json));
+    const last = checkElements(key, read, report);
     if (place >= 0) {
       const title = `Two reads of ${key.name} disagree: element ${place + 1} is ${show(order[place])} in one, and ${show(list[place])} in the other`;
       report('incompatible-order', title, [longest.reader], read.reader);
@@ -159,10 +171,10 @@ function orderList(key: Key, report: Report): void {
       const title = `A read of ${key.name} has ${show(element)} without ${show(ownPrevious.value)} before it, which one transaction appended first`;
       report('internal', title, [writer as Transaction], longest.reader);
     }
-    last.later.push(version);
+    last.later = [version];
     last = version;
   }
-  for (const version of unread) last.later.push(version);
+  last.later = [...unread];
 }
 
 function listOf({ value, reader }: Read): readonly Json[] {
@@ -216,12 +228,14 @@ function checkSource({ name }: Key, read: Read, version: Version, isLatest: bool
   const { reader, writes, written } = read;
   const { writer, value, isFinal } = version;
   if (writer === null) return;
-  const wrong = (type: string, why: string) =>
-    report(type, `A transaction read ${show(value)} from ${name}, ${why}`, [writer], reader);
-  if (writer.operation.outcome === 'fail') wrong('G1a', 'although its writer aborted');
-  else if (writer !== reader) {
-    if (isLatest && !isFinal) wrong('G1b', 'although its writer changed the key again before it committed');
-  } else if (writes.includes(version, written)) wrong('future-read', 'and wrote it only afterwards');
+  let anomaly: readonly [type: string, why: string];
+  if (writer.operation.outcome === 'fail') anomaly = ['G1a', 'although its writer aborted'];
+  else if (writer === reader && writes.includes(version, written))
+    anomaly = ['future-read', 'and wrote it only afterwards'];
+  else if (writer !== reader && isLatest && !isFinal)
+    anomaly = ['G1b', 'although its writer changed the key again before it committed'];
+  else return;
+  report(anomaly[0], `A transaction read ${show(value)} from ${name}, ${anomaly[1]}`, [writer], reader);
 }
 
 /** @param updaters for each version, a transaction that read it and then wrote the key */

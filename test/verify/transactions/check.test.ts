@@ -133,6 +133,11 @@ describe('the cycle', () => {
     expect(operations.map(({ process }) => process)).toEqual([0, 4]);
   });
 
+  it('passes no transaction twice', () => {
+    // The first transaction is only on a loop whose ends are adjacent rw dependencies, at the third one.
+    expect(check('a+1 b+1 | b?[1] c? | c+1 a? d+1 e?[1] | d?[1] e+1', SI).counts).toEqual({ G1c: 1 });
+  });
+
   it('may be longer than the call stack is deep', () => {
     const length = 20_000;
     const ring = Array.from({ length }, (_, i) => `k${i}=1 k${(i + 1) % length}?1`).join('|');
