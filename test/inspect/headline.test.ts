@@ -27,6 +27,15 @@ const led = [...followers, raft('n2', { leader: 'serving' }, 3)];
 
 it.each<[string, readonly TraceRecord[]]>([
   ['No node runs yet.', []],
+  [
+    '4 nodes run; n1 is down.',
+    [
+      ...NODES.map(
+        (from, id): TraceRecord => ({ kind: 'send', t: 1, id, from, to: 'c1', body: { type: 'init_ok' } }),
+      ),
+      fault('crash', 'n1'),
+    ],
+  ],
   ['No leader: the followers wait for one.', followers],
   [
     'No leader: n1 and n4 ask for votes.',
