@@ -1,3 +1,4 @@
+import { hasLog } from '../../machines/workloads.ts';
 import { spellNemesis } from '../faults/grammar.ts';
 import { counted, formatMs, formatNumber, formatPairs } from '../page/numbers.ts';
 import type { RunSource } from '../report/source.ts';
@@ -7,9 +8,13 @@ import type { RunResult } from './run.ts';
 /** Describes what is simulated, in the first line about a run. */
 export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
-  const clients = `${counted(concurrency, 'client')} on ${counted(keys, 'key')}`;
+  const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
   const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : workload;
   return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} operations/s, ${formatNumber(seconds)} virtual seconds, faults ${spellNemesis(nemesis)}`;
+}
+
+function hasKeys({ workload }: SimulationOptions): boolean {
+  return hasLog(workload) || workload === 'lww-kv';
 }
 
 /** Describes what happened in a run, with one line for each subject. */
@@ -110,7 +115,7 @@ export function sourceOf(result: RunResult): RunSource {
     facts: [
       ['', counted(concurrency, 'client')],
       ['', `${opsPerSecond} operations a second requested`],
-      ['', keys === 1 ? '1 key' : `${keys} keys`],
+      ...(hasKeys(options) ? [['', counted(keys, 'key')] as const] : []),
       ['messages take', `${minDelayMs} to ${maxDelayMs} ms`],
     ],
     load: { fromMs: 0, toMs: Math.min(seconds, stats.virtualSeconds) * 1000 },
