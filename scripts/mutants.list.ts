@@ -488,7 +488,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict store: exits before its replies are durable',
-    file: 'src/actors/store-replica.ts',
+    file: 'src/actors/leaderless-replica.ts',
     search: 'if (this.#queue.isClear) this.#finishDraining();',
     replace: 'this.#finishDraining();',
     test: 'test/actors/node.test.ts',
@@ -554,7 +554,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict store: answered before the write is durable',
-    file: 'src/actors/store-replica.ts',
+    file: 'src/actors/leaderless-replica.ts',
     search: 'this.#send({ answers });',
     replace: 'emit(this.answers, answers);',
     test: 'test/properties/durable-store.test.ts',
@@ -562,9 +562,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict store: sent before the write is durable',
-    file: 'src/actors/store-replica.ts',
+    file: 'src/actors/leaderless-replica.ts',
     search: 'send: (to, body) => this.#send({ to, body }),',
-    replace: 'send: (to, body) => this.#say(id, { to, body }),',
+    replace: 'send: (to, body) => this.#release(id, { to, body }),',
     test: 'test/properties/durable-store.test.ts',
     title: 'sends only durable data to its peers',
   },
@@ -594,8 +594,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict store: removed tombstones return from the disk',
-    file: 'src/actors/store-replica.ts',
-    search: 'this.#journal?.note(idOf(item), null);',
+    file: 'src/actors/leaderless-replica.ts',
+    search: 'this.journal?.note(idOf(item), null);',
     replace: '',
     test: 'test/properties/durable-store.test.ts',
     title: 'a removed tombstone does not return, and a single node continues with higher event numbers',

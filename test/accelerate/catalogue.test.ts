@@ -4,8 +4,7 @@ import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { catalogue } from '../../machines/index.ts';
 import { accelerate, createScope } from '../../src/accelerate/index.ts';
 import { drawOptions } from '../../src/sim/options.ts';
-import { simulate } from '../../src/sim/simulation.ts';
-import { simulateStore } from '../../src/sim/store-simulation.ts';
+import { createRun } from '../../src/sim/task.ts';
 
 /**
  * Compares every chart of the catalogue with XState. The snapshots and events come from simulations: first
@@ -24,6 +23,11 @@ const SEEDS = [
   ['lin-kv', [2, 5]],
   ['ryw-kv', [2, 11]],
   ['lww-kv', [2, 7, 25, 35]],
+  ['unique-ids', [3]],
+  ['broadcast', [3]],
+  ['pn-counter', [3]],
+  ['kafka', [3]],
+  ['txn-list-append', [3]],
 ] as const;
 /** The number of snapshots, and of events, that are combined for each chart. */
 const COMBINED = 60;
@@ -32,7 +36,7 @@ vi.mock('../../src/actors/step.ts', async (original) => {
   const module = await original<typeof import('../../src/actors/step.ts')>();
   const createGate: typeof module.createGate = (chart) => {
     const gate = module.createGate(chart);
-    const situations: { snapshot: unknown; event: unknown }[] = [];
+    const situations = seen.get(chart.id) ?? [];
     seen.set(chart.id, situations);
     return {
       ...gate,
@@ -89,7 +93,7 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
     for (const [workload, seeds] of SEEDS) {
       for (const seed of seeds) {
         const drawn = { ...drawOptions(seed, workload), seconds: 4 };
-        const { failure } = workload === 'lww-kv' ? simulateStore(drawn) : simulate({ ...drawn, nodes: 3 });
+        const { failure } = createRun(workload === 'lww-kv' ? drawn : { ...drawn, nodes: 3 }).run();
         expect(failure).toBeNull();
       }
     }
