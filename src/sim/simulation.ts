@@ -70,7 +70,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 
   protected override *recover(): Course {
     const members = yield* this.#awaitAnswers();
-    yield* this.#checkReplicas(members);
+    yield* this.#checkReplicas();
     this.#checkReaders(members);
   }
 
@@ -151,14 +151,16 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     return members;
   }
 
-  *#checkReplicas(members: readonly SimulatedHost[]): Course {
-    const applied = () => members.map(({ raft, node }) => raft && node?.raftReplica?.registers.appliedIndex);
+  *#checkReplicas(): Course {
+    // A late request may still change the members, and a removed node gets no further entries.
+    const applied = () =>
+      this.#members().map(({ raft, node }) => raft && node?.raftReplica?.registers.appliedIndex);
     const isSame = () => typeof applied()[0] === 'number' && new Set(applied()).size === 1;
     // A write whose messages were late may have been committed a moment ago.
     yield until(this.schedule.nowMs + 1000, isSame);
     invariant(isSame(), 'every node has applied everything a second after recovery', applied);
     // The registers of all members are the result of the same entries, so they agree.
-    for (const member of members) this.onCheckpoint(member);
+    for (const member of this.#members()) this.onCheckpoint(member);
   }
 
   /** Checks that all reads have ended, served or not, and that no node remembers more clients than there are. */
