@@ -1,8 +1,10 @@
-// The page of the live view, one self-contained HTML file, and the script of every report.
+// The pages of the live view and of `actorum play`, each one self-contained HTML file, and the script of every report.
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 const PAGE = 'src/inspect/page';
+const PLAY = 'src/play/page';
+const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
 
 /**
@@ -14,16 +16,35 @@ export async function buildPages(build) {
   writeFileSync('dist/report-page.js', await bundleOf(build, 'src/report/page/main.ts', {}));
   const script = await bundleOf(build, `${PAGE}/main.tsx`, { CHART_DRAWINGS: JSON.stringify(drawings()) });
   const drawing = await bundleOf(build, `${PAGE}/draw.ts`, {});
-  const parts = {
-    // The content security policy of the page allows only these scripts, by their hashes.
-    'SCRIPT-HASHES': [script, drawing].map(hashOf).join(' '),
-    '/*STYLE*/': readFileSync(`${PAGE}/style.css`, 'utf8'),
-    '/*SCRIPT*/': script,
-  };
-  const template = readFileSync(`${PAGE}/index.html`, 'utf8');
-  const page = template.replace(/SCRIPT-HASHES|\/\*STYLE\*\/|\/\*SCRIPT\*\//g, (part) => parts[part]);
+  const page = pageOf(PAGE, script, drawing);
   const [start, end] = page.split('/*DRAWING*/');
   writeFileSync('dist/inspect-page.js', `export default ${JSON.stringify([start, drawing, end])};\n`);
+  await buildPlayPage(build);
+}
+
+/** Builds dist/play/index.html. It contains the source of Raft, so that it can show the code of a transition. */
+async function buildPlayPage(build) {
+  const files = readdirSync(RAFT)
+    .sort()
+    .map((name) => `${RAFT}/${name}`);
+  const script = await bundleOf(build, `${PLAY}/main.tsx`, {
+    RAFT_OVERVIEW: JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`, 'utf8')),
+    RAFT_SOURCES: JSON.stringify(Object.fromEntries(files.map((file) => [file, readFileSync(file, 'utf8')]))),
+  });
+  mkdirSync('dist/play', { recursive: true });
+  writeFileSync('dist/play/index.html', pageOf(PLAY, script));
+}
+
+/** Fills the template of a folder with its style and its script. */
+function pageOf(folder, script, ...laterScripts) {
+  const parts = {
+    // The content security policy of the page allows only these scripts, by their hashes.
+    'SCRIPT-HASHES': [script, ...laterScripts].map(hashOf).join(' '),
+    '/*STYLE*/': readFileSync(`${PAGE}/shared.css`, 'utf8') + readFileSync(`${folder}/style.css`, 'utf8'),
+    '/*SCRIPT*/': script,
+  };
+  const template = readFileSync(`${folder}/index.html`, 'utf8');
+  return template.replace(/SCRIPT-HASHES|\/\*STYLE\*\/|\/\*SCRIPT\*\//g, (part) => parts[part]);
 }
 
 function hashOf(script) {

@@ -8,7 +8,10 @@ import { kill, killed } from './kill.ts';
 
 export type FaultSchedulerOptions = {
   /** Virtual or real time, in milliseconds. */
-  readonly clock: { readonly nowMs: number; after(delayMs: number, run: () => void): unknown };
+  readonly clock: {
+    readonly nowMs: number;
+    after(delayMs: number, run: () => void, drawDelayMs?: () => number): unknown;
+  };
   readonly dice: Dice;
   readonly cluster: Omit<FaultyCluster, 'dice' | 'draw'>;
   /**
@@ -91,7 +94,9 @@ export class FaultScheduler {
     const strike = () => this.#strike(fault, this.#clusterFor(fault, dice), parameter);
     if (atMs === 0) return this.#begin(fault, strike, null);
     this.#options.clock.after(atMs, () => {
-      if (!this.#isOver) this.#begin(fault, strike, ({ lastsMs = LASTS_MS }) => dice.between(...lastsMs));
+      // A copy of the dice gives the same duration each time.
+      const lasts = ({ lastsMs = LASTS_MS }: Strike) => new Dice(dice.state).between(...lastsMs);
+      if (!this.#isOver) this.#begin(fault, strike, lasts);
     });
   }
 
@@ -136,11 +141,15 @@ export class FaultScheduler {
     strike: () => Strike | null,
     waitMs = dice.waitMs(perSecond),
   ): void {
-    this.#options.clock.after(waitMs, () => {
-      if (this.#isOver) return;
-      this.#begin(fault, strike, ({ lastsMs = LASTS_MS }) => dice.between(...lastsMs));
-      this.#often(perSecond, fault, dice, strike);
-    });
+    this.#options.clock.after(
+      waitMs,
+      () => {
+        if (this.#isOver) return;
+        this.#begin(fault, strike, ({ lastsMs = LASTS_MS }) => dice.between(...lastsMs));
+        this.#often(perSecond, fault, dice, strike);
+      },
+      () => dice.waitMs(perSecond),
+    );
   }
 
   /**
@@ -171,7 +180,12 @@ export class FaultScheduler {
     if (end === undefined) return;
     const open = { fault, nodes, end, place };
     this.#open.add(open);
-    if (lasts !== null) clock.after(lasts(strike), () => this.#end(open));
+    if (lasts !== null)
+      clock.after(
+        lasts(strike),
+        () => this.#end(open),
+        () => lasts(strike),
+      );
   }
 
   #end(open: Open): void {

@@ -16,6 +16,11 @@ export class DueQueue<T> {
     return this.#heap.length;
   }
 
+  /** All items, ordered by the time at which they were added. */
+  get items(): T[] {
+    return this.#heap.toSorted((a, b) => a.sequence - b.sequence).map(({ item }) => item);
+  }
+
   /** The due time of the first item; undefined when the queue is empty. */
   get firstDueMs(): number | undefined {
     return this.#heap[0]?.dueMs;

@@ -64,20 +64,30 @@ export class Clients {
   /** Lets all clients perform operations until `untilMs`, each at this rate and one at a time. */
   run(opsPerSecond: number, untilMs: number): void {
     if (opsPerSecond === 0) return;
+    const waitMs = () => this.#dice.waitMs(opsPerSecond);
     for (let client = 0; client < this.#options.count; client += 1) {
       let process = this.#newProcess();
       const next = () => {
-        this.#schedule.after(this.#dice.waitMs(opsPerSecond), () => {
-          if (this.#schedule.nowMs >= untilMs) return;
-          this.#perform(`c${client}`, client, process, this.#drawn.next(client), ({ type }) => {
-            // The operation may still be under way, so the client continues as a new process.
-            if (type === 'info') process = this.#newProcess();
-            next();
-          });
-        });
+        this.#schedule.after(
+          waitMs(),
+          () => {
+            if (this.#schedule.nowMs >= untilMs) return;
+            this.#perform(`c${client}`, client, process, this.#drawn.next(client), ({ type }) => {
+              // The operation may still be under way, so the client continues as a new process.
+              if (type === 'info') process = this.#newProcess();
+              next();
+            });
+          },
+          waitMs,
+        );
       };
       next();
     }
+  }
+
+  /** Whether the workload has plain reads and writes, for `single`. */
+  get takesSingles(): boolean {
+    return this.#drawn.single !== undefined;
   }
 
   /** Lets a new client send one read or write to this node, if the workload has such operations. */

@@ -91,6 +91,11 @@ export class DiskWitness {
     };
   }
 
+  /** The Raft state that is known to be on the disk. */
+  get durable(): Held {
+    return this.#durable;
+  }
+
   /** Whether a log entry or a snapshot was ever durable on this disk. */
   get hasLog(): boolean {
     return lastIndex(this.#durable.log) > 0;

@@ -20,7 +20,7 @@ import { type Schedule, simulatedTimers } from './schedule.ts';
 /** The longest time for which a node collects lines before it handles them in one turn. */
 const WAKE_MS = 0.5;
 /** The wall clock at virtual time 0. Nodes take their incarnations from this clock; any date will do. */
-const EPOCH_MS = 1_700_000_000_000;
+export const EPOCH_MS = 1_700_000_000_000;
 /** The defaults of `actorum node`. */
 export const DEFAULT_STORE = { mode: 'lww', gossipIntervalMs: 500, tombstoneGraceMs: 3_600_000 } as const;
 

@@ -1,3 +1,4 @@
+import { raftGate } from '../actors/raft-core.ts';
 import { clockSkew } from '../faults/clock-skew.ts';
 import { kill, killed } from '../faults/kill.ts';
 import { partition } from '../faults/partition.ts';
@@ -32,10 +33,10 @@ export class Mover {
 
   /** Makes a move now. A move that does not apply has no effect, such as killing a node that is down. */
   make(move: Move): void {
-    const { cluster, network, dice } = this.#parts;
+    const { cluster, network } = this.#parts;
     const { verb, nodes, atMs } = move;
     const amount = move.amount ?? 0;
-    if (verb === 'dice') return dice.reroll(amount);
+    if (verb === 'dice') return this.#reroll(amount);
     if (atMs >= this.#untilMs) return;
     if (verb === 'writer') return this.#writeEvery(amount);
     if (verb === 'lose') network.dropped.add(amount);
@@ -75,6 +76,18 @@ export class Mover {
       case 'read':
       case 'write':
         return this.#parts.clients.single(verb, a);
+    }
+  }
+
+  /** Messages on their way and running timers keep their times. */
+  #reroll(variant: number): void {
+    const { dice, schedule, cluster } = this.#parts;
+    dice.reroll(variant);
+    schedule.redraw();
+    for (const { raft, node } of cluster.hosts) {
+      if (raft === null) continue;
+      const electionTimeout = { ...raft.context.electionTimeout, random: dice.seed() };
+      node?.raftReplica?.raft.resume(raftGate.at(raft, { ...raft.context, electionTimeout }));
     }
   }
 

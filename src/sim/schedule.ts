@@ -2,7 +2,14 @@ import type { Timers } from '../actors/ports.ts';
 import { DueQueue } from '../kit/due-queue.ts';
 
 /** A scheduled callback. If it is cancelled, `run` is null. */
-export type Scheduled = { run: (() => void) | null };
+export type Scheduled = {
+  run: (() => void) | null;
+  /** Draws another time for it. Absent if its time is not random. */
+  drawMs?: () => number;
+};
+
+/** After this many times that have all passed, a callback keeps its time. */
+const MOST_DRAWS = 100;
 
 /** Virtual time: it stands still while a callback runs, and then jumps to the time of the next one. */
 export class Schedule {
@@ -18,9 +25,28 @@ export class Schedule {
     return this.#nowMs.toFixed(3);
   }
 
-  /** Calls `run` after `delayMs` of virtual time. */
-  after(delayMs: number, run: () => void): Scheduled {
-    return this.at(this.#nowMs + delayMs, run);
+  /**
+   * Calls `run` after `delayMs` of virtual time.
+   * @param drawDelayMs the source of a random delay, for `redraw`
+   */
+  after(delayMs: number, run: () => void, drawDelayMs?: () => number): Scheduled {
+    const fromMs = this.#nowMs;
+    const scheduled = this.at(fromMs + delayMs, run);
+    if (drawDelayMs !== undefined) scheduled.drawMs = () => fromMs + drawDelayMs();
+    return scheduled;
+  }
+
+  /** Draws all random delays again that have not ended yet, under the condition that they end in the future. */
+  redraw(): void {
+    for (const scheduled of this.#queue.items) {
+      const { drawMs } = scheduled;
+      for (let draws = 0; drawMs && scheduled.run && draws < MOST_DRAWS; draws += 1) {
+        const dueMs = drawMs();
+        if (dueMs <= this.#nowMs) continue;
+        this.at(dueMs, scheduled.run).drawMs = drawMs;
+        this.cancel(scheduled);
+      }
+    }
   }
 
   /** Calls `run` at this time, which must not be in the past. */

@@ -107,6 +107,22 @@ export const FOLDERS: readonly Folder[] = [
     packages: ['rxjs', 'xstate', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
   },
   { path: 'src/new/', folders: ['src/host/'], packages: ['node:'] },
+  // Runs the simulator in a browser, and draws it with parts of the live view.
+  {
+    path: 'src/play/',
+    folders: [
+      'machines/',
+      'src/actors/cell.ts',
+      'src/faults/',
+      'src/inspect/page/',
+      'src/kit/',
+      'src/page/',
+      'src/sim/',
+      'src/trace/',
+      'src/verify/',
+    ],
+    packages: ['preact', 'xstate'],
+  },
   // Simulates seeds on other machines.
   {
     path: 'src/workers/',

@@ -13,7 +13,7 @@ import { simulateStore } from '../../src/sim/store-simulation.ts';
  */
 it('a node whose disk has failed is restarted before all nodes are compared', () => {
   const nemesis = readNemesis('disk-full@5');
-  const options = { ...drawOptions(310, 'lww-kv'), mode: 'vv' as const, seconds: 1, nemesis };
+  const options = { ...drawOptions(585, 'lww-kv'), mode: 'vv' as const, seconds: 1, nemesis };
   const { failure } = simulateStore(options);
   expect(failure, replayCommand(options)).toBeNull();
 });

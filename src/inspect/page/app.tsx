@@ -2,7 +2,6 @@ import { useState } from 'preact/hooks';
 import { Cards } from './cards.tsx';
 import { Chart } from './chart.tsx';
 import { Context, RecordText } from './context.tsx';
-import { useKeys } from './controls.tsx';
 import { Events } from './events.tsx';
 import { Throttled } from './frames.tsx';
 import { Bar } from './header.tsx';
@@ -10,7 +9,7 @@ import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
 import { readFile } from './source.ts';
 import { Stage } from './stage.tsx';
-import { chosenActor, FIRST_VIEW, type Props, type View } from './view.ts';
+import { chosenActor, FIRST_VIEW, hasDetails, type Props, type View } from './view.ts';
 
 type AppProps = {
   readonly recording: Recording;
@@ -19,7 +18,7 @@ type AppProps = {
   readonly stopListening: () => void;
 };
 
-/** The page: the cluster and the player on the first screen; charts, contexts and events below. */
+/** The page: the cluster and the player on the first screen; charts, contexts and events below, on request. */
 export function App({ recording, player, stopListening }: AppProps) {
   const [view, setWholeView] = useState<View>(FIRST_VIEW);
   const setView = (patch: Partial<View>) => setWholeView((before) => ({ ...before, ...patch }));
@@ -29,7 +28,6 @@ export function App({ recording, player, stopListening }: AppProps) {
     void readFile(file, recording);
   };
   const props = { recording, player, view, setView };
-  useKeys(props);
   return (
     // biome-ignore lint/a11y/noStaticElementInteractions: a file can also be opened with the button
     <div
@@ -46,10 +44,10 @@ export function App({ recording, player, stopListening }: AppProps) {
       </Throttled>
       <Stage {...props} />
       <Throttled player={player} class="cards">
-        {() => <Cards {...props} />}
+        {() => (hasDetails(props) ? <Cards {...props} /> : null)}
       </Throttled>
       <Throttled player={player} class="details">
-        {() => (recording.header === null ? null : <Details {...props} />)}
+        {() => (recording.header === null || !hasDetails(props) ? null : <Details {...props} />)}
       </Throttled>
     </div>
   );

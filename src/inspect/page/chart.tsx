@@ -89,7 +89,12 @@ function actorsIn({ nodes }: World): { readonly node: string; readonly name: str
   );
 }
 
-function light(within: HTMLElement, { event, from, chart }: ActorView, active: readonly string[]): void {
+/** Highlights the active states in a drawing, and the transition that has led to them. */
+export function light(
+  within: HTMLElement,
+  { event, from, chart }: Pick<ActorView, 'event' | 'from' | 'chart'>,
+  active: readonly string[],
+): void {
   // The chart's root state is always active, so it is not highlighted.
   const lit = active.slice(1);
   for (const element of within.querySelectorAll('[data-state], [data-text]')) {

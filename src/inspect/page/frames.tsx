@@ -1,12 +1,14 @@
 import type { ComponentChildren, RefObject } from 'preact';
 import { useEffect, useReducer, useRef, useState } from 'preact/hooks';
-import type { Player } from './player.ts';
+
+/** Anything whose version increases when it changes. */
+type Moving = { readonly version: number };
 
 /**
  * Renders a component again when the player has moved. With `everyMs`, this happens at most once in that time, and
  * with `place` only while that element is visible.
  */
-export function useMoves(player: Player, everyMs = 0, place?: RefObject<HTMLElement | null>): void {
+export function useMoves(player: Moving, everyMs = 0, place?: RefObject<HTMLElement | null>): void {
   const [, refresh] = useReducer((count: number) => count + 1, 0);
   const shown = useRef({ version: -1, atMs: Number.NEGATIVE_INFINITY });
   const isInSight = useRef(true);
@@ -32,7 +34,7 @@ export function useMoves(player: Player, everyMs = 0, place?: RefObject<HTMLElem
 }
 
 type ThrottledProps = {
-  readonly player: Player;
+  readonly player: Moving;
   readonly class: string;
   readonly children: () => ComponentChildren;
 };

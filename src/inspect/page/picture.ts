@@ -1,5 +1,6 @@
 import { bisector } from 'd3-array';
 import { SERVICE_NAMES, type TraceRecord } from '../../trace/format.ts';
+import { messageText } from '../../page/messages.ts';
 import type { World } from '../../trace/world.ts';
 import { type Role, roleOf, termOf } from './standing.ts';
 import { eventText, stateText } from './words.ts';
@@ -10,6 +11,8 @@ export type Arrow = {
   readonly from: string;
   readonly to: string;
   readonly type: string;
+  /** What it says, in a few words; empty for routine. */
+  readonly text: string;
   /** An append without entries, or the response to any append. */
   readonly isHeartbeat: boolean;
   /** When it was sent; null when the trace contains only its arrival. */
@@ -181,7 +184,16 @@ export class Picture {
     times: Pick<Arrow, 'sentMs' | 'receivedMs'>,
   ): void {
     const type = body?.type ?? '';
-    this.arrows.push({ id, from, to, type, isHeartbeat: isHeartbeat(body), ...times, lost: null });
+    this.arrows.push({
+      id,
+      from,
+      to,
+      type,
+      text: messageText(body ?? { type }),
+      isHeartbeat: isHeartbeat(body),
+      ...times,
+      lost: null,
+    });
     this.types.add(type);
     this.#byId.set(id, this.arrows.at(-1) as Arrow);
   }

@@ -8,13 +8,13 @@ import { Throttled, useMoves } from './frames.tsx';
 import { headlineOf } from './headline.ts';
 import { familyOf, type Picture } from './picture.ts';
 import { Timeline } from './timeline.tsx';
-import { chosenActor, type Props } from './view.ts';
+import { chosenActor, hasDetails, type Props } from './view.ts';
 
 /** A message is visible for at least this share of the period in the diagram, so that the viewer can follow it. */
 const LEAST_SIGHT = 0.15;
 
 /**
- * The first screen: the state of the cluster in a sentence and two pictures, and the controls of the player. In place
+ * The first screen: the state of the cluster in a sentence and a picture, and the controls of the player. In place
  * of a cluster, single actors have the chart of one of them.
  */
 export function Stage(props: Props) {
@@ -26,6 +26,15 @@ export function Stage(props: Props) {
   return (
     <section class="stage">
       <div class="headline">
+        {recording.isOfActors ? null : (
+          <button
+            type="button"
+            aria-expanded={view.wantsDetails}
+            onClick={() => setView({ wantsDetails: !view.wantsDetails })}
+          >
+            {view.wantsDetails ? 'Hide details' : 'Show details'}
+          </button>
+        )}
         <h2>{headlineOf(world, recording.isOfActors ? chosenActor(props, world).node : undefined)}</h2>
         <p class="quiet">{latestNews(picture, player.ms)}</p>
       </div>
@@ -40,12 +49,12 @@ export function Stage(props: Props) {
             nodes={picture.nodes}
             flights={flightsAt(picture, player.ms, LEAST_SIGHT * player.spanMs)}
             chosen={view.node}
-            choose={(node) => setView({ node, actor: null })}
+            choose={(node) => setView({ node, actor: null, wantsDetails: true })}
           />
         )}
-        <Diagram {...props} />
+        {hasDetails(props) ? <Diagram {...props} /> : null}
       </div>
-      <Legend {...props} />
+      {hasDetails(props) ? <Legend {...props} /> : null}
       <div class="player">
         <Controls {...props} />
         <Timeline {...props} />

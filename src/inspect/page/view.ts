@@ -12,6 +12,8 @@ export type View = {
   /** A factor for the length of the period in the diagram. */
   readonly zoom: number;
   readonly filter: Filter;
+  /** Whether the user has asked for more than the picture of the cluster. */
+  readonly wantsDetails: boolean;
 };
 
 export type Filter = {
@@ -28,6 +30,7 @@ export const FIRST_VIEW: View = {
   node: null,
   actor: null,
   zoom: 1,
+  wantsDetails: false,
   filter: { text: '', steps: true, messages: true, faults: true, all: false },
 };
 
@@ -39,6 +42,11 @@ export type Props = {
   readonly view: View;
   readonly setView: SetView;
 };
+
+/** Whether the diagram, the charts and the events are shown. Single actors have no other picture. */
+export function hasDetails({ recording, view }: Props): boolean {
+  return view.wantsDetails || recording.isOfActors;
+}
 
 /** The actor that is shown in detail, with its node; undefined when it does not live at this moment. */
 export function chosenActor({ recording, view }: Pick<Props, 'recording' | 'view'>, world: World) {

@@ -1,0 +1,43 @@
+/** Describes messages for readers who do not know the protocol. A trace may have shortened any field. */
+
+type Body = { readonly [field: string]: unknown };
+
+/** A value in a few characters. Large values of the simulator begin with their number. */
+export function valueText(value: unknown): string {
+  const text = typeof value === 'string' ? value.replace(/ \.*$/, '') : (JSON.stringify(value) ?? '');
+  return text.length > 14 ? `${text.slice(0, 13)}…` : text;
+}
+
+/** The value that an entry writes; a star for the first entry of a leader, and a dot for anything else. */
+export function entryText({ op }: { readonly op?: Body | null }): string {
+  if (op === null) return '★';
+  if (op?.type === 'write') return valueText(op.value);
+  return op?.type === 'cas' ? valueText(op.to) : '•';
+}
+
+const MESSAGES: { readonly [type: string]: (body: Body) => string } = {
+  'append.request': ({ entries, round }) => {
+    const all = Array.isArray(entries) ? entries.map(entryText) : [];
+    return all.length > 3 ? `${all.length} entries` : all.join(' ') || (round ? 'do I lead?' : '');
+  },
+  'append.response': ({ success }) => (success ? '' : 'not yet'),
+  'prevote.request': () => 'would you?',
+  'prevote.response': ({ granted }) => (granted ? 'I would' : 'no'),
+  'vote.request': () => 'vote for me',
+  'vote.response': ({ granted }) => (granted ? 'my vote' : 'no'),
+  'campaign.request': () => 'take over',
+  'snapshot.request': () => 'snapshot',
+  'forward.request': () => 'request',
+  'forward.response': () => 'answer',
+  'gossip.push': () => 'new value',
+  write: ({ value }) => `write ${valueText(value)}`,
+  read_ok: ({ value }) => `it is ${valueText(value)}`,
+};
+
+/** What a message says, in a few words; empty for routine between nodes, such as heartbeats. */
+export function messageText(body: Body): string {
+  const type = String(body.type);
+  if (Object.hasOwn(MESSAGES, type)) return MESSAGES[type]?.(body) ?? '';
+  if (type.includes('.')) return '';
+  return type.endsWith('_ok') ? 'ok' : type.replace(/^(kv|vv|ryw)_/, '');
+}

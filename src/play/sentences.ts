@@ -1,0 +1,102 @@
+/**
+ * Why a node takes each transition of the raft chart, in one sentence. The keys are states, and then events with their
+ * guards. A sentence follows the name of the node. `{from}` is the sender of the message; the other placeholders are
+ * fields of the context. A leading `~` marks routine, which happens many times a second.
+ */
+export const SENTENCES: { readonly [state: string]: { readonly [transition: string]: string } } = {
+  raft: {
+    'term.seen': 'learns that term {term} has begun, and becomes a follower in it.',
+    'message.stale': 'rejects a message of an earlier term.',
+    'append.request matchesLog':
+      '~hears from the leader {from}, and takes its entries because their logs match.',
+    'append.request': 'cannot take the entries of {from} yet, because its log differs before them.',
+    'snapshot.request holdsSnapshot':
+      'does not need the snapshot of {from}, because it has all those entries.',
+    'snapshot.request completesSnapshot':
+      'replaces its log by the snapshot of {from}, which is now complete.',
+    'snapshot.request extendsSnapshot': 'stores the next chunk of the snapshot of {from}.',
+    'snapshot.request': 'asks {from} for another chunk, because this one is out of order.',
+    'vote.request mayVoteFor': 'votes for {from}, because it knows no other vote of its own in term {term}.',
+    'vote.request': 'refuses {from} its vote: it has voted in this term, or has a newer log.',
+    'prevote.request isUpToDate': 'would vote for {from}, because it hears no leader either.',
+    'prevote.request': 'would not vote for {from}, whose log may lack committed entries.',
+    'checkpoint.durable isAwaited': '~shortens its log, because a checkpoint is on its disk.',
+    'checkpoint.durable': '~ignores a checkpoint that a snapshot has replaced.',
+    'turn.ended': '~has nothing more to send, because it does not lead.',
+    'log.durable': '~does not count copies of entries, because it does not lead.',
+    '*': '~ignores an event that is too late to matter.',
+  },
+  'raft.follower': {
+    'campaign.request isVoter': 'starts an election at once, because the leader {from} hands over.',
+  },
+  'raft.follower.waiting': {
+    'election.timeout isAlone': 'elects itself, because it is the only voter.',
+    'election.timeout mayCampaign': 'has waited for a leader long enough, and asks who would vote for it.',
+    'election.timeout': 'keeps waiting, because it may not become the leader.',
+  },
+  'raft.follower.following': {
+    'term.seen isDisruptive': 'ignores a candidate, because it still hears its leader.',
+    'prevote.request': 'would not vote for {from}, because it still hears its leader.',
+    'vote.request mayVoteFor': 'repeats its vote for {from}, because the request came twice.',
+    'vote.request': 'refuses {from} its vote, because it still hears its leader.',
+    'election.timeout': 'stops trusting its leader, because the heartbeats have stopped.',
+  },
+  'raft.candidate': {
+    'vote.request mayVoteFor': 'gives up and votes for {from}, which has already begun its election.',
+  },
+  'raft.candidate.preVote': {
+    'prevote.response': '~notes whether {from} would vote for it.',
+    'prevote.request defersTo': 'lets {from} go first, so that they do not split the votes.',
+    'election.timeout': 'asks again who would vote for it, because too few nodes agreed.',
+    'always hasMajority': 'starts term {term} and asks for votes, because a majority would vote for it.',
+    'always hasLost': 'gives up, because too many nodes would not vote for it.',
+  },
+  'raft.candidate.vote': {
+    'vote.response': '~counts the answer of {from}.',
+    'election.timeout': 'begins again, because no candidate won in time.',
+    'always hasMajority': 'becomes the leader of term {term}, because a majority has voted for it.',
+    'always hasLost': 'gives up, because too many nodes refused their votes.',
+  },
+  'raft.leader': {
+    'always majorityHoldsEntryOfThisTerm': 'commits entry {commitIndex}, because a majority has it on disk.',
+    'always majorityConfirmedRound': 'answers a read, because it is now sure that it still leads.',
+    'requests.proposed isForThisTerm': 'takes a request of a client, because it leads.',
+    'append.response isFromPeer': '~notes how much of the log {from} has.',
+    'snapshot.response isFromPeer': '~notes how much of the snapshot {from} has.',
+    'log.durable isForThisTerm': '~counts its own copy of the entries, which is now on disk.',
+    'snapshot.unavailable isSendingSnapshot': 'sends a later snapshot, because the earlier one is gone.',
+    'turn.ended': '~sends its followers what they lack.',
+    'heartbeat.timeout': '~sends heartbeats, so that no follower starts an election.',
+    'batch.timeout': '~updates the followers that were not needed for the majority.',
+    'quorum.timeout hasActiveMajority': '~stays the leader, because a majority has answered lately.',
+    'quorum.timeout': 'steps down, because no majority answers it any more.',
+    'term.seen isDisruptive': 'ignores a candidate, because it still leads.',
+    'prevote.request': 'would not vote for {from}, because it still leads.',
+    'change.requested isNewRequest': 'refuses a change of members that is not safe now.',
+    'transfer.requested isNewRequest': 'answers a request to hand over, without starting a transfer.',
+  },
+  'raft.leader.establishing': {
+    'always isEstablishedInChange': 'completes a change of members that an earlier leader has begun.',
+    'always isEstablished': 'may serve reads now, because an entry of its own term is committed.',
+  },
+  'raft.leader.serving': {
+    'turn.ended': '~sends its followers what they lack, and asks them to confirm reads.',
+    'quorum.timeout hasStalledDisk': 'hands over, because its disk is much slower than the others.',
+    'transfer.requested isTransferable': 'hands over, because an operator asks for it.',
+    'change.requested mayChange': 'begins a change of members, because no other one is under way.',
+    'change.requested changesNothing': 'confirms the members, because the request changes nothing.',
+  },
+  'raft.leader.changing': {
+    'turn.ended mayLeaveJoint': 'lets the new voters decide alone, because both majorities know the change.',
+    'turn.ended isRemoved': 'resigns, because the cluster has removed it.',
+    'turn.ended': '~sends old and new members what they lack.',
+    'always isChangeComplete': 'ends the change of members, because it is committed.',
+  },
+  'raft.leader.resigning': { always: 'steps down, because it is no longer a member.' },
+  'raft.leader.transferring': {
+    'requests.proposed': 'takes no request, because it is handing over.',
+    'turn.ended successorHasWholeLog':
+      '~tells its successor to start an election, because it has the whole log.',
+    'transfer.timeout': 'goes on leading, because its successor took too long.',
+  },
+};

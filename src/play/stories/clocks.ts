@@ -1,0 +1,68 @@
+import { valuesOf } from '../holdings.ts';
+import { all, type Fact, holds, noted, waited } from './facts.ts';
+import type { Story } from './story.ts';
+
+const THREE = 'n1 n2 n3';
+
+/** The latest write got its "ok", and no node holds its value. */
+const hasLostLatest: Fact = ({ run, hosts }) => {
+  const latest = run.clients.history.findLast(({ f }) => f === 'write');
+  const isHeld = hosts.some(
+    (host) => host.isDown || valuesOf(host).some(({ text }) => text === String(latest?.value)),
+  );
+  return latest?.type === 'ok' && !isHeld;
+};
+
+/** Last-writer-wins against version vectors: see docs/clocks.md. */
+export const clocks: Story = {
+  id: 'clocks',
+  name: 'Fast clock',
+  title: 'Two writes and a fast clock',
+  options: 'seed=1&workload=lww-kv&mode=lww&nodes=3',
+  opens: waited(50),
+  scenes: [
+    {
+      text: 'This store has no leader. Any node takes a write, stamps it with its own clock, and passes it on. The latest stamp wins.',
+      moves: ['write:n3'],
+      until: all(holds(THREE, '1'), noted('write 1: ok')),
+    },
+    {
+      text: 'We set the clock of n1 five seconds ahead. The client writes 2 there. This write gets a stamp from the future.',
+      moves: ['clock:n1:5000', 'write:n1'],
+      until: all(holds(THREE, '2'), noted('write 2: ok')),
+    },
+    {
+      text: 'Then the client writes 3 at n2, and gets an “ok”. But its stamp looks older, so every node keeps 2. The latest write is lost, without any error.',
+      moves: ['write:n2'],
+      until: all(hasLostLatest, waited(150)),
+    },
+    {
+      text: 'We begin again with version vectors. They ignore clocks, and record which writes a writer had seen. n1 is ahead again, and takes write 1.',
+      anew: true,
+      options: 'mode=vv',
+      moves: ['clock:n1:5000', 'write:n1'],
+      until: all(holds(THREE, '1'), noted('write 1: ok')),
+    },
+    {
+      text: 'Another client writes 2 at n2, without having seen 1. Neither write replaces the other, so the nodes keep both.',
+      options: 'mode=vv',
+      moves: ['write:n2'],
+      until: all(holds(THREE, '1 2'), noted('write 2: ok')),
+    },
+    {
+      text: 'A reader gets both values, and must decide between them. That is more work, but no write is lost.',
+      options: 'mode=vv',
+      moves: ['read:n3'],
+      until: noted('read: ['),
+    },
+  ],
+  question: {
+    text: 'Back to stamps, with all clocks right. Can a slow clock lose a write, too?',
+    hint: 'Select n2, set its clock back, and write there.',
+    back: 0,
+    isSolved: hasLostLatest,
+    solution: ['clock:n2:-5000', 'write:n2'],
+    answer:
+      'Yes. The new write looks older than the one that it should replace. Any difference between clocks can lose a write.',
+  },
+};
