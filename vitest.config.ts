@@ -4,7 +4,7 @@ import { configDefaults, defineConfig } from 'vitest/config';
 const SLOW = [
   'test/{accelerate,harness,models,process,properties,regressions,sim,transport}/**',
   'test/**/*.property.test.ts',
-  'test/{inspect/page,inspect/panel,report/browser,readme,serve/serve,serve/namespaces,workloads/nodes}.test.ts',
+  'test/{play/explain,play/page,inspect/page,inspect/panel,report/browser,readme,serve/serve,serve/namespaces,workloads/nodes}.test.ts',
 ];
 
 // `npm test` alone leaves them out. `npm cit`, `npm run check` and `npx vitest run` run everything.

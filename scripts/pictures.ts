@@ -49,6 +49,7 @@ try {
     await shootViolation();
     await shootLiveView();
     await shootActors();
+    await shootPlay();
   }
 } finally {
   await browser.close();
@@ -97,7 +98,7 @@ async function shootViolation(): Promise<void> {
 }
 
 /**
- * The headline and the two pictures at the top of the live view, when one node is down and another was just
+ * The headline and the picture at the top of the live view, when one node is down and another was just
  * elected.
  */
 async function shootLiveView(): Promise<void> {
@@ -125,7 +126,15 @@ async function shootActors(): Promise<void> {
   form.kill();
 }
 
-/** The sentence and the two pictures of the live view. */
+/** The page of `actorum play`, while a write is on its way in a damaged cluster. */
+async function shootPlay(): Promise<void> {
+  const link = 'moves=700:writer:500,1100:kill:n4,1600:cut:n1:n2&t=1746';
+  const page = await open(`${pathToFileURL('dist/play/index.html').href}#${link}`, 1360, 1);
+  await page.locator('.logs').waitFor();
+  await page.screenshot({ path: 'docs/play.png' });
+}
+
+/** The sentence and the pictures of the live view. */
 async function shootTop(page: Page, path: string): Promise<void> {
   await page.setViewportSize({ width: 940, height: 740 });
   await page.addStyleTag({ content: '.stage { border: 0; border-radius: 0 }' });

@@ -10,6 +10,7 @@ const HELP = `actorum: run statecharts as a distributed system, break it, and se
 Usage: actorum <command> [options]
 
 Try:
+  npx actorum play                               break a Raft cluster by hand, in your browser
   npx actorum test --nemesis kill,partition      break a cluster of five processes, then judge it
   npx actorum test --bin ./my-node.py            judge your own Maelstrom node
   npx actorum sim --runs 1000                    run 1,000 random fault schedules in one process
@@ -21,6 +22,7 @@ Commands:
   test          test a cluster of processes, also of your own program: clients, faults, a verdict and a report
   new           write a minimal Maelstrom node in TypeScript, JavaScript, Python or Go
   sim           simulate a whole cluster in one process, in virtual time; a seed repeats a run exactly
+  play          play with a simulated cluster in the browser, follow six stories, or replay a seed
   worker        simulate seeds for "actorum sim" on another machine
   check         explore every state of a protocol, or of your own machines
   lab           compare eight ways to order writes when clocks are wrong
@@ -46,6 +48,7 @@ type Command = {
 const backup = () => partOfPackage(() => import('./backup/command.ts'));
 const test = () => partOfPackage(() => import('./harness/command.ts'));
 const sim = () => partOfPackage(() => import('./sim/command.ts'));
+const play = () => partOfPackage(() => import('./play/command.ts'));
 const check = () => partOfPackage(() => import('./check/command.ts'));
 const charts = () => partOfPackage(() => import('./charts/command.ts'));
 const workers = () => partOfPackage(() => import('./workers/command.ts'));
@@ -57,6 +60,7 @@ const COMMANDS: { readonly [name: string]: Command } = {
   node: { run: nodeCommand, help: () => NODE_HELP },
   sim: { run: async (args) => (await sim()).simCommand(args), help: async () => (await sim()).SIM_HELP },
   test: { run: async (args) => (await test()).testCommand(args), help: async () => (await test()).TEST_HELP },
+  play: { run: async (args) => (await play()).playCommand(args), help: async () => (await play()).PLAY_HELP },
   check: {
     run: async (args) => exit(await (await check()).checkCommand(args)),
     help: async () => (await check()).CHECK_HELP,

@@ -12,6 +12,7 @@ import { labCommand } from '../src/lab/command.ts';
 import { newCommand } from '../src/new/command.ts';
 import { nodeCommand } from '../src/node/command.ts';
 import { inspectDataCommand } from '../src/node/inspect-data.ts';
+import { playCommand } from '../src/play/command.ts';
 import { serveCommand } from '../src/serve/command.ts';
 import { simCommand } from '../src/sim/command.ts';
 import { workerCommand } from '../src/workers/command.ts';
@@ -42,6 +43,7 @@ const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<
   lab: labCommand,
   new: newCommand,
   node: nodeCommand,
+  play: playCommand,
   restore: restoreCommand,
   serve: serveCommand,
   sim: simCommand,

@@ -27,6 +27,7 @@ export type FaultSchedulerOptions = {
 type Open = {
   readonly fault: Fault;
   readonly nodes: readonly string[];
+  readonly cuts: readonly Cut[];
   readonly end: () => void;
   readonly place: number;
 };
@@ -106,8 +107,8 @@ export class FaultScheduler {
   }
 
   /** Ends the active faults for which `isMeant` holds. */
-  lift(isMeant: (fault: Fault, nodes: readonly string[]) => boolean): void {
-    for (const open of [...this.#open]) if (isMeant(open.fault, open.nodes)) this.#end(open);
+  lift(isMeant: (fault: Fault, nodes: readonly string[], cuts: readonly Cut[]) => boolean): void {
+    for (const open of [...this.#open]) if (isMeant(open.fault, open.nodes, open.cuts)) this.#end(open);
   }
 
   /** Crashes a node, and restarts it after `forMs`. @param fate what becomes of an unfinished write */
@@ -168,6 +169,7 @@ export class FaultScheduler {
   #begin(fault: Fault, begin: () => Strike | null, lasts: ((strike: Strike) => number) | null): void {
     const { clock, cluster } = this.#options;
     const leader = cluster.nodes.find(({ leads }) => leads)?.name;
+    const cutBefore = this.circumstances.cuts.length;
     const strike = begin();
     if (strike === null) return;
     const { nodes, end } = strike;
@@ -178,7 +180,7 @@ export class FaultScheduler {
     this.#watchClocks();
     this.#tell(fault, fault.name, nodes, text);
     if (end === undefined) return;
-    const open = { fault, nodes, end, place };
+    const open = { fault, nodes, cuts: this.circumstances.cuts.slice(cutBefore), end, place };
     this.#open.add(open);
     if (lasts !== null)
       clock.after(

@@ -17,3 +17,8 @@ export function packageVersion(here = fileURLToPath(import.meta.url)): string {
   const text = readFileSync(file, 'utf8');
   return String((JSON.parse(text) as { version: unknown }).version);
 }
+
+/** The built page of `actorum play`. It has the same simulator as the built commands. */
+export function playPageFile(): string {
+  return join(packageRoot(fileURLToPath(import.meta.url)), 'dist/play/index.html');
+}

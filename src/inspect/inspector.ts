@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { openBrowser } from '../host/browser.ts';
 import { freshLife } from '../host/entropy.ts';
 import { type Inspector, type InspectorOptions, recordActors } from './actors.ts';
 import { readPage, startServer } from './server.ts';
@@ -33,19 +33,6 @@ export function inspector({ port = 0, open = false }: InspectorOptions = {}): In
   );
   inspectors.set(port, inspect);
   return inspect;
-}
-
-function openBrowser(url: string): void {
-  const [command, ...args] =
-    process.platform === 'darwin'
-      ? ['open', url]
-      : process.platform === 'win32'
-        ? ['cmd', '/c', 'start', url]
-        : ['xdg-open', url];
-  // Without a browser, the address is on the terminal.
-  spawn(command as string, args, { stdio: 'ignore', detached: true })
-    .on('error', () => {})
-    .unref();
 }
 
 export type { Inspector, InspectorOptions } from './actors.ts';

@@ -144,13 +144,22 @@ export async function openView(
 ): Promise<LiveView> {
   // Loaded only when it is needed, so that nodes start faster.
   const { openLiveView } = await partOfPackage(() => import('./index.ts'));
-  return openLiveView(port, ...more).catch(({ code, message }: NodeJS.ErrnoException) => {
-    const reason = code === 'EADDRINUSE' ? 'another process uses it' : message;
-    throw new UsageError(
-      `${option} is ${port}, where the page cannot be served: ${reason}`,
-      'choose another port',
-    );
+  return openLiveView(port, ...more).catch((error) => {
+    throw unservable(option, port, error);
   });
+}
+
+/** The error for a port at which a page cannot be served. */
+export function unservable(
+  option: string,
+  port: number,
+  { code, message }: NodeJS.ErrnoException,
+): UsageError {
+  const reason = code === 'EADDRINUSE' ? 'another process uses it' : message;
+  return new UsageError(
+    `${option} is ${port}, where the page cannot be served: ${reason}`,
+    'choose another port',
+  );
 }
 
 async function openTrace(target: string, warn: (text: string) => void): Promise<LineOutput> {

@@ -16,7 +16,8 @@ export type InspectServer = {
 const HOST = '127.0.0.1';
 
 export type ServerOptions = {
-  readonly feed: Feed;
+  /** Absent for a page without events. */
+  readonly feed?: Feed;
   /** Reads the page, which is self-contained HTML. */
   readonly page: () => string;
   /** 0 for any free port. */
@@ -53,7 +54,7 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
     const path = request.url ?? '';
     if (refusal === null && path === home) {
       answer(response, 200, 'text/html').end(page());
-    } else if (refusal === null && path === `${home}events`) {
+    } else if (refusal === null && feed !== undefined && path === `${home}events`) {
       const detach = feed.attach(answer(response, 200, 'application/jsonl'));
       request.on('close', detach);
       response.on('error', detach);

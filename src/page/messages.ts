@@ -4,7 +4,7 @@ type Body = { readonly [field: string]: unknown };
 
 /** A value in a few characters. Large values of the simulator begin with their number. */
 export function valueText(value: unknown): string {
-  const text = typeof value === 'string' ? value.replace(/ \.*$/, '') : (JSON.stringify(value) ?? '');
+  const text = typeof value === 'string' ? value.replace(/ \.{3}.*/, '') : (JSON.stringify(value) ?? '');
   return text.length > 14 ? `${text.slice(0, 13)}…` : text;
 }
 

@@ -1,4 +1,3 @@
-import { messageText } from '../page/messages.ts';
 import type { SimulationOptions } from '../sim/options.ts';
 import { type Explanation, explain } from './explain.ts';
 import type { Link } from './link.ts';
@@ -145,7 +144,7 @@ export class Game {
     this.reading = { story, clips, place, isSolved: false };
     this.open(options, fromMs);
     this.#pausesMs = toMs;
-    this.isPlaying = this.#question === null;
+    this.isPlaying = this.#question === null && this.speed !== 0;
   }
 
   /** Begins to explain the failure of the run. */
@@ -172,7 +171,7 @@ export class Game {
 
   #pass(elapsedMs: number): void {
     const { session } = this;
-    const hasWords = () => session.transits.some(({ body }) => messageText(body) !== '');
+    const hasWords = () => session.transits.some(({ text }) => text !== '');
     const readable = Math.max(LEAST_SPEED, session.options.maxDelayMs / READABLE_MS);
     const speed = this.speed ?? (hasWords() ? readable : QUIET_SPEED);
     this.#advance(session, Math.min(this.#pausesMs, session.nowMs + elapsedMs * speed), EVENTS_PER_FRAME);

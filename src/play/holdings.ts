@@ -2,6 +2,7 @@ import { lastIndex, slice } from '../../machines/raft/log.ts';
 import { read } from '../../machines/register/versions.ts';
 import { entryText, valueText } from '../page/messages.ts';
 import { EPOCH_MS, type SimulatedHost } from '../sim/host.ts';
+import type { Seen } from './session.ts';
 
 /** An entry of a log, as pictures show it. */
 export type Held = {
@@ -12,14 +13,18 @@ export type Held = {
 };
 
 /** The last `count` entries in the log of a node. If the node is down, they are those on its disk. */
-export function entriesOf({ raft, witness }: SimulatedHost, count = Number.POSITIVE_INFINITY): Held[] {
+export function entriesOf(
+  { raft, witness }: SimulatedHost,
+  count = Number.POSITIVE_INFINITY,
+  seen?: Pick<Seen, 'commitIndex'>,
+): Held[] {
   const { log } = raft?.context ?? witness.durable;
   const first = Math.max(log.base.index, lastIndex(log) - count) + 1;
   return slice(log, first, lastIndex(log)).map((entry, at) => ({
     index: first + at,
     term: entry.term,
     text: entryText(entry),
-    isCommitted: first + at <= (raft?.context.commitIndex ?? 0),
+    isCommitted: first + at <= ((raft?.context ?? seen)?.commitIndex ?? 0),
   }));
 }
 
@@ -31,7 +36,7 @@ export function valuesOf({ node }: SimulatedHost): { readonly text: string; read
   }
   return read(node?.storeReplica?.versions('0') ?? []).map(({ value, vc }) => ({
     text: valueText(value),
-    stamp: `vector ${vc.map(([actor, count]) => `${actor}: ${count}`).join(', ')}`,
+    stamp: `vector {${vc.map(([actor, count]) => `${actor.replace('@life0', '')}: ${count}`).join(', ')}}`,
   }));
 }
 

@@ -1,7 +1,9 @@
 import type { AnyStateNode, AnyTransitionDefinition, SnapshotFrom } from 'xstate';
 import type { RaftEvent } from '../../machines/raft/events.ts';
+import { entryAt, isUpToDate } from '../../machines/raft/log.ts';
 import type { raftMachine } from '../../machines/raft/raft.machine.ts';
 import type { CellStep } from '../actors/cell.ts';
+import { valueText } from '../page/messages.ts';
 import { SENTENCES } from './sentences.ts';
 
 type Snapshot = SnapshotFrom<typeof raftMachine>;
@@ -28,18 +30,27 @@ export function reasonsOf(node: string, step: CellStep): Reason[] {
   if (before === null) return [];
   const event = step.event as RaftEvent;
   const { term, commitIndex, log, leader } = after.context;
+  const op = commitIndex > log.base.index ? entryAt(log, commitIndex).op : null;
   const fields: { readonly [name: string]: unknown } = {
     term,
-    commitIndex,
+    entry: op?.type === 'write' ? `“write ${valueText(op.value)}”` : `entry #${commitIndex}`,
     from: 'from' in event && event.from,
   };
   const isNews =
     event.type === 'append.request' && (log !== before.context.log || leader !== before.context.leader);
   return rulesOf(before, event, after).map((rule) => {
-    const sentence = sentenceOf(rule) ?? `handles ${event.type}.`;
+    const usual = sentenceOf(rule) ?? `handles ${event.type}.`;
+    const sentence = isBlindVote(before, event, rule)
+      ? usual.replace(/,.*/, ', although its own log is newer.')
+      : usual;
     const text = sentence.replace('~', '').replace(/\{(\w+)\}/g, (_, name) => String(fields[name]));
     return { rule, text: `${node} ${text}`, isRoutine: sentence.startsWith('~') && !isNews };
   });
+}
+
+/** Only a node with a bug does this. The usual sentence would hide it. */
+function isBlindVote({ context }: Snapshot, event: RaftEvent, { guard }: Rule): boolean {
+  return guard !== '' && 'lastTerm' in event && !isUpToDate(context.log, event.lastTerm, event.lastIndex);
 }
 
 /** XState selects the transition of the event. The eventless transitions follow from the result of the step. */

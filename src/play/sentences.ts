@@ -1,14 +1,13 @@
 /**
  * Why a node takes each transition of the raft chart, in one sentence. The keys are states, and then events with their
- * guards. A sentence follows the name of the node. `{from}` is the sender of the message; the other placeholders are
- * fields of the context. A leading `~` marks routine, which happens many times a second.
+ * guards. A sentence follows the name of the node. `{from}` is the sender of the message; `{term}` is the node's term,
+ * and `{entry}` its last committed entry. A leading `~` marks routine, which happens many times a second.
  */
 export const SENTENCES: { readonly [state: string]: { readonly [transition: string]: string } } = {
   raft: {
     'term.seen': 'learns that term {term} has begun, and becomes a follower in it.',
-    'message.stale': 'rejects a message of an earlier term.',
-    'append.request matchesLog':
-      '~hears from the leader {from}, and takes its entries because their logs match.',
+    'message.stale': '~rejects a message of an earlier term.',
+    'append.request matchesLog': '~takes the entries of its leader {from}, because their logs match.',
     'append.request': 'cannot take the entries of {from} yet, because its log differs before them.',
     'snapshot.request holdsSnapshot':
       'does not need the snapshot of {from}, because it has all those entries.',
@@ -16,7 +15,7 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
       'replaces its log by the snapshot of {from}, which is now complete.',
     'snapshot.request extendsSnapshot': 'stores the next chunk of the snapshot of {from}.',
     'snapshot.request': 'asks {from} for another chunk, because this one is out of order.',
-    'vote.request mayVoteFor': 'votes for {from}, because it knows no other vote of its own in term {term}.',
+    'vote.request mayVoteFor': 'votes for {from}, because it remembers no other vote in term {term}.',
     'vote.request': 'refuses {from} its vote: it has voted in this term, or has a newer log.',
     'prevote.request isUpToDate': 'would vote for {from}, because it hears no leader either.',
     'prevote.request': 'would not vote for {from}, whose log may lack committed entries.',
@@ -58,8 +57,8 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'always hasLost': 'gives up, because too many nodes refused their votes.',
   },
   'raft.leader': {
-    'always majorityHoldsEntryOfThisTerm': 'commits entry {commitIndex}, because a majority has it on disk.',
-    'always majorityConfirmedRound': 'answers a read, because it is now sure that it still leads.',
+    'always majorityHoldsEntryOfThisTerm': 'commits {entry}, because a majority has it on disk.',
+    'always majorityConfirmedRound': 'answers a read, because it concludes that it still leads.',
     'requests.proposed isForThisTerm': 'takes a request of a client, because it leads.',
     'append.response isFromPeer': '~notes how much of the log {from} has.',
     'snapshot.response isFromPeer': '~notes how much of the snapshot {from} has.',

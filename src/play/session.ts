@@ -1,5 +1,7 @@
+import type { RaftContext } from '../../machines/raft/context.ts';
 import type { RaftEffect } from '../../machines/raft/events.ts';
 import type { CellStep } from '../actors/cell.ts';
+import { messageText } from '../page/messages.ts';
 import type { SimulatedHost } from '../sim/host.ts';
 import { readMoves } from '../sim/moves.ts';
 import type { Transit } from '../sim/network.ts';
@@ -27,7 +29,12 @@ export type Seen = {
   change: CellStep;
   /** The latest transition, routine included. */
   latest: Note | null;
+  /** Its last commit index, which pictures still show while the node is down. */
+  commitIndex: number;
 };
+
+/** A message, and what it says in a few words; empty for routine. */
+type Worded = Transit & { readonly text: string };
 
 /** Messages that have arrived are forgotten each time after this many were sent. */
 const SWEEP = 64;
@@ -44,7 +51,9 @@ export class Session {
   readonly reigns: { readonly fromMs: number; readonly node: string | null }[] = [];
   /** When each message has arrived or will arrive, in the order of sending. */
   readonly arrivalsMs: number[] = [];
-  #transits: Transit[] = [];
+  #transits: Worded[] = [];
+  /** The last index that each node has acknowledged. */
+  readonly #acknowledged = new Map<string, unknown>();
   #notedEvents = 0;
   #notedFaults = 0;
   #result: RunResult | null = null;
@@ -57,7 +66,7 @@ export class Session {
     };
     this.run.network.onTransit = (transit) => {
       if (transit.number % SWEEP === 0) this.#transits = this.transits;
-      this.#transits.push(transit);
+      this.#transits.push({ ...transit, text: this.#textOf(transit) });
       this.arrivalsMs.push(transit.dueMs);
     };
     this.advance(atMs);
@@ -79,7 +88,7 @@ export class Session {
   }
 
   /** The messages on their way. */
-  get transits(): Transit[] {
+  get transits(): Worded[] {
     return this.#transits.filter(({ dueMs }) => dueMs > this.nowMs);
   }
 
@@ -117,10 +126,20 @@ export class Session {
     return this;
   }
 
+  /** The answers to new entries and to heartbeats are the same message. Only its index shows the difference. */
+  #textOf({ src, body }: Transit): string {
+    if (body.type !== 'append.response' || body.success !== true) return messageText(body);
+    const isNew = this.#acknowledged.get(src) !== body.index;
+    this.#acknowledged.set(src, body.index);
+    return isNew ? 'stored' : body.round === 0 ? '' : 'you do';
+  }
+
   #noteStep(node: string, step: CellStep): void {
     const atMs = this.nowMs;
-    if (step.before === null) this.seen.set(node, { timers: new Map(), change: step, latest: null });
+    if (step.before === null)
+      this.seen.set(node, { timers: new Map(), change: step, latest: null, commitIndex: 0 });
     const seen = this.seen.get(node) as Seen;
+    seen.commitIndex = (step.snapshot as { readonly context: RaftContext }).context.commitIndex;
     for (const effect of step.effects as readonly RaftEffect[]) {
       if (effect.type === 'timer.set')
         seen.timers.set(effect.timer, { setMs: atMs, dueMs: atMs + effect.ms });

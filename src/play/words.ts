@@ -39,7 +39,7 @@ const FAULTS: { readonly [name: string]: (nodes: string, details: string) => str
 export function historyText(event: HistoryEvent, details: string): string {
   const { process, type, f, node, value } = event;
   if (type === 'invoke') return `A client sends “${operationText(event)}” to ${node}.`;
-  if (process !== 'nemesis') return `The client of ${node} notes “${outcomeText(event)}”.`;
+  if (process !== 'nemesis') return `The request to ${node} ends with “${outcomeText(event)}”.`;
   const usual = f.endsWith('-end')
     ? `The fault ${f.slice(0, -4)} ends.`
     : `Fault ${f}${details && `: ${details}`}.`;

@@ -28,6 +28,7 @@ export function readArguments(args: readonly string[]) {
     workers: TEXT,
     verbose: FLAG,
     tail: FLAG,
+    explain: FLAG,
     report: TEXT,
     ...OBSERVER_OPTIONS,
     json: FLAG,
@@ -60,6 +61,7 @@ export function readArguments(args: readonly string[]) {
     workers: given.workers ?? null,
     verbose: given.verbose,
     tail: given.tail,
+    explain: given.explain,
     report: given.report ?? null,
     watched,
     json: given.json,
@@ -85,6 +87,7 @@ storage code are those of a real node. The same options repeat a run exactly.
 Examples:
   npx actorum sim --seed 250 --verbose
   npx actorum sim --runs 1000
+  npx actorum sim --seed 129 --bug blind-vote --explain
   npx actorum sim --runs 100 --nodes 5 --nemesis kill:leader@0.5,loss:0.2
   npx actorum sim --workload lww-kv --mode lww --runs 100
   npx actorum sim --seed 250 --trace run.jsonl && npx actorum inspect run.jsonl
@@ -96,6 +99,7 @@ Examples:
   --workers NATS-URL    let other machines simulate the seeds: see "actorum worker --help"
   --verbose             print faults and leader changes as they happen
   --tail                print the end of the event log even after a success
+  --explain             after a failure: find when it became inevitable, and the fewest faults that cause it
   --report FILE         write the run as an HTML page
 ${observerHelp(COLUMN)}
   --json                print the result as JSON only

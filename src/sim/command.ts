@@ -1,14 +1,18 @@
+import { pathToFileURL } from 'node:url';
 import type { Mode } from '../../machines/store/operations.ts';
 import { eventsHeard } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { answerParent, coresForOffspring, isOffspring, startOffspring } from '../host/offspring.ts';
+import { playPageFile } from '../host/package.ts';
 import { type Observers, openObservers } from '../inspect/observers.ts';
 import { counted, formatNumber } from '../page/numbers.ts';
+import { explain } from '../play/explain.ts';
+import { explanationLines } from '../play/explanation-text.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import { readArguments, SIM_HELP, type SimArguments } from './arguments.ts';
 import { Seeds } from './coverage.ts';
 import { type Ending, inOrder, mostAhead, type Work } from './crew.ts';
-import { checkNames, optionsFor } from './given.ts';
+import { checkNames, linkOf, optionsFor } from './given.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import { describeOptions, linesAboutFailure } from './report.ts';
 import { type Outcome, type Reply, type Run, replyTo, runTask, type Task, type Writes } from './task.ts';
@@ -69,6 +73,7 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   const run = runTask(taskOf(given, options), { observe: print, records: observers?.sink });
   for (const line of run.outcome.lines) print(line);
   await report(given, run);
+  followUp(given, options, run.outcome);
   await observers?.linger(process);
   await observers?.close();
   return run.outcome.failure === null ? 0 : 1;
@@ -150,7 +155,33 @@ async function conclude(
     throw noVerdict(options, result.error);
   }
   const isSame = isWatched ? await watchAgain(given, options, result.outcome) : true;
+  followUp(given, options, result.outcome);
   return isSame && result.outcome.failure === null;
+}
+
+/** After a failure, prints the link that replays it, and its explanation if that is requested. */
+function followUp(given: SimArguments, options: SimulationOptions, { failure }: Outcome): void {
+  if (failure === null) {
+    if (given.explain) warn('no run has failed, so there is nothing to explain');
+    return;
+  }
+  if (!given.json) printLink(options);
+  if (!given.explain) return;
+  const { isTTY } = process.stderr;
+  const work = explain(options);
+  let step = work.next();
+  for (; !step.done; step = work.next())
+    if (isTTY) process.stderr.write(`\rexplaining: ${step.value.runs} runs`);
+  if (isTTY) process.stderr.write('\r\u001b[K');
+  const explanation = step.value;
+  print(given.json ? JSON.stringify({ explanation }) : explanationLines(explanation).join('\n'));
+  if (!given.json && explanation.smallest !== null) printLink(explanation.smallest.options);
+}
+
+function printLink(options: SimulationOptions): void {
+  const link = linkOf(options);
+  const page = process.env.ACTORUM_PLAY_URL || pathToFileURL(playPageFile()).href;
+  if (link !== null) print(`watch: ${page}#${link}`);
 }
 
 function taskOf({ isStock, verbose, tail, json, runs }: SimArguments, options: SimulationOptions): Task {

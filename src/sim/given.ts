@@ -1,4 +1,4 @@
-import { WORKLOADS } from '../../machines/operations.ts';
+import { hasLog, WORKLOADS } from '../../machines/operations.ts';
 import { MODES } from '../../machines/store/operations.ts';
 import { readNemesis, readStrikes, spellNemesis } from '../faults/grammar.ts';
 import { inWords, numberOption, oneOf, UsageError } from '../kit/usage.ts';
@@ -65,6 +65,7 @@ export function readFixed(given: Given): Fixed {
     fixed.crashRate = numberOption('--crash-rate', crashRate, { min: 0, max: 100 });
   if (strikes !== undefined) fixed.strikes = readStrikes(strikes);
   if (moves !== undefined) fixed.moves = readMoves(moves);
+  if (bug !== undefined) refuseOthers('bug', WORKLOADS.filter(hasLog), fixed.workload ?? 'lin-kv');
   if (bug !== undefined) fixed.bug = oneOf('--bug', bug, BUG_NAMES);
   const { minDelayMs, maxDelayMs } = fixed;
   if (minDelayMs !== undefined && maxDelayMs !== undefined && minDelayMs > maxDelayMs) {

@@ -66,8 +66,8 @@ export class Mover {
           ]),
         }));
       case 'join':
-        return faults.lift(
-          (fault, struck) => fault === partition && struck.includes(a) && struck.includes(b),
+        return faults.lift((_fault, _struck, cuts) =>
+          cuts.some(({ src, dest }) => nodes.includes(src) && nodes.includes(dest)),
         );
       case 'disk':
         return this.#slowDown(host, amount);

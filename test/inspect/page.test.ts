@@ -112,6 +112,8 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.mouse.click(box.x + label + ((box.width - label) * (ms - min)) / (max - min), box.y + 8);
   }
 
+  const showDetails = (page: Page) => page.getByRole('button', { name: 'Show details' }).click();
+
   const shownMs = async (page: Page) => Number(await page.getByRole('slider').getAttribute('aria-valuenow'));
 
   it('shows one leader, the next one after a partition, and the earlier one after scrolling back, without requests to other machines', async () => {
@@ -137,6 +139,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     const seen = watch(page);
     const headline = page.locator('.headline h2');
     await page.goto(url);
+    await showDetails(page);
     await litLeader(page);
     await page.waitForSelector('[data-status="ended"]', { timeout: 60_000 });
     // The page may have opened late, so the leaders are collected afterwards.
@@ -252,6 +255,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     for (const colorScheme of ['light', 'dark'] as const) {
       const page = await browser.newPage({ viewport: WHOLE_PAGE, colorScheme });
       await page.goto(url);
+      await showDetails(page);
       await page.waitForSelector('.drawing .active.leaf');
       const texts = (await page.evaluate(ACTIVE_TEXTS)) as readonly ActiveText[];
       expect(texts.length).toBeGreaterThan(10);
@@ -265,6 +269,10 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     const page = await browser.newPage({ viewport: { width: 400, height: 850 }, hasTouch: true });
     await page.goto(recorded().url);
     await page.waitForSelector('.crown');
+    // The picture comes first, and a node leads to the details.
+    expect(await page.locator('.diagram, .node, .panel').count()).toBe(0);
+    await page.locator('.crown').tap();
+    await page.waitForSelector('.diagram');
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
     const parts = await page.locator('button, .node, .member, canvas, h2').all();
     const boxes = await Promise.all(parts.map((part) => part.boundingBox()));
@@ -282,6 +290,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     const seen = watch(page);
     await page.goto(url);
     await page.waitForSelector('.verdict.ok');
+    await showDetails(page);
     const moment = async () => Number(await page.locator('output').getAttribute('data-moment'));
     const lines = readFileSync(trace, 'utf8').trimEnd().split('\n');
     await page.keyboard.press('End');

@@ -78,7 +78,9 @@ describe('actorum sim --jobs', () => {
       ...['--runs', '6', '--jobs', '2', '--trace', trace, '--report', page],
     ]);
     expect(code).toBe(1);
-    expect(printed).toMatch(new RegExp(`^replay: .*\\nreport: ${page}\\n$`, 'm'));
+    expect(printed).toMatch(
+      new RegExp(`^replay: .*\\nreport: ${page}\\nwatch: file:.*#.*seed=28.*\\n$`, 'm'),
+    );
     expect(readFileSync(page, 'utf8')).toContain('--seed 28 ');
     const alone = join(folder, 'alone.jsonl');
     await run([...FAILING, '--seed', '28', '--trace', alone]);

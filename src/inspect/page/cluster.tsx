@@ -55,5 +55,8 @@ function boxesOf(node: NodeView | undefined) {
   const last = (log as { readonly length?: number } | undefined)?.length ?? 0;
   return Array.from({ length: Math.min(last, MOST_BOXES) }, (_, back) => last - back)
     .reverse()
-    .map((index) => ({ text: String(index).slice(-3), isCommitted: index <= Number(commitIndex) }));
+    .map((index) => ({
+      text: index < 100 ? `#${index}` : `…${String(index).slice(-2)}`,
+      isCommitted: index <= Number(commitIndex),
+    }));
 }

@@ -38,6 +38,7 @@ function leadershipOf(standings: readonly Standing[]): string {
   const [leader] = withRole('leader');
   const [old] = withRole('old-leader');
   if (leader !== undefined) {
+    if (old?.term === leader.term) return `${leader.name} and ${old.name} both lead term ${leader.term}`;
     const leads = `${leader.name} leads term ${leader.term}`;
     return old === undefined ? leads : `${leads}, and ${old.name} does not know it yet`;
   }

@@ -1,6 +1,6 @@
 import { bisector } from 'd3-array';
-import { SERVICE_NAMES, type TraceRecord } from '../../trace/format.ts';
 import { messageText } from '../../page/messages.ts';
+import { SERVICE_NAMES, type TraceRecord } from '../../trace/format.ts';
 import type { World } from '../../trace/world.ts';
 import { type Role, roleOf, termOf } from './standing.ts';
 import { eventText, stateText } from './words.ts';

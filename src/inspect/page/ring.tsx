@@ -12,6 +12,8 @@ export type Place = { readonly x: number; readonly y: number };
 export type Ring = {
   readonly radius: number;
   readonly centre: Place;
+  /** There is no room for working links, roles and logs. */
+  readonly isCrowded: boolean;
   /** Each pair of nodes, once. */
   readonly pairs: readonly (readonly [string, string])[];
   placeOf(name: string): Place;
@@ -25,7 +27,11 @@ export function ringOf(
   nodes: readonly string[],
   { width, height }: { readonly width: number; readonly height: number },
 ): Ring {
-  const radius = Math.min(44, Math.max(20, Math.min(width, height) / 15));
+  const isCrowded = nodes.length > 12;
+  const radius = Math.min(
+    44,
+    Math.max(isCrowded ? 13 : 22, Math.min(width, height) / Math.max(14, 1.3 * nodes.length + 7.5)),
+  );
   const angles = nodes.map((_, place) => (place / nodes.length) * 2 * Math.PI);
   // With an odd number, no node is at the very bottom or side. The ellipse is stretched to use the whole space.
   const high =
@@ -41,6 +47,7 @@ export function ringOf(
   return {
     radius,
     centre,
+    isCrowded,
     pairs: nodes.flatMap((a, at) => nodes.slice(at + 1).map((b) => [a, b] as const)),
     placeOf: (name) => places[nodes.indexOf(name)] ?? centre,
   };
@@ -77,6 +84,7 @@ type LinkProps = { readonly ring: Ring; readonly world: World; readonly a: strin
 export function Link({ ring, world, a, b }: LinkProps) {
   const middle = between(ring.placeOf(a), ring.placeOf(b), 0.5);
   const cuts = [isCut(world, a, b), isCut(world, b, a)];
+  if (ring.isCrowded && !cuts.includes(true)) return null;
   return (
     <>
       {[a, b].map((node, end) => (
@@ -175,10 +183,10 @@ export function Member({ ring, standing, boxes, isChosen, choose, children }: Me
       <text class="term" y={radius * 0.3 + 5} style={{ fontSize: `${5.5 + radius / 6}px` }}>
         {term ? `term ${term}` : ''}
       </text>
-      <text class="what" y={radius + 23}>
-        {what}
+      <text class="what" y={radius + 24}>
+        {ring.isCrowded ? '' : what}
       </text>
-      {boxes.map((box, place) => (
+      {(ring.isCrowded ? [] : boxes).map((box, place) => (
         <g
           key={place}
           class={`entry ${box.isCommitted ? 'committed' : ''}`}

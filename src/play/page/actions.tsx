@@ -1,4 +1,4 @@
-import { messageText } from '../../page/messages.ts';
+import { hasLog } from '../../../machines/operations.ts';
 import type { SimulatedHost } from '../../sim/host.ts';
 import { cutsBetween, type Session } from '../session.ts';
 import { chosenHost, type Props } from './view.ts';
@@ -18,7 +18,7 @@ export function Actions(props: Props) {
   const transit = session.transits.find(({ number }) => number === view.chosen);
   const nameOf = (address: string) => (address.startsWith('c') ? 'the client' : address);
   const title = transit
-    ? `“${messageText(transit.body) || transit.body.type}” from ${nameOf(transit.src)} to ${nameOf(transit.dest)}`
+    ? `“${transit.text || transit.body.type}” from ${nameOf(transit.src)} to ${nameOf(transit.dest)}`
     : host?.name;
   const others = host ? actionsAt(host, session) : actionsOn(session);
   const actions: Action[] = transit ? [['Lose this message', [`lose:${transit.number}`], 'harm']] : others;
@@ -83,12 +83,13 @@ function actionsOn({ hosts, leader, run, options, nowMs }: Session): Action[] {
     run.cluster.faults.open.length > 0 || hosts.some(({ clockOffsetMs }) => clockOffsetMs !== 0);
   const writes = moves.findLast(({ verb, atMs }) => verb === 'writer' && atMs <= nowMs)?.amount;
   const writer: Action = writes ? ['Stop writing', ['writer:0']] : ['Keep writing', [`writer:${WRITER_MS}`]];
+  const killer: Action = ['Kill the leader', leader ? [`kill:${leader.name}`] : [], 'harm'];
   const variant = 1 + Math.max(0, ...moves.map(({ verb, amount }) => (verb === 'dice' ? Number(amount) : 0)));
   return [
-    ['Kill the leader', leader ? [`kill:${leader.name}`] : [], 'harm'],
+    ...(hasLog(options.workload) ? [killer] : []),
     ['Split the network', run.network.cutLinks.length === 0 ? cutsBetween(few, names) : [], 'harm'],
     ['Repair all', isBroken ? ['repair'] : []],
     ...(options.opsPerSecond === 0 && run.clients.takesSingles ? [writer] : []),
-    ['Other luck', [`dice:${variant}`]],
+    ['Another future', [`dice:${variant}`]],
   ];
 }

@@ -99,7 +99,7 @@ function Details(props: Props) {
     <>
       <Verdict {...props} />
       {host === undefined ? null : <Inside {...props} host={host} />}
-      {host === undefined ? <Logs hosts={props.game.session.hosts} /> : null}
+      {host === undefined ? <Logs {...props} hosts={props.game.session.hosts} /> : null}
       <section class="card">
         <h3>{host?.raft ? `What ${host.name} did, and why` : 'What just happened'}</h3>
         <Notes
@@ -117,9 +117,9 @@ function Details(props: Props) {
 /** The page for a link with a mistake. */
 export function Refusal({ text }: { readonly text: string }) {
   return (
-    <main class="card refusal" role="alert">
+    <main class="card refusal">
       <h1>This link cannot be played</h1>
-      <p>{text}</p>
+      <p role="alert">{text}</p>
       <Home isCurrent={false} />
     </main>
   );

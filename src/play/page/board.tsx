@@ -1,4 +1,5 @@
 import { useRef, useState } from 'preact/hooks';
+import { lastTerm } from '../../../machines/raft/log.ts';
 import { useMoves, useSize } from '../../inspect/page/frames.tsx';
 import { familyOf } from '../../inspect/page/picture.ts';
 import {
@@ -15,7 +16,6 @@ import {
   ringOf,
 } from '../../inspect/page/ring.tsx';
 import { isCut, standingsOf } from '../../inspect/page/standing.ts';
-import { messageText } from '../../page/messages.ts';
 import type { SimulatedHost } from '../../sim/host.ts';
 import type { World } from '../../trace/world.ts';
 import { clockText, entriesOf, valuesOf } from '../holdings.ts';
@@ -73,7 +73,10 @@ export function Board(props: Props) {
               standing={
                 hasClock ? { ...standing, text: clockText(session.nowMs + host.clockOffsetMs) } : standing
               }
-              boxes={[...entriesOf(host, MOST_BOXES), ...values.slice(-MOST_BOXES)]}
+              boxes={[
+                ...entriesOf(host, MOST_BOXES, session.seen.get(host.name)),
+                ...values.slice(-MOST_BOXES),
+              ]}
               isChosen={view.chosen === host.name}
               choose={() => setView({ chosen: view.chosen === host.name ? null : host.name })}
             >
@@ -97,7 +100,7 @@ function clientOf({ run, options }: Session): { text: string; colour?: string } 
   return { text: outcomeText(latest), colour: latest.type === 'ok' ? 'good' : 'fault' };
 }
 
-/** The election timer of a node as a ring, and what is wrong with its disk or its clock. */
+/** The election timer of a node as a ring, its vote, and what is wrong with its disk or its clock. */
 function Gauges({
   session,
   host,
@@ -111,7 +114,8 @@ function Gauges({
   const timer = raft === null || host.leads ? undefined : session.seen.get(host.name)?.timers.get('election');
   const left = timer ? (timer.dueMs - session.nowMs) / (timer.dueMs - timer.setMs) : 0;
   const seconds = Math.round(clockOffsetMs / 100) / 10;
-  const troubles = [
+  const remarks = [
+    ...voteOf(host),
     ...(isDiskSound ? [] : [slowMs[1] > 0 ? 'slow disk' : 'bad disk']),
     ...(seconds === 0 ? [] : [`clock ${seconds > 0 ? '+' : ''}${seconds} s`]),
   ];
@@ -129,13 +133,27 @@ function Gauges({
           transform="rotate(-90)"
         />
       ) : null}
-      {troubles.map((text, line) => (
-        <text key={text} class="trouble" x={isFirst ? ring.radius + 60 : 0} y={y - 14 * line}>
+      {remarks.map((text, line) => (
+        <text
+          key={text}
+          class={text.startsWith('voted') ? 'remark' : 'remark trouble'}
+          x={isFirst ? ring.radius + 60 : 0}
+          y={y - 14 * line}
+        >
           {text}
         </text>
       ))}
     </>
   );
+}
+
+/** The vote of a follower in an election that it has not seen end. The lower line comes first. */
+function voteOf({ name, raft, witness }: SimulatedHost): string[] {
+  if (raft === null) return [];
+  const { votedFor, term, log } = raft.context;
+  if (votedFor === null || votedFor === name || lastTerm(log) === term) return [];
+  const isDurable = witness.durable.term === term && witness.durable.votedFor === votedFor;
+  return [...(isDurable ? [] : ['not on disk yet']), `voted for ${votedFor}`];
 }
 
 function Messages({
@@ -146,9 +164,7 @@ function Messages({
   world,
 }: Props & { readonly ring: Ring; readonly world: World }) {
   const { transits, nowMs, run } = game.session;
-  const shown = transits
-    .slice(-MOST_MESSAGES)
-    .map((transit) => ({ ...transit, text: messageText(transit.body) }));
+  const shown = transits.slice(-MOST_MESSAGES);
   const showsText = shown.filter(({ text }) => text !== '').length <= MOST_LABELS;
   return shown.map(({ number, src: from, dest: to, body, sentMs, dueMs, text }) => {
     const progress = (nowMs - sentMs) / (dueMs - sentMs);
@@ -189,8 +205,11 @@ function useStroke(done: (places: readonly Place[]) => void) {
     show(next);
   };
   const placeOf = ({ currentTarget, clientX, clientY }: PointerEvent) => {
-    const { left, top } = (currentTarget as Element).getBoundingClientRect();
-    return { x: clientX - left, y: clientY - top };
+    const element = currentTarget as Element;
+    const { left, top, width } = element.getBoundingClientRect();
+    // The page is zoomed on large screens.
+    const zoom = width / element.clientWidth;
+    return { x: (clientX - left) / zoom, y: (clientY - top) / zoom };
   };
   const handlers = {
     onPointerDown: (event: PointerEvent) => set(event.button === 0 ? [placeOf(event)] : []),

@@ -78,7 +78,10 @@ function Code({
       </h3>
       <pre>
         {lines.slice(Math.max(0, first - 1 - margin), last + margin).map(({ text, number }) => (
-          <div key={number} class={margin > 0 && number >= first && number <= last ? 'marked' : ''}>
+          <div
+            key={number}
+            class={margin > 0 && number >= first && number <= last ? 'source marked' : 'source'}
+          >
             <i>{String(number).padStart(4)}</i> {text}
           </div>
         ))}

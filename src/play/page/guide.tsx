@@ -50,6 +50,7 @@ export function Guide(props: Props) {
               Did I break it?
             </button>
           ) : null}
+          <a href="#seed=129&bug=blind-vote&explain=1">See a bug explained</a>
         </div>
       ) : null}
     </section>

@@ -28,7 +28,7 @@ export function Inside(props: Props & { readonly host: SimulatedHost }) {
         {seen?.latest ? <Notes {...props} notes={[seen.latest]} /> : null}
         {seen === undefined ? null : <Overview seen={seen} state={host.raft?.value as StateValue} />}
       </section>
-      <Logs hosts={[host]} />
+      <Logs {...props} hosts={[host]} />
     </>
   );
 }
@@ -83,9 +83,9 @@ function Overview({ seen: { change }, state }: { readonly seen: Seen; readonly s
 }
 
 /** The ends of the logs below each other, or the values of the conflict store. */
-export function Logs({ hosts }: { readonly hosts: readonly SimulatedHost[] }) {
+export function Logs({ game, hosts }: Props & { readonly hosts: readonly SimulatedHost[] }) {
   if (hosts.some(({ node }) => node?.storeReplica)) return <Values hosts={hosts} />;
-  const logs = hosts.map((host) => entriesOf(host, COLUMNS));
+  const logs = hosts.map((host) => entriesOf(host, COLUMNS, game.session.seen.get(host.name)));
   if (logs.flat().length === 0 && !hosts.some(({ raft }) => raft)) return null;
   const first = Math.max(COLUMNS, ...logs.flat().map(({ index }) => index)) - COLUMNS + 1;
   const indices = Array.from({ length: COLUMNS }, (_, at) => first + at);
@@ -97,7 +97,7 @@ export function Logs({ hosts }: { readonly hosts: readonly SimulatedHost[] }) {
           <td />
           {indices.map((index) => (
             <th key={index} scope="col">
-              {index}
+              #{index}
             </th>
           ))}
         </tr>

@@ -1,8 +1,8 @@
 import { render } from 'preact';
-import { isUsageError, oneOf } from '../../kit/usage.ts';
+import { isUsageError } from '../../kit/usage.ts';
 import { Game } from '../game.ts';
 import { readLink } from '../link.ts';
-import { STORIES } from '../stories/index.ts';
+import { storyNamed } from '../stories/index.ts';
 import { App, Refusal } from './app.tsx';
 import { addressOf } from './view.ts';
 
@@ -22,16 +22,10 @@ function open(): void {
   game = null;
   try {
     const link = readLink(text);
-    if (link.story !== null)
-      oneOf(
-        'story',
-        link.story,
-        STORIES.map(({ id }) => id),
-      );
+    const story = link.story === null ? null : storyNamed(link.story);
     game = new Game(link);
     addressed = link.options;
-    const story = STORIES.find(({ id }) => id === link.story);
-    if (story !== undefined) game.read(story, 0);
+    if (story !== null) game.read(story, 0);
     if (text === '') {
       game.session.advance(OPENING_MS);
       game.isPlaying = !matchMedia('(prefers-reduced-motion: reduce)').matches;

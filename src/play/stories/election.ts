@@ -1,4 +1,4 @@
-import { all, hasNoLeader, isIn, isSettled, waited } from './facts.ts';
+import { all, hasNoLeader, isIn, isSettled, onlyAsked, waited } from './facts.ts';
 import type { Story } from './story.ts';
 
 /** Paper section 5.2, with PreVote. */
@@ -20,7 +20,7 @@ export const election: Story = {
     },
     {
       text: 'Three votes of five are a majority, and n1 gets the crown. No other node can collect three votes in this term.',
-      until: isIn('n1', 'leader'),
+      until: all(isIn('n1', 'leader'), onlyAsked('n1')),
     },
     {
       text: 'The leader sends heartbeats, the small dots. Each one fills a ring again, so no follower starts an election.',
@@ -29,7 +29,7 @@ export const election: Story = {
     {
       text: 'Now we kill n1. The heartbeats stop, and the rings run out. n3 is the first to ask, and wins term 2.',
       moves: ['kill:n1'],
-      until: isIn('n3', 'leader'),
+      until: all(isIn('n3', 'leader'), onlyAsked('n1 n3')),
     },
     {
       text: 'n1 restarts. It hears of the later term, and follows n3.',

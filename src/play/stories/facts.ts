@@ -58,3 +58,9 @@ export const hasNoLeader: Fact = ({ leader }) => leader === undefined;
 
 /** n1 leads, and all five nodes have committed its first entry. */
 export const isSettled: Fact = all(isIn('n1', 'leader'), hasCommitted(FIVE, '★'));
+
+/** No other nodes than these have asked for votes so far. */
+export function onlyAsked(nodes: string): Fact {
+  return ({ notes }) =>
+    notes.every(({ node = '', rule }) => rule?.guard !== 'mayCampaign' || nodes.includes(node));
+}

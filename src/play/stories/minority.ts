@@ -37,7 +37,7 @@ export const minority: Story = {
       until: all(isIn('n1', 'follower'), isIn('n4', 'leader.serving')),
     },
     {
-      text: 'n4 commits write 2, at a time when write 1 has still got no “ok”. If both sides confirmed writes, they would disagree about the value.',
+      text: 'n4 commits write 2. Write 1 never gets an “ok”. If both sides confirmed writes, they would disagree about the value.',
       moves: ['write:n4'],
       until: all(noted('write 2: ok'), noted('write 1: not confirmed')),
     },

@@ -70,7 +70,7 @@ export function clipsOf(story: Story): Clip[] {
   for (const part of [...story.scenes, story.question]) {
     const before = part.anew ? undefined : clips.at(part.back ?? -1);
     const own = playground(`${story.options}&${part.options ?? ''}`);
-    const session = new Session({ ...own, moves: before?.options.moves ?? own.moves ?? [] }, before?.toMs);
+    const session = new Session({ ...own, moves: before?.options.moves ?? [] }, before?.toMs);
     if (before === undefined && story.opens) reach(session, story.opens, 'its beginning');
     const { options, nowMs: fromMs } = session.play(part.moves ?? []);
     const toMs = 'until' in part ? reach(session, part.until, part.text) : Number.POSITIVE_INFINITY;

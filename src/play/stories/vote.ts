@@ -1,4 +1,4 @@
-import { all, each, isIn, noted } from './facts.ts';
+import { all, each, isIn, noted, onlyAsked } from './facts.ts';
 import type { Story } from './story.ts';
 
 const RESTART = ['kill:n2', 'start:n2'];
@@ -8,10 +8,11 @@ export const vote: Story = {
   id: 'vote',
   name: 'Lost vote',
   title: 'A vote that was not on disk',
-  options: 'seed=1&nodes=3&moves=0:cut:n1:n3,50:disk:n3:330,50:disk:n2:30',
+  options: 'seed=7&nodes=3',
   scenes: [
     {
       text: 'n1 and n3 cannot hear each other, and both want to lead term 1. The vote of n2 will decide. A slow disk delays the request of n3.',
+      moves: ['cut:n1:n3', 'disk:n3:330', 'disk:n2:30'],
       until: isIn('n1 n3', 'candidate.vote'),
     },
     {
@@ -29,7 +30,7 @@ export const vote: Story = {
     {
       text: 'We go back in time, and let the disk finish. Now the vote leaves, and n1 leads term 1.',
       back: 1,
-      until: isIn('n1', 'leader'),
+      until: all(isIn('n1', 'leader'), onlyAsked('n1 n3')),
     },
     {
       text: 'We cut n1 off, and restart n2. Then the request of n3 arrives. n2 has found its vote on its disk, and says no.',

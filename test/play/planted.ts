@@ -1,0 +1,23 @@
+/** For each planted bug: the link of a run that it breaks, the broken property, and the step that is wrong. */
+export const PLANTED = [
+  {
+    bug: 'blind-vote',
+    link: 'seed=129',
+    property: 'Leader Completeness',
+    step: /n[24] (votes|would vote) for n5, although its own log is newer/,
+  },
+  {
+    bug: 'stale-read',
+    link: 'seed=110&workload=lin-kv&seconds=1.5&keys=1&concurrency=10&nemesis=partition:leader@1,pause@1',
+    property: 'NOT LINEARIZABLE',
+    // n3 is cut off, and n1 has committed later writes.
+    step: /^1360 n3 answers a read/,
+  },
+  {
+    bug: 'forgotten-vote',
+    link: 'seed=456&workload=lin-kv&nodes=3&seconds=1&ops=1&nemesis=kill@2,loss:0.2,reorder:0.5',
+    property: 'Election Safety',
+    // n3 has voted for n2 before its restart.
+    step: /^862 n3 votes for n1/,
+  },
+] as const;
