@@ -28,16 +28,16 @@ const bundled = new Set();
 
 async function build(options) {
   const built = await esbuild.build({ ...options, metafile: true });
-  for (const file of Object.keys(built.metafile.inputs)) {
-    const name = /node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1];
-    if (name !== undefined) bundled.add(name);
-  }
-  return built;
+  const names = Object.keys(built.metafile.inputs).flatMap(
+    (file) => /node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? [],
+  );
+  for (const name of names) bundled.add(name);
+  return { ...built, licences: () => licences(new Set(names)) };
 }
 
 /** Their licences require that the licence text is distributed, too. */
-function licences() {
-  return [...bundled].sort().map((name) => {
+function licences(names) {
+  return [...names].sort().map((name) => {
     const folder = `node_modules/${name}`;
     const { version, license } = JSON.parse(readFileSync(`${folder}/package.json`, 'utf8'));
     const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry));
@@ -187,7 +187,7 @@ await build({
 
 writeFileSync(
   'dist/LICENSES.txt',
-  `The files in this folder contain code of these packages.\n\n${licences().join('\n')}`,
+  `The files in this folder contain code of these packages.\n\n${licences(bundled).join('\n')}`,
 );
 
 if (withTypes) {

@@ -27,10 +27,12 @@ async function buildPlayPage(build) {
   const files = readdirSync(RAFT)
     .sort()
     .map((name) => `${RAFT}/${name}`);
-  const script = await bundleOf(build, `${PLAY}/main.tsx`, {
+  const define = {
     RAFT_OVERVIEW: JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`, 'utf8')),
     RAFT_SOURCES: JSON.stringify(Object.fromEntries(files.map((file) => [file, readFileSync(file, 'utf8')]))),
-  });
+  };
+  // The page is also published without the package.
+  const script = await bundleOf(build, `${PLAY}/main.tsx`, define, true);
   mkdirSync('dist/play', { recursive: true });
   writeFileSync('dist/play/index.html', pageOf(PLAY, script));
 }
@@ -59,8 +61,8 @@ function drawings() {
   );
 }
 
-async function bundleOf(build, entry, define) {
-  const { outputFiles } = await build({
+async function bundleOf(build, entry, define, hasLicences = false) {
+  const { outputFiles, licences } = await build({
     entryPoints: [entry],
     bundle: true,
     write: false,
@@ -74,6 +76,9 @@ async function bundleOf(build, entry, define) {
     jsxImportSource: 'preact',
     define,
   });
+  const notice = hasLicences ? `/* This page contains these packages.\n\n${licences().join('\n')}*/\n` : '';
+  // A browser hashes a script without its carriage returns.
+  const script = outputFiles[0].text + notice.replaceAll('\r', '');
   // In HTML, a script ends at the first closing tag, even inside a string.
-  return outputFiles[0].text.replaceAll('</script', '<\\/script');
+  return script.replaceAll('</script', '<\\/script');
 }

@@ -9,7 +9,7 @@ const READABLE_MS = 1100;
 const LEAST_SPEED = 0.01;
 const QUIET_SPEED = 0.14;
 /** The most events in one frame, so that the page answers while it plays or seeks. */
-const EVENTS_PER_FRAME = 3000;
+const EVENTS_PER_FRAME = 1500;
 /** The most events before the first frame. */
 const EVENTS_AT_OPENING = 200_000;
 /** A run of at most this many seconds is simulated ahead, so that the page can show how it ends. */

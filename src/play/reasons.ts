@@ -11,8 +11,8 @@ type Snapshot = SnapshotFrom<typeof raftMachine>;
 /** A transition of the raft chart: the id of its state, its event or `always`, and its guard or ''. */
 export type Rule = { readonly state: string; readonly event: string; readonly guard: string };
 
-/** A transition that a node has taken, and why. */
-export type Reason = { readonly rule: Rule; readonly text: string; readonly isRoutine: boolean };
+/** A transition that a node has taken, and why. Most texts are never read, so they are made on demand. */
+export type Reason = { readonly rule: Rule; text(): string; readonly isRoutine: boolean };
 
 /** The name of a transition of XState. */
 export function ruleOf({ source, eventType, guard }: AnyTransitionDefinition): Rule {
@@ -29,13 +29,7 @@ export function reasonsOf(node: string, step: CellStep): Reason[] {
   const [before, after] = [step.before as Snapshot | null, step.snapshot as Snapshot];
   if (before === null) return [];
   const event = step.event as RaftEvent;
-  const { term, commitIndex, log, leader } = after.context;
-  const op = commitIndex > log.base.index ? entryAt(log, commitIndex).op : null;
-  const fields: { readonly [name: string]: unknown } = {
-    term,
-    entry: op?.type === 'write' ? `“write ${valueText(op.value)}”` : `entry #${commitIndex}`,
-    from: 'from' in event && event.from,
-  };
+  const { log, leader } = after.context;
   const isNews =
     event.type === 'append.request' && (log !== before.context.log || leader !== before.context.leader);
   return rulesOf(before, event, after).map((rule) => {
@@ -43,9 +37,25 @@ export function reasonsOf(node: string, step: CellStep): Reason[] {
     const sentence = isBlindVote(before, event, rule)
       ? usual.replace(/,.*/, ', although its own log is newer.')
       : usual;
-    const text = sentence.replace('~', '').replace(/\{(\w+)\}/g, (_, name) => String(fields[name]));
-    return { rule, text: `${node} ${text}`, isRoutine: sentence.startsWith('~') && !isNews };
+    return {
+      rule,
+      text: () => `${node} ${filled(sentence, event, after)}`,
+      isRoutine: sentence.startsWith('~') && !isNews,
+    };
   });
+}
+
+function filled(
+  sentence: string,
+  event: RaftEvent,
+  { context: { term, commitIndex, log } }: Snapshot,
+): string {
+  const op = commitIndex > log.base.index ? entryAt(log, commitIndex).op : null;
+  return sentence
+    .replace('~', '')
+    .replace('{term}', String(term))
+    .replace('{from}', 'from' in event ? event.from : '')
+    .replace('{entry}', op?.type === 'write' ? `“write ${valueText(op.value)}”` : `entry #${commitIndex}`);
 }
 
 /** Only a node with a bug does this. The usual sentence would hide it. */

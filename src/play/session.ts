@@ -28,7 +28,7 @@ export type Seen = {
   /** The latest step that changed the state. */
   change: CellStep;
   /** The latest transition, routine included. */
-  latest: Note | null;
+  latest: (() => Note) | null;
   /** Its last commit index, which pictures still show while the node is down. */
   commitIndex: number;
 };
@@ -145,11 +145,13 @@ export class Session {
         seen.timers.set(effect.timer, { setMs: atMs, dueMs: atMs + effect.ms });
       if (effect.type === 'timer.clear') seen.timers.delete(effect.timer);
     }
+    // Half of all steps are ends of turns, and most of those do nothing.
+    if (step.event.type === 'turn.ended' && step.effects.length === 0) return;
     for (const { rule, text, isRoutine } of reasonsOf(node, step)) {
       if (isRoutine && rule.event === 'turn.ended') continue;
-      seen.latest = { atMs, text, kind: 'step', node, rule };
+      seen.latest = () => ({ atMs, text: text(), kind: 'step', node, rule });
       if (isRoutine) continue;
-      this.notes.push(seen.latest);
+      this.notes.push(seen.latest());
       if (stateOf(step.before) !== stateOf(step.snapshot)) seen.change = step;
       this.#noteLeader();
     }

@@ -54,7 +54,7 @@ export function Stage(props: Props) {
         )}
         {hasDetails(props) ? <Diagram {...props} /> : null}
       </div>
-      {hasDetails(props) ? <Legend {...props} /> : null}
+      <Legend {...props} />
       <div class="player">
         <Controls {...props} />
         <Timeline {...props} />
@@ -99,9 +99,13 @@ function Legend(props: Props) {
         </span>
       ))}
       <span class="grow" />
-      {picture.isOfActors ? 'messages' : `the last ${formatMs(spanOf(props))}`}
-      {zoom('−', 'more time (−, or Ctrl and the wheel)', 2)}
-      {zoom('+', 'less time (+, or Ctrl and the wheel)', 0.5)}
+      {hasDetails(props) ? (
+        <>
+          {picture.isOfActors ? 'messages' : `the last ${formatMs(spanOf(props))}`}
+          {zoom('−', 'more time (−, or Ctrl and the wheel)', 2)}
+          {zoom('+', 'less time (+, or Ctrl and the wheel)', 0.5)}
+        </>
+      ) : null}
     </div>
   );
 }

@@ -84,6 +84,9 @@ export function Board(props: Props) {
             </Member>
           );
         })}
+      </svg>
+      {/* A layer of its own, so that the browser need not paint the nodes again below each message. */}
+      <svg class="cluster moving" width={size.width} height={size.height} aria-label="messages">
         <Messages {...props} ring={ring} world={world} />
         {stroke.length > 1 ? <path class="stroke" d={pathOf(...stroke)} /> : null}
       </svg>

@@ -25,7 +25,7 @@ export function Inside(props: Props & { readonly host: SimulatedHost }) {
       <section class="card inside">
         <h3>Inside {host.name}</h3>
         <p class="facts">{[...votesOf(host), ...timersOf(host, seen, session.nowMs)].join(' ')}</p>
-        {seen?.latest ? <Notes {...props} notes={[seen.latest]} /> : null}
+        {seen?.latest ? <Notes {...props} notes={[seen.latest()]} /> : null}
         {seen === undefined ? null : <Overview seen={seen} state={host.raft?.value as StateValue} />}
       </section>
       <Logs {...props} hosts={[host]} />

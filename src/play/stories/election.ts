@@ -6,7 +6,7 @@ export const election: Story = {
   id: 'election',
   name: 'Election',
   title: 'An election',
-  options: 'seed=18',
+  options: 'seed=293',
   scenes: [
     {
       text: 'Five computers, called nodes, must agree on one leader. Each waits for a random time, shown by its ring. n1 runs out first, and asks who would vote for it.',
