@@ -4,7 +4,7 @@ import { configDefaults, defineConfig } from 'vitest/config';
 const SLOW = [
   'test/{accelerate,harness,models,process,properties,regressions,sim,transport}/**',
   'test/**/*.property.test.ts',
-  'test/{play/explain,play/page,inspect/page,inspect/panel,report/browser,readme,serve/serve,serve/namespaces,workloads/nodes}.test.ts',
+  'test/{play/explain,play/page,inspect/page,inspect/panel,report/browser,readme,serve/serve,serve/namespaces,serve/orders,scenario/commands,workloads/nodes}.test.ts',
 ];
 
 // `npm test` alone leaves them out. `npm cit`, `npm run check` and `npx vitest run` run everything.
@@ -12,7 +12,7 @@ const isQuick = process.env.npm_command === 'test' && process.argv.slice(2).join
 
 export default defineConfig({
   test: {
-    include: ['test/**/*.test.ts'],
+    include: ['test/**/*.test.ts', 'examples/**/*.test.ts'],
     exclude: [...configDefaults.exclude, ...(isQuick ? SLOW : [])],
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/build-once.ts'],

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
 /** Measured code runs as users run it: bundled as `npm run build` bundles it, with the flags of the program. */
-const NODE_FLAGS = ['--max-semi-space-size=64'];
+export const NODE_FLAGS = ['--max-semi-space-size=64'];
 const ALIAS = { rxjs: './node_modules/rxjs/dist/esm/index.js' };
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
@@ -21,6 +21,7 @@ export async function bundleOf(script: string, dir: string): Promise<string> {
     outfile,
     alias: ALIAS,
     bundle: true,
+    external: ['lmdb'],
     platform: 'node',
     target: 'node20',
     format: 'esm',

@@ -37,7 +37,7 @@ const client = setup({
   states: {
     idle: { on: { START: 'asking' } },
     asking: {
-      entry: emit({ type: 'ACQUIRE', to: 'lock' }),
+      entry: emit(() => ({ type: 'ACQUIRE', to: 'lock' })),
       on: { GRANTED: { target: 'working', actions: assign({ token: ({ event }) => event.token }) } },
     },
     // The client does not notice that its lease has ended.

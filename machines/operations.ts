@@ -68,6 +68,8 @@ export type SettleOperation = {
 export type DeclareOperation = {
   readonly type: 'declare';
   readonly node: string;
+  /** The voters, as far as the node knows them. A node that joins later learns the first members only from here. */
+  readonly voters?: readonly string[];
   readonly machines: { readonly [type: string]: { readonly [version: string]: string } };
 };
 

@@ -61,12 +61,10 @@ export class Connection {
   }
 }
 
-export type Load = {
+export type Speed = { readonly perSecond: number; readonly p50Ms: number; readonly p99Ms: number };
+export type Load = Speed & {
   /** All answers, those while warming up included. */
   readonly answers: number;
-  readonly perSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
 };
 
 /**
@@ -106,7 +104,12 @@ export async function measureLoad(
   } finally {
     for (const connection of open) connection.close();
   }
+  return { answers, ...speedOf(latencies, forMs) };
+}
+
+/** @param latencies of all operations within `forMs`; the list is sorted in place */
+export function speedOf(latencies: number[], forMs: number): Speed {
   latencies.sort((a, b) => a - b);
   const at = (share: number) => latencies[Math.floor(latencies.length * share)] ?? Number.NaN;
-  return { answers, perSecond: (latencies.length * 1000) / forMs, p50Ms: at(0.5), p99Ms: at(0.99) };
+  return { perSecond: (latencies.length * 1000) / forMs, p50Ms: at(0.5), p99Ms: at(0.99) };
 }

@@ -64,3 +64,23 @@ export type PromiseResult = { readonly output: Json } | { readonly error: Json }
 
 /** An actor after an entry of the log: its name `type/id`, its state, and what it has emitted. */
 export type ActorChange = readonly [name: string, state: ActorState, emitted: readonly ActorEvent[]];
+
+/** Leaves out empty fields, because there may be millions of actors. */
+export function compact(state: { [Field in keyof ActorState]: ActorState[Field] | undefined }): ActorState {
+  const { value, context, status, version, output, history, timers, invoked } = state as ActorState;
+  return {
+    value,
+    context,
+    status,
+    ...(version === undefined ? {} : { version }),
+    ...(output === undefined ? {} : { output }),
+    ...(isEmpty(history) ? {} : { history }),
+    ...(isEmpty(timers) ? {} : { timers }),
+    ...(isEmpty(invoked) ? {} : { invoked }),
+  } as ActorState;
+}
+
+function isEmpty(fields: object | undefined): boolean {
+  for (const _ in fields) return false;
+  return true;
+}

@@ -27,7 +27,7 @@ type Alarm = { readonly name: string; readonly timer: string; readonly dueMs: nu
 /** When the log has not taken the end of a timer within this time, the leader reports it again. */
 const AGAIN_MS = 2000;
 /** This node looks at its clock at least so often while an actor waits, in case the clock was corrected. */
-const LONGEST_WAIT_MS = 60_000;
+const LONGEST_WAIT_MS = 1000;
 /** The longest time that the stand-in for a promise takes. */
 const STAND_IN_MS = 600;
 /** The queue of timers is rebuilt without the cancelled ones when they are this many, and half of it. */

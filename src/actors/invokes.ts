@@ -2,7 +2,8 @@ import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 
 /** The promises that a machine invokes. */
 
-function statesOf(node: AnyStateNode): readonly AnyStateNode[] {
+/** A state and all states within it. */
+export function statesOf(node: AnyStateNode): readonly AnyStateNode[] {
   return [node, ...Object.values(node.states).flatMap(statesOf)];
 }
 

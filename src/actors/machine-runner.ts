@@ -41,7 +41,7 @@ export function runMachines(
   const declare = () => {
     const op = registers.versions.declarationOf(id);
     if (op === null) return;
-    submit(op);
+    submit({ ...op, voters: registers.membership.voters });
     timers.set('declare', DECLARE_MS, declare);
   };
   let ledTerm: number | null = null;

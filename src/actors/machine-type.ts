@@ -8,6 +8,7 @@ import type {
 } from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import { withContext } from '../accelerate/index.ts';
+import { UsageError } from '../kit/usage.ts';
 import type {
   ActorEvent,
   ActorState,
@@ -17,6 +18,7 @@ import type {
   PromiseResult,
   Refusal,
 } from './actor-state.ts';
+import { compact } from './actor-state.ts';
 import { DetachedMachine, type DetachedStep, type MachineAction, referenceTo } from './detached-machine.ts';
 import { checkInvokes, logicIn } from './invokes.ts';
 import { digestOf } from './machine-digest.ts';
@@ -41,6 +43,9 @@ type WithInternals = AnyMachineSnapshot & {
   readonly historyValue: { readonly [id: string]: readonly { readonly id: string }[] };
 };
 
+/** Each event copies the timers of its actor. Timers that multiply would soon keep the whole cluster busy. */
+const MAX_TIMERS = 256;
+
 /** A machine of the user as a type of replicated actors. */
 export class MachineType {
   readonly name: string;
@@ -58,7 +63,7 @@ export class MachineType {
 
   /**
    * @param earlier earlier versions, which run until all nodes have this one
-   * @throws Error when the machine has a part that cannot be replicated; the message names the state and the reason
+   * @throws UsageError when the machine has a part that cannot be replicated; the message names the state and the reason
    */
   constructor(
     name: string,
@@ -75,7 +80,24 @@ export class MachineType {
     this.name = name;
     this.machine = machine;
     this.#steps = new DetachedMachine(machine, referenceTo);
-    checkInvokes(name, machine);
+    try {
+      checkInvokes(name, machine);
+      this.#checkStart();
+    } catch (error) {
+      throw new UsageError((error as Error).message, 'docs/actors.md says what actors can do');
+    }
+  }
+
+  /** @throws Error when the first context is no JSON */
+  #checkStart(): void {
+    let context: unknown;
+    try {
+      context = this.#steps.start({ id: '1' }).snapshot.context;
+    } catch {
+      // The machine may accept only some ids.
+      return;
+    }
+    toPlain(context, `in the first state of ${this.name}, the context`);
   }
 
   inVersion(version: string): MachineType | null {
@@ -264,6 +286,8 @@ export class MachineType {
     }
     const { value, context, status, output, children, historyValue } = snapshot as WithInternals;
     for (const id of Object.keys(invoked)) if (children[id] === undefined) delete invoked[id];
+    if (Object.keys(timers).length > MAX_TIMERS)
+      throw new Error(`it has more than ${MAX_TIMERS} timers at once`);
     const isOver = status !== 'active';
     const result = status === 'error' ? `${this.name} has failed: ${reasonOf(snapshot.error)}` : output;
     const state = compact({
@@ -292,26 +316,6 @@ export function endOfPromise(child: string, result: PromiseResult): ActorEvent {
 /** The message of a failed promise. */
 function reasonOf(error: unknown): string {
   return String((error as { readonly message?: unknown } | null)?.message ?? error);
-}
-
-/** Leaves out empty fields, because there may be millions of actors. */
-function compact(state: { [Field in keyof ActorState]: ActorState[Field] | undefined }): ActorState {
-  const { value, context, status, version, output, history, timers, invoked } = state as ActorState;
-  return {
-    value,
-    context,
-    status,
-    ...(version === undefined ? {} : { version }),
-    ...(output === undefined ? {} : { output }),
-    ...(isEmpty(history) ? {} : { history }),
-    ...(isEmpty(timers) ? {} : { timers }),
-    ...(isEmpty(invoked) ? {} : { invoked }),
-  } as ActorState;
-}
-
-function isEmpty(fields: object | undefined): boolean {
-  for (const _ in fields) return false;
-  return true;
 }
 
 /** An id for a timer without one. One entry of the log can set and cancel several. */

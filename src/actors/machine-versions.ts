@@ -1,7 +1,9 @@
+import type { AnyStateMachine } from 'xstate';
 import { sameJson } from '../../machines/json.ts';
 import type { DeclareOperation } from '../../machines/operations.ts';
 import type { Membership } from '../../machines/raft/types.ts';
-import type { MachineType } from './machine-type.ts';
+import { UsageError } from '../kit/usage.ts';
+import { MachineType } from './machine-type.ts';
 
 /** The part of the replicated state that says who runs which machines. */
 type Declared = {
@@ -9,6 +11,10 @@ type Declared = {
   readonly nodes: { readonly [node: string]: { readonly [type: string]: readonly string[] } };
   /** The digest of each version, as the first node has declared it. */
   readonly digests: { readonly [typeAndVersion: string]: string };
+  /** The voters in the first declaration. They count on a node that has joined, until its log names the members. */
+  readonly founders?: readonly string[];
+  /** The cluster had no data before its first declaration, so it was founded with machines. */
+  readonly isFromStart?: boolean;
   /** The version that the cluster runs. */
   readonly active: { readonly [type: string]: string };
 };
@@ -58,8 +64,9 @@ export class MachineVersions {
     return sameJson(known, mine) ? null : { type: 'declare', node, machines };
   }
 
-  declare({ node, machines }: DeclareOperation, membership: Membership): void {
-    const { nodes, digests, active } = this.#declared;
+  /** @param isEmpty whether the cluster has no keys and no actors */
+  declare({ node, machines, voters = [] }: DeclareOperation, membership: Membership, isEmpty = false): void {
+    const { nodes, digests, active, founders = [], isFromStart = isEmpty } = this.#declared;
     const versions = Object.entries(machines).map(([name, some]) => [name, Object.keys(some)] as const);
     const all = Object.entries(machines).flatMap(([name, some]) =>
       Object.entries(some).map(([version, digest]) => [titleOf(name, version), digest] as const),
@@ -67,6 +74,8 @@ export class MachineVersions {
     this.#declared = {
       nodes: { ...nodes, [node]: Object.fromEntries(versions) },
       digests: { ...Object.fromEntries(all), ...digests },
+      founders: founders.length === 0 ? voters : founders,
+      isFromStart,
       active,
     };
     this.#hasChanged = true;
@@ -76,12 +85,18 @@ export class MachineVersions {
 
   /** Runs machines, and later versions of them, as soon as all members have them. */
   follow({ voters, outgoing, learners }: Membership): void {
-    const { nodes, active } = this.#declared;
-    const members = [...voters, ...outgoing, ...learners];
+    const { nodes, active, founders = [], isFromStart } = this.#declared;
+    const members = voters.length === 0 ? founders : [...voters, ...outgoing, ...learners];
+    // A new cluster does not wait for members that have never run, as long as they are a minority.
+    const heard = members.filter((member) => Object.hasOwn(nodes, member));
+    const deciding = voters.length === 0 ? founders : voters;
+    const isEnough =
+      isFromStart && 2 * deciding.filter((voter) => heard.includes(voter)).length > deciding.length;
     const names = new Set(Object.values(nodes).flatMap((types) => Object.keys(types)));
     for (const name of names) {
       const version = own(active, name);
-      const [first = [], ...others] = members.map((member) => own(own(nodes, member) ?? {}, name) ?? []);
+      const needed = version === undefined && isEnough ? heard : members;
+      const [first = [], ...others] = needed.map((member) => own(own(nodes, member) ?? {}, name) ?? []);
       const common = first.filter((one) => others.every((some) => some.includes(one)));
       const next = latest(version === undefined ? common : [version, ...common]);
       if (next === undefined || next === version) continue;
@@ -141,4 +156,32 @@ export function isLater(one: string, other: string): boolean {
     return Number.isNaN(m) || Number.isNaN(n) ? x > y : m > n;
   }
   return false;
+}
+
+type Named = { readonly name: string; readonly machine: AnyStateMachine };
+
+/**
+ * The types of actors that a cluster runs, by their names.
+ * @throws UsageError when a machine cannot be replicated, or two have the same name
+ */
+export function typesOf(machines: readonly Named[]): ReadonlyMap<string, MachineType> {
+  const types = new Map<string, MachineType>();
+  const byVersion = machines.toSorted((a, b) => (isLater(versionOf(a), versionOf(b)) ? 1 : -1));
+  for (const { name, machine } of byVersion) {
+    if (!/^[\w.-]+$/.test(name)) {
+      const rule = 'the id of a machine may have letters, digits, dots, dashes and underscores';
+      throw new UsageError(`the machine "${name}" cannot be a type of actors`, rule);
+    }
+    const earlier = types.get(name);
+    if (earlier?.inVersion(machine.version ?? '') != null) {
+      const advice = 'give each its own id, or its own "version" if they are versions of the same';
+      throw new UsageError(`there are two machines "${name}"`, advice);
+    }
+    types.set(name, new MachineType(name, machine, earlier === undefined ? [] : [earlier]));
+  }
+  return types;
+}
+
+function versionOf({ machine }: Named): string {
+  return machine.version ?? '';
 }

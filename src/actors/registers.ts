@@ -254,7 +254,7 @@ export class Registers {
       return { index, outcome: { type: 'forget_ok' } };
     }
     if (op.type === 'declare') {
-      this.versions.declare(op, this.#membership);
+      this.versions.declare(op, this.#membership, this.#stored.size === 0);
       return { index, outcome: { type: 'declare_ok' } };
     }
     const apply = () => this.#perform(op);

@@ -45,7 +45,7 @@ export type ReplicaOptions = {
   /** How long a follower that is behind the token of a read waits before it passes the read to the leader. */
   readonly rywWaitMs: number;
   /** The user's machines, by the names of their types. Only for lin-kv and ryw-kv. */
-  readonly machines?: ReadonlyMap<string, MachineType>;
+  readonly machines?: ReadonlyMap<string, MachineType> | undefined;
   /** The limits of open requests; the defaults suit the clients of Maelstrom. */
   readonly requests?: Partial<RequestsSettings>;
   /**

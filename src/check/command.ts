@@ -11,11 +11,13 @@ import {
   readObservers,
   withInspectValue,
 } from '../inspect/observers.ts';
+import { guessNote, loadScenario } from '../scenario/load.ts';
 import { type CheckResult, check } from './check.ts';
 import { jsonText, type Model } from './model.ts';
 import { PROTOCOLS, type Protocol } from './protocols/index.ts';
 import type { Progress } from './result.ts';
-import { recordTrace, tellTrace, testOf } from './story.ts';
+import { modelOf } from './scenario.ts';
+import { inParts, recordTrace, tellTrace, testOf } from './story.ts';
 import { type Recipe, threadsFor } from './threads.ts';
 
 const COLUMN = 24;
@@ -38,6 +40,7 @@ Examples:
   npx actorum check raft --timeouts 2 --writes 1
 
 FILE is a module that exports a system of XState machines with their properties. docs/check.md shows how to write one.
+It may also be a module for "actorum serve --actors" (docs/test-your-actors.md); "--actors FILE" means the same.
 
 PROTOCOL is one of these, with limits for what happens in one run:
 ${PROTOCOLS.flatMap(limitLines).join('\n')}
@@ -87,6 +90,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     'max-states': { type: 'string' },
     seconds: { type: 'string' },
     jobs: { type: 'string' },
+    actors: { type: 'string' },
     test: { type: 'string' },
     json: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
@@ -95,7 +99,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     process.stdout.write(CHECK_HELP);
     return 0;
   }
-  const [name, ...others] = names;
+  const [name, ...others] = values.actors === undefined ? names : [values.actors, ...names];
   const known = PROTOCOLS.map((protocol) => protocol.name);
   if (name === undefined || others.length > 0) {
     throw new UsageError(
@@ -137,7 +141,10 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       threads.end();
     }
     show(null);
-    process.stdout.write(values.json ? `${jsonText(toJson(result))}\n` : tell(subject, result, passed()));
+    const [model, shown] = inParts(subject.model, result);
+    process.stdout.write(
+      values.json ? `${jsonText(toJson(shown))}\n` : tell({ ...subject, model }, shown, passed()),
+    );
     worst = Math.max(worst, { holds: 0, violated: 1, unknown: 2 }[result.verdict]);
     if (result.verdict !== 'violated') continue;
     if (values.test !== undefined) write(values.test, testOf(result, subject.code(values.test)));
@@ -152,7 +159,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       const observers = await openObservers(watched, run, (text) =>
         process.stderr.write(`actorum check: ${text}\n`),
       );
-      recordTrace(subject.model, result, observers.sink);
+      recordTrace(model, shown, observers.sink);
       await observers.linger(process);
       await observers.close();
     }
@@ -210,16 +217,21 @@ async function systemsIn(path: string, given: readonly string[]): Promise<readon
   }
   const exported = Object.entries(await loadModule(path)).filter(([, value]) => isModel(value));
   if (exported.length === 0) {
-    throw new UsageError(
-      `${path} exports no system`,
-      'export default system({ actors, properties }), from actorum/check',
-    );
+    const model = modelOf(await loadScenario(path)) as Model;
+    process.stderr.write(`actorum check: ${guessNote(path)}\n`);
+    const code = () => {
+      throw new UsageError(
+        `--test needs a scenario, and ${path} exports none`,
+        'see docs/test-your-actors.md',
+      );
+    };
+    return [{ name: path, model, recipe: { guessed: resolve(path) }, bounds: model.bounds ?? '', code }];
   }
   return exported.map(([name, model]) => ({
     name: name === 'default' ? path : name,
     model: model as Model,
     recipe: { module: resolve(path), name },
-    bounds: 'the events and crashes that the file allows',
+    bounds: (model as Model).bounds ?? 'the events and crashes that the file allows',
     code: (test) => ({
       imports: [],
       from: `import ${name === 'default' ? 'example' : `{ ${name} }`} from '${pathFrom(test, path)}';`,
@@ -265,7 +277,10 @@ function tell({ name, model, bounds }: Subject, result: CheckResult, seconds: nu
   const { verdict, property, states, depth, open, violation, cycle } = result;
   const size = `${amount(states, 'states')}, up to ${amount(depth, 'steps')} from the start (${seconds.toFixed(1)} s)`;
   if (verdict === 'holds') {
-    const claims = model.properties.map(({ kind, name: claim }) => `  ${kind.padEnd(12)}${claim}`);
+    const builtIn = (model.builtIn ?? []).map((claim) => ({ kind: 'always', name: claim }));
+    const claims = [...model.properties, ...builtIn].map(
+      ({ kind, name: claim }) => `  ${kind.padEnd(12)}${claim}`,
+    );
     return `${name}: all properties hold
 ${claims.join('\n')}
 

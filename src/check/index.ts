@@ -10,10 +10,13 @@
  * });
  * @module
  */
+
+export type { Past, ScenarioOptions } from '../scenario/scenario.ts';
 export { type CheckResult, check } from './check.ts';
 export type { ActorOptions } from './machine-actor.ts';
 export type { Model, Property, Sent, World } from './model.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';
 export type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';
+export { scenario } from './scenario.ts';
 export { always, type Claim, eventually, type SystemOptions, sometimes, system } from './system.ts';

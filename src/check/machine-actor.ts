@@ -36,7 +36,7 @@ type Running = { readonly id: string; readonly src: string };
 
 /** The event of an actor that crashes. */
 export const CRASH = 'actorum.crash';
-const TIMER = 'actorum.timer';
+export const TIMER = 'actorum.timer';
 /** The end of a delay. Names the timer, or has all of it if it has no name. */
 type TimerEvent = EventObject & Partial<Timer>;
 

@@ -1,6 +1,7 @@
+import { stateText } from '../actors/plain.ts';
 import type { Names } from './digest.ts';
 
-export { stateText } from '../actors/plain.ts';
+export { stateText };
 
 /** What an event does to an actor. */
 export type Outcome<L, E> = {
@@ -58,6 +59,11 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
   /** Whether the message can never have an effect again at an actor in this state or a later one. */
   isDead?(local: L, event: E): boolean;
   readonly properties: readonly Property<L, S, E>[];
+  /** What `step` checks besides the properties, and the limits of a run, in words. */
+  readonly builtIn?: readonly string[];
+  readonly bounds?: string;
+  /** For a model whose only actor consists of several machines: these, for traces. Its events are then `Sent` to one of them. */
+  split?(local: L): { readonly [name: string]: { readonly snapshot: unknown } };
 };
 
 /** The state of the whole system at one moment. */
@@ -104,4 +110,13 @@ export function jsonText(value: unknown): string {
     if (inner instanceof Map || inner instanceof Set) return [...inner];
     return inner;
   });
+}
+
+/** The state and the context of an XState actor, for `Model.show`. */
+export function snapshotText(local: unknown): string {
+  const { value = '', context } =
+    (local as { snapshot: { value: unknown; context?: object } } | undefined)?.snapshot ?? {};
+  return [stateText(value), Object.keys(context ?? {}).length === 0 ? '' : jsonText(context)]
+    .join(' ')
+    .trim();
 }

@@ -3,12 +3,48 @@ import { eventText as drawnText } from '../charts/words.ts';
 import { ActorRecorder } from '../inspect/actors.ts';
 import type { TraceSink } from '../trace/format.ts';
 import type { CheckResult } from './check.ts';
-import { jsonText, type Model } from './model.ts';
+import { jsonText, type Model, type Sent, snapshotText } from './model.ts';
 import type { TraceStep, Violation } from './result.ts';
 
 /** A violation for people: in words, and as a test to paste. */
 
 const DETAIL_WIDTH = 60;
+
+/** The model and its result as people see them: an actor that consists of several machines is split into these. */
+export function inParts(model: Model, result: CheckResult): readonly [Model, CheckResult] {
+  const { violation, cycle } = result;
+  const {
+    split,
+    actors: [whole = ''],
+  } = model;
+  if (split === undefined || violation === null) return [model, result];
+  const worldOf = (world: Violation['start']) => ({ ...world, actors: split(world.actors[whole]) });
+  const stepOf = (step: TraceStep): TraceStep => {
+    const { to, event } = step.event as Sent<unknown>;
+    return { ...step, actor: to, event, world: worldOf(step.world) };
+  };
+  const start = worldOf(violation.start);
+  return [
+    { ...model, actors: Object.keys(start.actors), show: snapshotText },
+    {
+      ...result,
+      violation: { ...violation, start, trace: violation.trace.map(stepOf) },
+      cycle: cycle?.map(stepOf) ?? null,
+    },
+  ];
+}
+
+/** The other actors that a step has changed. Only durable actors change together. */
+function alsoChanged(
+  model: Model,
+  before: Violation['start'],
+  { actor, world }: TraceStep,
+): readonly string[] {
+  if (model.split === undefined) return [];
+  return model.actors.filter(
+    (name) => name !== actor && model.show(world.actors[name]) !== model.show(before.actors[name]),
+  );
+}
 
 /** The trace in words, one line for each step: the actor, what it gets, and its state after that. */
 export function tellTrace(model: Model, { violation, cycle }: CheckResult): string {
@@ -28,9 +64,13 @@ export function tellTrace(model: Model, { violation, cycle }: CheckResult): stri
 type Line = readonly [actor: string, event: string, state: string];
 
 function linesOf(model: Model, start: Violation['start'], steps: readonly TraceStep[]): readonly Line[] {
-  return steps.map(({ actor, event, world }, i) => {
+  return steps.map((step, i) => {
+    const { actor, event, world } = step;
     const before = steps[i - 1]?.world ?? start;
-    return [actor, eventText(event, before.actors[actor]), model.show(world.actors[actor])];
+    const others = alsoChanged(model, before, step).map(
+      (name) => `; ${name}: ${model.show(world.actors[name])}`,
+    );
+    return [actor, eventText(event, before.actors[actor]), model.show(world.actors[actor]) + others.join('')];
   });
 }
 
@@ -105,7 +145,9 @@ export function recordTrace(model: Model, { violation, cycle }: CheckResult, sin
     show(name, { type: 'xstate.init' }, violation.start.actors[name]);
   }
   let before = violation.start;
-  for (const { actor, event, world } of [...violation.trace, ...(cycle ?? [])]) {
+  for (const step of [...violation.trace, ...(cycle ?? [])]) {
+    const { actor, event, world } = step;
+    if (!refs.has(actor)) continue;
     nowMs += STEP_MS;
     const { from, by } = event as { readonly from?: string; readonly by?: string };
     const shown = (event as { readonly type: string }).type.startsWith('actorum.')
@@ -117,7 +159,7 @@ export function recordTrace(model: Model, { violation, cycle }: CheckResult, sin
       sourceRef: refs.get(from ?? by ?? ''),
       event: shown,
     });
-    show(actor, shown, world.actors[actor]);
+    for (const name of [actor, ...alsoChanged(model, before, step)]) show(name, shown, world.actors[name]);
     before = world;
   }
 }

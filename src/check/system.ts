@@ -2,7 +2,7 @@ import type { AnyStateMachine, EventFromLogic, EventObject, SnapshotFrom } from 
 import { inWords, isUsageError, UsageError } from '../kit/usage.ts';
 import { isSame } from './digest.ts';
 import { type ActorOptions, type ActorState, CRASH, MachineActor } from './machine-actor.ts';
-import { type Intrusion, jsonText, type Model, type Sent, stateText, symmetries } from './model.ts';
+import { type Intrusion, type Model, type Sent, snapshotText, symmetries } from './model.ts';
 
 /** Anybody's XState machines as a system for the exhaustive search. */
 
@@ -34,24 +34,30 @@ export type SystemOptions<A extends Actors> = {
 
 /** A property of a system, made by `always`, `sometimes` or `eventually`. */
 export type Claim<T> = {
+  /** The same as `holds`. Only for results that are functions does TypeScript infer `T` from the actors beside them. */
+  (actors: T, messages: readonly Sent<EventObject>[]): boolean;
   readonly kind: 'always' | 'sometimes' | 'eventually';
   readonly name: string;
   readonly holds: (actors: T, messages: readonly Sent<EventObject>[]) => boolean;
 };
 
+function claim<T>(kind: Claim<T>['kind'], name: string, holds: Claim<T>['holds']): Claim<T> {
+  return Object.assign(Object.defineProperty(holds.bind(null), 'name', { value: name }), { kind, holds });
+}
+
 /** Holds in every state that the system can reach. */
 export function always<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
-  return { kind: 'always', name, holds };
+  return claim('always', name, holds);
 }
 
 /** Holds in at least one state. Guards against a check that explores nothing. */
 export function sometimes<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
-  return { kind: 'sometimes', name, holds };
+  return claim('sometimes', name, holds);
 }
 
 /** Holds at some time in every run in which all `events` come, all messages arrive, once, and all delays end. */
 export function eventually<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
-  return { kind: 'eventually', name, holds };
+  return claim('eventually', name, holds);
 }
 
 type Shared = { readonly crashes: number; readonly pending: readonly Sent<EventObject>[] };
@@ -149,8 +155,7 @@ export function system<const A extends Actors>(
         running: new Set(running),
       };
     },
-    show: ({ snapshot: { value, context } }) =>
-      [stateText(value), Object.keys(context ?? {}).length === 0 ? '' : jsonText(context)].join(' ').trim(),
+    show: snapshotText,
     isRepeatable: () => duplicates,
     properties: properties.map(({ kind, name, holds }) => ({
       kind,

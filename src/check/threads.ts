@@ -2,15 +2,18 @@ import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Worker, workerData } from 'node:worker_threads';
 import { loadModule } from '../host/load-module.ts';
+import { loadScenario } from '../scenario/load.ts';
 import { Crew, type CrewMemory, crewMemory } from './crew.ts';
 import type { Model } from './model.ts';
 import { PROTOCOLS } from './protocols/index.ts';
 import type { SearchOptions } from './result.ts';
+import { modelOf as scenarioModel } from './scenario.ts';
 import { Search } from './search.ts';
 
 /** How each thread makes the model: functions cannot be sent to it. */
 export type Recipe =
   | { readonly protocol: string; readonly limits: { readonly [name: string]: number } }
+  | { readonly guessed: string }
   | { readonly module: string; readonly name: string };
 
 type Task = { readonly recipe: Recipe; readonly memory: CrewMemory; readonly index: number };
@@ -52,6 +55,7 @@ export async function searchInThread(): Promise<void> {
 }
 
 async function modelOf(recipe: Recipe): Promise<Model> {
+  if ('guessed' in recipe) return scenarioModel(await loadScenario(recipe.guessed)) as Model;
   if ('module' in recipe) return (await loadModule(recipe.module))[recipe.name] as Model;
   const protocol = PROTOCOLS.find(({ name }) => name === recipe.protocol);
   if (protocol === undefined) throw new Error(`there is no protocol "${recipe.protocol}"`);

@@ -1,4 +1,5 @@
 import { rmSync } from 'node:fs';
+import { parseArgs } from 'node:util';
 import { spellNemesis } from '../faults/grammar.ts';
 import { monotonicMs, monotonicOriginMs, wallMs } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
@@ -7,6 +8,7 @@ import { counted } from '../page/numbers.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import type { RunSource } from '../report/source.ts';
 import { summaryOf } from '../report/summary.ts';
+import type { Workload } from '../workloads/workload.ts';
 import { TEST_HELP } from './help.ts';
 import { Narrator, type Screen } from './narrator.ts';
 import { readOptions, type TestOptions } from './options.ts';
@@ -44,7 +46,7 @@ export async function testCommand(
   environment: TestEnvironment = { stdout: process.stdout, variables: process.env, signals: process },
 ): Promise<number> {
   const { stdout, variables, signals } = environment;
-  const options = readOptions(argv, freshSeed);
+  const options = readOptions(argv, freshSeed, await actorsIn(argv));
   if (options === 'help') {
     stdout.write(TEST_HELP);
     return 0;
@@ -96,6 +98,23 @@ export async function testCommand(
     signals.off('SIGINT', onSignal);
     signals.off('SIGTERM', onSignal);
   }
+}
+
+/** The workload of `--actors FILE`, on which other options depend; undefined without that option. */
+async function actorsIn(argv: readonly string[]): Promise<Workload | undefined> {
+  const { actors } = parseArgs({
+    args: [...argv],
+    strict: false,
+    options: { actors: { type: 'string' } },
+  }).values;
+  if (typeof actors !== 'string') return undefined;
+  const [{ guessNote, loadScenario }, { actorsWorkload }] = await Promise.all([
+    import('../scenario/load.ts'),
+    import('../scenario/workload.ts'),
+  ]);
+  const scenario = await loadScenario(actors);
+  if (scenario.isGuessed) warn(guessNote(actors));
+  return actorsWorkload(scenario);
 }
 
 /** Performs one run, from the start of the processes to the verdict, and writes its history. */

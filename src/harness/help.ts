@@ -25,6 +25,7 @@ Examples:
 ${[...workloads].map(([name, help]) => `    ${name}`.padEnd(COLUMN) + help).join('\n')}
   --bin FILE               the program to test; it speaks Maelstrom's protocol, and may use the services
                            ${SERVICE_NAMES.join(', ')}
+  --actors FILE            test the XState machines of this module as durable actors (docs/test-your-actors.md)
   --nodes A,B,…            names of the nodes (default n1,n2,n3,n4,n5)
   --node-count N           so many nodes instead: n0, n1, …
   --concurrency N          clients; 2n means two for each node (default 1n)

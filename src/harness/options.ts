@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { addressOption, TOKEN_OPTION } from '../admin/operators.ts';
 import type { Fault } from '../faults/fault.ts';
 import { type Injection, readNemesis } from '../faults/grammar.ts';
@@ -28,14 +29,16 @@ export const PROCESS_FAULTS: readonly Fault[] = FAULTS.filter(({ needsSimulator 
 /**
  * Reads the command line. Options of Maelstrom have its names, meanings and defaults.
  * @param freshSeed returns a seed; called if none is given
+ * @param actors the workload of the module that `--actors` names
  * @returns `help` if the command line asks for it
  * @throws UsageError that says which option, its value and what is allowed
  */
-export function readOptions(argv: readonly string[], freshSeed: () => number) {
+export function readOptions(argv: readonly string[], freshSeed: () => number, actors?: Workload) {
   const end = argv.indexOf('--');
   const [own, forNode] = end < 0 ? [argv, []] : [argv.slice(0, end), argv.slice(end + 1)];
   const given = parseOptions('test', withInspectValue(bindDurableArgs(own)), {
-    workload: { type: 'string', short: 'w', default: 'lin-kv' },
+    workload: { type: 'string', short: 'w' },
+    actors: { type: 'string' },
     mode: { type: 'string' },
     bin: { type: 'string' },
     'node-count': { type: 'string' },
@@ -74,7 +77,11 @@ export function readOptions(argv: readonly string[], freshSeed: () => number) {
   if (given.help) return 'help' as const;
   const secondsMs = (option: `--${string}`, text: string): number =>
     numberOption(option, text, { min: 0.1, max: MAX_SECONDS }) * 1000;
-  const workloads = readWorkloads(given.workload, given.mode);
+  const other = ['workload', 'mode', 'bin'].find((name) => Object.hasOwn(given, name));
+  if (given.actors !== undefined && other !== undefined) {
+    throw new UsageError(`--${other} does not work with --actors`, 'leave one of the two out');
+  }
+  const workloads = actors === undefined ? readWorkloads(given.workload ?? 'lin-kv', given.mode) : [actors];
   const [workload] = workloads as [Workload];
   const nodes = readNodes(given.nodes, given['node-count']);
   const watched = readObservers(given);
@@ -111,7 +118,7 @@ export function readOptions(argv: readonly string[], freshSeed: () => number) {
         ? freshSeed()
         : numberOption('--seed', given.seed, { min: 0, max: 2 ** 32 - 1, whole: true }),
     settings: readSettings(given, workload),
-    settleMs: secondsMs('--settle-time', given['settle-time']),
+    settleMs: Math.max(workload.leastSettleMs ?? 0, secondsMs('--settle-time', given['settle-time'])),
     initTimeoutMs: INIT_TIMEOUT_MS,
     logStderr: given['log-stderr'],
     recoveryTimeoutMs: secondsMs('--recovery-timeout', given['recovery-timeout']),
@@ -245,6 +252,7 @@ function readReport(file: string | undefined, none: boolean): string | boolean {
 }
 
 type Given = {
+  readonly actors?: string | undefined;
   readonly bin?: string | undefined;
   readonly 'no-accelerate': boolean;
   readonly 'data-dir'?: string | undefined;
@@ -252,7 +260,7 @@ type Given = {
 };
 
 function readProgram(
-  { bin, 'no-accelerate': isPlain }: Given,
+  { bin, actors, 'no-accelerate': isPlain }: Given,
   { name }: Workload,
   struck: readonly Fault[],
   isTraced: boolean,
@@ -262,7 +270,7 @@ function readProgram(
   if (bin === undefined) {
     return ownProgram([
       '--workload',
-      name,
+      ...(actors === undefined ? [name] : ['ryw-kv', '--test-actors', resolve(actors)]),
       ...(isPlain ? ['--no-accelerate'] : []),
       ...(isTraced ? ['--trace', `fd:${TRACE_FD}`] : []),
       ...(ours === undefined ? [] : ['--allow-faults']),

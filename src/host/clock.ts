@@ -1,5 +1,3 @@
-import { performance } from 'node:perf_hooks';
-
 /** Monotonic time in milliseconds, with a fraction. */
 export function monotonicMs(): number {
   return performance.now();

@@ -38,7 +38,7 @@ export const NAME = v.pipe(
 
 const INDEX_RULE = `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`;
 /** An index of the log. */
-const INDEX = v.pipe(v.number(INDEX_RULE), v.safeInteger(INDEX_RULE), v.minValue(0, INDEX_RULE));
+export const INDEX = v.pipe(v.number(INDEX_RULE), v.safeInteger(INDEX_RULE), v.minValue(0, INDEX_RULE));
 
 const FLAG_RULE = 'true or false';
 export const FLAG = v.boolean(FLAG_RULE);

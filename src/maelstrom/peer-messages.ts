@@ -195,7 +195,12 @@ function isLoggedOperation(value: unknown): boolean {
   if (value.type === 'call') return isBody(value.body);
   if (value.type === 'forget') return isCount(value.through);
   if (value.type === 'declare')
-    return isText(value.node) && isFields(value.machines) && isStorable(value.machines);
+    return (
+      isText(value.node) &&
+      isFields(value.machines) &&
+      isStorable(value.machines) &&
+      isListOf(value.voters ?? [], isText)
+    );
   if (value.type === 'audit') return isListOf(value.digests, (pair) => isListOf(pair, isCount));
   if (value.type === 'dispute') return isDispute(value);
   if (value.type === 'settle') return isActor(value) && isClock(value.nowMs) && isEnd(value.what);

@@ -1,5 +1,6 @@
 import type { ClientRequest, MaelstromEvent, NodeMessage } from '../../machines/maelstrom/events.ts';
 import { type ClientOperation, ERROR, hasLog, type Workload } from '../../machines/operations.ts';
+import { actorProtocol } from './actor-messages.ts';
 import { type Calls, protocolOf } from './calls.ts';
 import { type Decoded, decode, decodeHanded, type Refusal, unknownToClients } from './codec.ts';
 import { keyValueProtocol } from './messages.ts';
@@ -64,16 +65,19 @@ type Batch = {
  * @param warn called with one sentence for each line that cannot be answered
  * @param workload selects the requests that clients may send
  * @param calls the requests of the workload, unless it is a key-value store
+ * @param actorClock the wall clock of a node that runs the user's machines in place of a workload
  */
 export function createReceiver(
   warn: (text: string) => void,
   workload: Workload = 'lin-kv',
   calls?: Calls,
+  actorClock?: () => number,
 ): Receiver {
   let peers: ReadonlySet<string> | null = null;
   let self = '';
   const isStore = !hasLog(workload);
-  const protocol = calls === undefined ? keyValueProtocol(workload) : protocolOf(workload, calls);
+  const usual = calls === undefined ? keyValueProtocol(workload) : protocolOf(workload, calls);
+  const protocol = actorClock === undefined ? usual : actorProtocol(actorClock);
 
   function take(batch: Batch, decoded: Decoded): void {
     switch (decoded.type) {

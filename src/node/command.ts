@@ -61,6 +61,7 @@ ${observerHelp(30)}
   --no-accelerate             let XState execute the charts: the same answers, more slowly
   --sync-delay-ms N           delay every disk sync, for experiments (default 0)
   --allow-faults              accept "inject" messages that change clock and disk, for experiments
+  --test-actors FILE          with ryw-kv: serve the clients of "actorum test --actors FILE"
   -h, --help                  print this text
 
 Workloads through Raft:
@@ -100,6 +101,7 @@ function readOptions(args: readonly string[]) {
     'clock-offset-ms': { type: 'string', default: '0' },
     'gossip-interval-ms': { type: 'string', default: '500' },
     'tombstone-grace-ms': { type: 'string', default: '3600000' },
+    'test-actors': { type: 'string' },
     'data-dir': { type: 'string' },
     'sync-delay-ms': { type: 'string', default: '0' },
     'checkpoint-entries': { type: 'string', default: String(DEFAULT_LIMITS.checkpointEntries) },
@@ -145,6 +147,7 @@ function readOptions(args: readonly string[]) {
       trailingEntries: number('trailing-entries', { ...count, min: 0 }),
     },
     dataDir: given['data-dir'] === undefined ? null : namedDirectory(given['data-dir']),
+    actors: given['test-actors'],
     joins: given.join,
     listen: given.listen === undefined ? null : addressOption('--listen', given.listen, given['token-file']),
     syncDelayMs: number('sync-delay-ms', { ...delay, min: 0 }),
@@ -207,6 +210,9 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     options.dataDir === null ? passingMemory() : await openMemory(options.dataDir, options.workload, log);
   if (memory === null) return 1;
   const solution = SOLUTIONS[options.workload];
+  const { actors } = options;
+  const scenario =
+    actors === undefined ? undefined : await (await import('../scenario/load.ts')).loadScenario(actors);
   let hear: (lines: readonly Line[]) => void = () => {};
   const operators = await operatorsAt(options.listen, (line) => hear([line]), log);
   return new Promise((resolve) => {
@@ -232,13 +238,15 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
         () => faults.syncDelayMs,
         (ms, fire) => timers.set('slow disk', ms, fire),
       );
+    const clock = () => wallMs() + faults.clockOffsetMs;
     const node = new Node(
-      { nowMs: monotonicMs, wallMs: () => wallMs() + faults.clockOffsetMs, timers, wire: { send } },
+      { nowMs: monotonicMs, wallMs: clock, timers, wire: { send } },
       {
         seed: options.seed,
         nonce: freshSeed(),
         workload: options.workload,
         solution,
+        machines: scenario?.types,
         joins: options.joins,
         rywWaitMs: options.rywWaitMs,
         settings: options.settings,
@@ -253,7 +261,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     );
     let exitCode = 0;
     hear = take;
-    const receiver = createReceiver(log.warn, options.workload, solution?.requests);
+    const receiver = createReceiver(log.warn, options.workload, solution?.requests, scenario && clock);
     node.leaderChanges.pipe(map(describeLeader)).subscribe(log.info);
     node.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
     if (tracer !== null) node.steps.subscribe((step) => tracer.step(step));

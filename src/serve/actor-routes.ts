@@ -55,7 +55,7 @@ async function send(node: ServedNode, request: FastifyRequest, reply: FastifyRep
   // These come from the machine itself, when a delay or a promise ends.
   if (event.type.startsWith('xstate.'))
     throw malformed(`${event.type} is an event that only XState may send`);
-  const fault = node.actors.faultOf(type, id, event as JsonEvent);
+  const fault = await node.actors.faultOf(type, id, event as JsonEvent);
   if (fault !== null) throw new HttpError(409, ERROR.abort, fault);
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);

@@ -1,16 +1,27 @@
-import type { ServerResponse } from 'node:http';
 import type { Timers } from '../actors/ports.ts';
 import { ChangeHistory, type RecordedChange } from './change-history.ts';
-import type { ServedNode } from './served-node.ts';
+import type { NodeStatus, ServedNode } from './served-node.ts';
 
 /** Where the changes come from: the keys of a node, or its actors. */
-export type ChangeSource = Pick<ServedNode, 'changes' | 'status'> & {
+export type ChangeSource = Pick<ServedNode, 'changes'> & {
+  status(): Pick<NodeStatus, 'appliedIndex' | 'leader'>;
   /** The latest state of a key; null if it does not exist. */
   get(key: string): { readonly index: number } | null;
 };
 
 /** The changes that a client wants: those of one key, or of all keys that start with `prefix`. */
 export type Watched = { readonly key: string } | { readonly prefix: string };
+
+/** The part of an HTTP response that a stream uses. */
+export type EventSink = {
+  readonly destroyed: boolean;
+  readonly writableEnded: boolean;
+  /** Returns false when the writer should wait for `drain`. */
+  write(text: string): boolean;
+  on(event: 'drain' | 'close', listener: () => void): unknown;
+  end(): unknown;
+  destroy(): unknown;
+};
 
 type Options = {
   readonly timers: Timers;
@@ -76,7 +87,7 @@ export class ChangeStreams {
    * Sends all changes after `index` until the client disconnects.
    * @param index one from which `reachesBack`
    */
-  open(response: ServerResponse, watched: Watched, index: number): void {
+  open(response: EventSink, watched: Watched, index: number): void {
     const stream = new ChangeStream(
       response,
       this.#history,
@@ -88,7 +99,7 @@ export class ChangeStreams {
     if ('key' in watched) this.#byKey.set(watched.key, streams);
     streams.add(stream);
     this.#size += 1;
-    response.once('close', () => {
+    response.on('close', () => {
       this.#size -= 1;
       streams.delete(stream);
       if ('key' in watched && streams.size === 0 && this.#byKey.get(watched.key) === streams) {
@@ -140,7 +151,7 @@ function dataOfKey({ value }: RecordedChange, key: string | null): string {
 }
 
 class ChangeStream {
-  readonly #response: ServerResponse;
+  readonly #response: EventSink;
   readonly #history: ChangeHistory;
   readonly #watched: Watched;
   readonly #dataOf: NonNullable<Options['dataOf']>;
@@ -152,7 +163,7 @@ class ChangeStream {
   #isStuck = false;
 
   constructor(
-    response: ServerResponse,
+    response: EventSink,
     history: ChangeHistory,
     watched: Watched,
     index: number,

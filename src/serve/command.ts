@@ -1,9 +1,6 @@
-import { basename } from 'node:path';
-import { type Exported, machinesIn } from '../charts/machines.ts';
-import { loadModule } from '../host/load-module.ts';
+import { typesOf } from '../actors/machine-versions.ts';
 import { createLogger } from '../host/log.ts';
-import { UsageError } from '../kit/usage.ts';
-import { typesOf } from './machines.ts';
+import { loadMachines } from '../scenario/load.ts';
 import { readServeOptions, SERVE_HELP, type ServeOptions } from './options.ts';
 import { namesOf, type Serving, serve } from './serving.ts';
 
@@ -17,7 +14,11 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
     return 0;
   }
   const log = createLogger(options.logLevel, undefined, options.logFormat);
-  const serving = await serve(options, typesOf(await machinesOf(options.actors)), log);
+  const serving = await serve(
+    options,
+    typesOf((await Promise.all(options.actors.map(loadMachines))).flat()),
+    log,
+  );
   if (serving === null) return 1;
   void greet(options, serving);
   const code = await new Promise<number>((resolve) => {
@@ -47,9 +48,12 @@ async function greet(options: ServeOptions, { node, url }: Serving): Promise<voi
   const auth = tokens === null ? '' : ' -H "Authorization: Bearer TOKEN"';
   const ca = tls === null ? '' : ' --cacert CA.pem';
   const curl = `curl${ca}${auth}`;
+  const actors = node.actors.types
+    .map((type) => `\n  ${curl} ${url}/actors/${type}/ID -d '{"type": "EVENT"}'`)
+    .join('');
   process.stdout.write(`${id} is ready at ${url} and keeps its data in ${dataDir}
 
-Try:
+Try:${actors}
   ${curl} -X PUT ${url}/kv/greeting -d '"hello"'
   ${curl} ${url}/kv/greeting
 
@@ -60,17 +64,4 @@ Ctrl-C stops it.
       '\nEverybody who reaches this address can read and write: --token-file restricts that.\n',
     );
   }
-}
-
-/** The machines that these modules export. @throws UsageError when a module has none */
-async function machinesOf(files: readonly string[]): Promise<readonly Exported[]> {
-  const all: Exported[] = [];
-  for (const file of files) {
-    const found = machinesIn(await loadModule(file), basename(file).replace(/\..*$/, ''));
-    if (found.length === 0) {
-      throw new UsageError(`--actors ${file} exports no machine`, 'export a machine of XState');
-    }
-    all.push(...found);
-  }
-  return all;
 }

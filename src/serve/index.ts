@@ -1,8 +1,8 @@
 import type { AnyStateMachine } from 'xstate';
 import type { ActorView, JsonEvent } from '../../machines/operations.ts';
-import { toPlain } from '../actors/plain.ts';
+import { typesOf } from '../actors/machine-versions.ts';
+import { copyOf, toPlain } from '../actors/plain.ts';
 import { createLogger, type LogLevel } from '../host/log.ts';
-import { typesOf } from './machines.ts';
 import { readServeOptions } from './options.ts';
 import { serve } from './serving.ts';
 
@@ -90,14 +90,18 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
     id: node.id,
     url,
     async send(actor, id, given) {
-      const event = toPlain(given, 'the event') as JsonEvent;
+      const event = copyOf(toPlain(given, 'the event')) as JsonEvent;
       const op = { type: 'send', actor, id, event, nowMs: node.wallMs() } as const;
       if (!types.has(actor)) throw new Error(`there is no actor type "${actor}"`);
-      const fault = node.actors.faultOf(actor, id, event);
+      if (typeof event?.type !== 'string' || event.type.startsWith('xstate.')) {
+        throw new Error(`${JSON.stringify(event)} is no event of a client, such as { type: 'PAY' }`);
+      }
+      const fault = await node.actors.faultOf(actor, id, event);
       if (fault !== null) throw new Error(fault);
       const { outcome, index } = await node.request(op, JSON.stringify(event).length);
       if (outcome.type === 'send_ok' && index !== null) {
-        return { index, ...outcome.actor, emitted: outcome.emitted };
+        // A copy, so that the caller cannot change the state of this node.
+        return copyOf({ index, ...outcome.actor, emitted: outcome.emitted });
       }
       throw new Error(outcome.type === 'error' ? outcome.text : `unexpected outcome ${outcome.type}`);
     },

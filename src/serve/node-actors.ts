@@ -5,9 +5,12 @@ import type { ActorState } from '../actors/actor-state.ts';
 import { DeterminismCheck } from '../actors/determinism.ts';
 import { ACTOR, viewOf } from '../actors/machine-actors.ts';
 import type { RegisterChange, Registers } from '../actors/registers.ts';
-import { atAnotherTime } from '../host/clock.ts';
+import { atAnotherTime, pause } from '../host/clock.ts';
 import { KeyIndex } from './key-index.ts';
 import type { Change, ListedActor, ServedActors, StoredItem } from './served-node.ts';
+
+const DECLARED_MS = 2500;
+const POLL_MS = 20;
 
 /** The actors of the user's machines in the state of a node. */
 export class NodeActors implements ServedActors {
@@ -28,7 +31,10 @@ export class NodeActors implements ServedActors {
     );
   }
 
-  faultOf(name: string, id: string, event: JsonEvent): string | null {
+  async faultOf(name: string, id: string, event: JsonEvent): Promise<string | null> {
+    // In a new cluster, the other nodes may declare their machines a moment later.
+    for (let ms = 0; ms < DECLARED_MS && this.#registers.versions.find(name) === null; ms += POLL_MS)
+      await pause(POLL_MS);
     const type = this.#registers.versions.of(name);
     const [, state = null] = this.#registers.entries().get(`${ACTOR}${name}/${id}`) ?? [];
     const before = state as unknown as ActorState | null;

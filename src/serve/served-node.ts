@@ -48,7 +48,7 @@ export type ServedActors = {
   /** The names of the machines. */
   readonly types: readonly string[];
   /** Why an event cannot go to an actor, because its machine would do other things on other nodes; null if it can. */
-  faultOf(type: string, id: string, event: JsonEvent): string | null;
+  faultOf(type: string, id: string, event: JsonEvent): Promise<string | null>;
   look(type: string, id: string): ClientOutcome;
   /** The latest event of an actor, by its name `type/id`; null if it never had one. */
   get(name: string): { readonly index: number } | null;

@@ -24,6 +24,7 @@ export function readArguments(args: readonly string[]) {
     }),
     seed: TEXT,
     runs: { type: 'string', default: '1' },
+    actors: TEXT,
     jobs: TEXT,
     workers: TEXT,
     verbose: FLAG,
@@ -49,9 +50,14 @@ export function readArguments(args: readonly string[]) {
   if (given.workers !== undefined && given.jobs !== undefined) {
     throw new UsageError('--jobs has no effect with --workers', 'give it to each "actorum worker"');
   }
+  const { actors } = given;
+  const other = ['workload', 'value-bytes', 'workers'].find((name) => Object.hasOwn(given, name));
+  if (actors !== undefined && other !== undefined) {
+    throw new UsageError(`--${other} does not work with --actors`, 'leave one of the two out');
+  }
   return {
     /** The options that were given. The seed draws the others. */
-    fixed: readFixed(given),
+    fixed: { ...readFixed(given), ...(actors === undefined ? {} : { actors, workload: 'ryw-kv' as const }) },
     /** The first seed; null for a random one. */
     seed: whole('--seed', given.seed, 0, 2 ** 32 - 1),
     runs,
@@ -86,12 +92,13 @@ storage code are those of a real node. The same options repeat a run exactly.
 
 Examples:
   npx actorum sim --seed 250 --verbose
-  npx actorum sim --runs 1000
+  npx actorum sim --actors examples/order/order.ts --runs 1000
   npx actorum sim --seed 129 --bug blind-vote --explain
   npx actorum sim --runs 100 --nodes 5 --nemesis kill:leader@0.5,loss:0.2
   npx actorum sim --workload lww-kv --mode lww --runs 100
   npx actorum sim --seed 250 --trace run.jsonl && npx actorum inspect run.jsonl
 
+  --actors FILE         run the XState machines of this module as durable actors (docs/test-your-actors.md)
   --seed N              seed of the run (default: random, printed)
   --runs N              simulate N seeds, and stop at the first failure. Later seeds are chosen by what earlier ones
                         have seldom reached

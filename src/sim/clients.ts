@@ -126,6 +126,13 @@ export class Clients {
     );
   }
 
+  /** Records what a client has seen without a request, such as the events of a stream. */
+  observe(operation: Call['operation'], value: Json): void {
+    const process = this.#newProcess();
+    this.record({ process, type: 'invoke', ...operation });
+    this.record({ process, type: 'ok', ...operation, value });
+  }
+
   record(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {
     this.history.push({ index: this.history.length, timeMs: this.#schedule.nowMs, ...event });
   }
@@ -183,6 +190,7 @@ export class Clients {
 
   /** Replaces a large value in a reply by its number. */
   #shrunk(reply: Body): Reply & object {
+    if (this.#options.valueBytes === 0) return reply as Reply & object;
     const { value } = reply;
     const small: Json | undefined = typeof value === 'string' ? Number.parseInt(value, 10) : value;
     return { ...reply, ...(small === undefined ? {} : { value: small }) } as Reply & object;

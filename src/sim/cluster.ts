@@ -1,7 +1,7 @@
 import { invariant } from '../../machines/assert.ts';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Membership } from '../../machines/raft/types.ts';
-import type { StoreOptions } from '../actors/replica.ts';
+import type { NodeOptions, StoreOptions } from '../actors/replica.ts';
 import type { Fate, FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
@@ -23,7 +23,7 @@ export type ClusterWatcher = HostWatcher & {
   onLoss?(host: SimulatedHost): void;
 };
 
-export type ClusterOptions = {
+export type ClusterOptions = Pick<NodeOptions, 'machines'> & {
   readonly options: SimulationOptions;
   readonly schedule: Schedule;
   readonly network: Network;
@@ -131,6 +131,7 @@ export class Cluster {
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries },
       joins,
+      machines: this.#options.machines,
       ...(store === undefined ? {} : { store }),
       syncMs: () => this.#syncMs,
       watcher,

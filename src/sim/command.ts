@@ -9,13 +9,25 @@ import { counted, formatNumber } from '../page/numbers.ts';
 import { explain } from '../play/explain.ts';
 import { explanationLines } from '../play/explanation-text.ts';
 import { openReport, writeReport } from '../report/file.ts';
+import { guessNote, loadScenario } from '../scenario/load.ts';
+import type { Scenario } from '../scenario/scenario.ts';
+import { ActorRun } from './actor-run.ts';
 import { readArguments, SIM_HELP, type SimArguments } from './arguments.ts';
 import { Seeds } from './coverage.ts';
 import { type Ending, inOrder, mostAhead, type Work } from './crew.ts';
 import { checkNames, linkOf, optionsFor } from './given.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import { describeOptions, linesAboutFailure } from './report.ts';
-import { type Outcome, type Reply, type Run, replyTo, runTask, type Task, type Writes } from './task.ts';
+import {
+  ACTOR_RUNS,
+  type Outcome,
+  type Reply,
+  type Run,
+  replyTo,
+  runTask,
+  type Task,
+  type Writes,
+} from './task.ts';
 
 export { SIM_HELP } from './arguments.ts';
 
@@ -24,11 +36,15 @@ const WORKER = '--worker';
 
 export type Hire = Work<Task, Reply>['hire'];
 
-/** Starts a worker process for runs. @param program its script (default: the one of this process) */
-export function hireProcess(program?: string): Hire {
+/**
+ * Starts a worker process for runs.
+ * @param program its script (default: the one of this process)
+ * @param actors the module of `--actors`
+ */
+export function hireProcess(program?: string, actors = ''): Hire {
   return ({ onReady, onFinished, onEnd }) => {
     const onAnswer = (answer: unknown) => onFinished(answer as Reply);
-    const process = startOffspring(['sim', WORKER], { onReady, onAnswer, onEnd }, program);
+    const process = startOffspring(['sim', WORKER, actors], { onReady, onAnswer, onEnd }, program);
     return { give: (task) => process.send(task), dismiss: () => process.kill() };
   };
 }
@@ -41,8 +57,9 @@ const warn = (text: string) => process.stderr.write(`actorum sim: ${text}\n`);
  * @param hire starts a worker process
  * @throws UsageError if the command line is wrong, or no process can be started
  */
-export async function simCommand(args: readonly string[], hire = hireProcess()): Promise<number> {
+export async function simCommand(args: readonly string[], hire?: Hire): Promise<number> {
   if (args[0] === WORKER && isOffspring()) {
+    if (args[1]) await loadActors(args[1]);
     answerParent((task) => replyTo(task as Task));
     return 0;
   }
@@ -51,10 +68,12 @@ export async function simCommand(args: readonly string[], hire = hireProcess()):
     process.stdout.write(SIM_HELP);
     return 0;
   }
+  const { actors } = given.fixed;
+  if (actors !== undefined && (await loadActors(actors)).isGuessed) warn(guessNote(actors));
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
   if (given.runs === 1) return runOne(given, seed);
-  if (given.workers === null) return runMany(given, seed, hire);
+  if (given.workers === null) return runMany(given, seed, hire ?? hireProcess(undefined, actors));
   const { RemoteWorkers } = await import('../workers/command.ts');
   const workers = await RemoteWorkers.open<Task, Reply>(given.workers, warn);
   try {
@@ -62,6 +81,13 @@ export async function simCommand(args: readonly string[], hire = hireProcess()):
   } finally {
     await workers.close();
   }
+}
+
+/** Lets this process perform runs with the machines of a module. */
+async function loadActors(file: string): Promise<Scenario> {
+  const scenario = await loadScenario(file);
+  ACTOR_RUNS.set(file, (...given) => new ActorRun(scenario, ...given));
+  return scenario;
 }
 
 /** Performs a single run in this process, with a trace or a live page if requested. */
@@ -100,6 +126,7 @@ async function runMany(given: SimArguments, seed: number, hire: Hire): Promise<n
   };
   let last: Ending<Reply> | null = null;
   let virtualSeconds = 0;
+  let unseen: Outcome['unseen'];
   /** Acknowledged writes of lww-kv over all runs. */
   const writes = new Map<Mode, Writes>();
   for await (const ending of work.workers === 1 ? inThisProcess(work) : inOrder(work)) {
@@ -110,6 +137,7 @@ async function runMany(given: SimArguments, seed: number, hire: Hire): Promise<n
     for (const line of outcome.lines) print(line);
     seeds.learn(ending.index, outcome.reached);
     virtualSeconds += outcome.virtualSeconds;
+    unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
     if (outcome.writes === null) continue;
     const { mode } = optionsOf(ending.index);
     const { acknowledged = 0, lost = 0 } = writes.get(mode) ?? {};
@@ -124,6 +152,8 @@ async function runMany(given: SimArguments, seed: number, hire: Hire): Promise<n
   if (json) return 0;
   const time = `${formatNumber(virtualSeconds)} virtual seconds`;
   print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
+  if (unseen?.length)
+    print(`But no run has seen ${unseen.join('; ')}. Is an event missing that leads there?`);
   for (const [mode, { acknowledged, lost }] of writes) {
     const share = `${formatNumber(lost)} of ${counted(acknowledged, 'acknowledged write')}`;
     print(`${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);

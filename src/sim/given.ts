@@ -127,6 +127,7 @@ export function checkNames(options: SimulationOptions): void {
 
 /** The part after `#` of the link that replays this run; null if the page cannot replay it. */
 export function linkOf(options: SimulationOptions): string | null {
+  if (options.actors !== undefined) return null;
   return givenOf(options)
     .map(([name, text]) => `${name}=${text}`)
     .join('&');

@@ -39,7 +39,7 @@ export type HostWatcher = {
 };
 
 /** What a simulated machine needs from the simulation. */
-export type Surroundings = Pick<NodeOptions, 'raftGate'> & {
+export type Surroundings = Pick<NodeOptions, 'raftGate' | 'machines'> & {
   readonly schedule: Schedule;
   readonly dice: Dice;
   send(src: string, dest: string, body: Body): void;
@@ -50,8 +50,6 @@ export type Surroundings = Pick<NodeOptions, 'raftGate'> & {
   readonly rywWaitMs: number;
   /** Only for workloads without a log. */
   readonly store?: Omit<StoreOptions, 'life'>;
-  /** The user's machines. */
-  readonly machines?: NodeOptions['machines'];
   /** The current longest duration of a sync. */
   syncMs(): number;
   /** The dice of the drive, and whether its records have checksums and can be damaged. */
@@ -210,11 +208,12 @@ export class SimulatedHost implements FaultyNode {
     const warn = (text: string) => {
       throw new Error(`${this.name} could not read a message of its own cluster: ${text}`);
     };
-    this.#receiver = createReceiver(warn, workload, SOLUTIONS[workload]?.requests);
+    const wallMs = () => this.#wallMs();
+    this.#receiver = createReceiver(warn, workload, SOLUTIONS[workload]?.requests, machines && wallMs);
     this.node = new Node(
       {
         nowMs: () => schedule.nowMs,
-        wallMs: () => this.#wallMs(),
+        wallMs,
         timers: simulatedTimers(schedule, (run) => this.#live(life, run)),
         wire: {
           send: (src, dest, body) => {
@@ -235,7 +234,7 @@ export class SimulatedHost implements FaultyNode {
         open: (_node, _cluster, opened) => opened({ disk, restored, isDurable: true }),
         ...(settings === undefined ? {} : { settings }),
         ...(joins === undefined ? {} : { joins }),
-        ...(machines === undefined ? {} : { machines }),
+        machines,
       },
     );
     const { steps, leaderChanges, failures, notices } = this.node;

@@ -20,6 +20,8 @@ export type SimulationOptions = {
   readonly seed: number;
   /** With ryw-kv, clients have sessions, and can read from any node with a token. */
   readonly workload: Workload;
+  /** A module with the user's machines. Clients then use these in place of keys, on nodes of ryw-kv. */
+  readonly actors?: string;
   readonly nodes: number;
   /** Virtual seconds under faults; recovery and the final reads follow. */
   readonly seconds: number;
@@ -216,7 +218,8 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
   const drawn = drawOptions(seed, workload);
   const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
   const all = {
-    workload: unless(workload, drawOptions(seed).workload),
+    actors: options.actors,
+    workload: options.actors === undefined ? unless(workload, drawOptions(seed).workload) : null,
     mode: unless(mode, drawn.mode),
     seed,
     ...Object.fromEntries(
@@ -235,7 +238,9 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
 
 /** The command that repeats exactly this run. */
 export function replayCommand(options: SimulationOptions): string {
-  const given = givenOf(options).map(([name, text]) => `--${name} ${text}`);
+  const given = givenOf(options).map(
+    ([name, text]) => `--${name} ${text.includes(' ') ? `'${text}'` : text}`,
+  );
   return ['npx actorum sim', ...given, '--verbose'].join(' ');
 }
 

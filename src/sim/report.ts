@@ -8,8 +8,10 @@ import type { RunResult } from './run.ts';
 /** Describes what is simulated, in the first line about a run. */
 export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
-  const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
-  const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : workload;
+  const clients =
+    counted(concurrency, 'client') +
+    (options.actors || !hasKeys(options) ? '' : ` on ${counted(keys, 'key')}`);
+  const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? workload);
   return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} operations/s, ${formatNumber(seconds)} virtual seconds, faults ${spellNemesis(nemesis)}`;
 }
 
@@ -85,7 +87,9 @@ export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): re
     return [...(wanted.tail ? traceTail : []), ...(wanted.result ? [describeResult(run), ...headlines] : [])];
   }
   const details = [describeResult(run), ...judgement.anomalies.map(({ text }) => text)];
-  const tail = wanted.tail ? traceTail : traceTail.slice(-TAIL_LINES);
+  // For the user's machines, the anomaly lists the events that matter.
+  const isTold = options.actors !== undefined && judgement.anomalies.length > 0;
+  const tail = wanted.tail ? traceTail : isTold ? [] : traceTail.slice(-TAIL_LINES);
   return [...tail, ...linesAboutFailure(options, failure, isStock, details)];
 }
 
@@ -107,7 +111,7 @@ export function sourceOf(result: RunResult): RunSource {
   const { seed, seconds, concurrency, opsPerSecond, keys, minDelayMs, maxDelayMs } = options;
   return {
     ran: 'sim',
-    workload: options.workload,
+    workload: options.actors ? 'actors' : options.workload,
     mode: options.workload === 'lww-kv' ? options.mode : null,
     command: replayCommand(options),
     seed,

@@ -1,6 +1,7 @@
 import { InvariantViolation } from '../../machines/assert.ts';
 import { hasLog } from '../../machines/operations.ts';
 import type { CellStep } from '../actors/cell.ts';
+import type { NodeOptions } from '../actors/replica.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { Dice } from '../kit/dice.ts';
 import type { Tallied } from '../kit/tally.ts';
@@ -29,6 +30,9 @@ export type RunResult<Stats extends object = object> = ReturnType<SimulatedRun<S
 export type Period = { readonly untilMs: number; readonly isDone: () => boolean };
 /** A part of a run. It yields each period, so that a page can show the run while it happens. */
 export type Course<Result = void> = Generator<Period, Result, undefined>;
+
+/** The user's machines, and the workload that uses them. */
+export type OwnActors = Pick<NodeOptions, 'machines'> & { readonly workload: Workload };
 
 const NEVER = () => false;
 
@@ -63,9 +67,14 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   #failure: string | null = null;
   readonly #mover: Mover;
 
-  constructor(options: SimulationOptions, observe: (line: string) => void, records: TraceSink | null) {
+  constructor(
+    options: SimulationOptions,
+    observe: (line: string) => void,
+    records: TraceSink | null,
+    actors?: OwnActors,
+  ) {
     this.options = options;
-    this.workload = workloadOf(options);
+    this.workload = actors?.workload ?? workloadOf(options);
     this.#tracer = records === null ? null : new Tracer(records, () => this.schedule.nowMs);
     this.#observe = observe;
     const dice = new Dice(options.seed);
@@ -85,6 +94,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       dice,
       tracer: this.#tracer,
       ...(hasLog(workload) ? {} : { store: options }),
+      machines: actors?.machines,
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
     });
@@ -93,7 +103,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       count: options.concurrency,
       nodes: this.cluster.names,
       keys: options.keys,
-      valueBytes: WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
+      valueBytes: actors === undefined && WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
       onEnd: (ended) => this.onEnd(ended),
     });
     this.#mover = new Mover(this, options.seconds * 1000);

@@ -16,7 +16,7 @@ import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
 import { Invariants, type RaftView } from './invariants.ts';
 import { type SimulationOptions, simulatedNodes } from './options.ts';
-import { type Course, type RunResult, SimulatedRun, until } from './run.ts';
+import { type Course, type OwnActors, type RunResult, SimulatedRun, until } from './run.ts';
 
 /** After the end of all faults, every node must answer every read within this time. */
 const RECOVERY_LIMIT_MS = 10_000;
@@ -55,8 +55,13 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   readonly #invariants: Invariants;
   readonly #availability: Availability;
 
-  constructor(options: SimulationOptions, observe: (line: string) => void, records: TraceSink | null) {
-    super(options, observe, records);
+  constructor(
+    options: SimulationOptions,
+    observe: (line: string) => void,
+    records: TraceSink | null,
+    actors?: OwnActors,
+  ) {
+    super(options, observe, records, actors);
     this.#invariants = new Invariants(membershipOf(simulatedNodes(options)), SOLUTIONS[options.workload]);
     this.#availability = new Availability({
       schedule: this.schedule,
@@ -108,7 +113,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     this.#availability.update();
   }
 
-  onStart(): void {
+  onStart(_host: SimulatedHost): void {
     this.#availability.update();
   }
 

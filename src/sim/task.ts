@@ -24,6 +24,8 @@ export type Outcome = {
   readonly lines: readonly string[];
   /** What the run reached: see `Coverage`. */
   readonly reached: readonly string[];
+  /** With `--actors`: the states and the `sometimes` properties that the run has not reached. */
+  readonly unseen?: readonly string[] | undefined;
   readonly traceHash: string;
   readonly virtualSeconds: number;
   /** Acknowledged writes of lww-kv, and how many of them were lost. */
@@ -50,12 +52,17 @@ export type Watchers = {
 /** A run that was performed in this process. */
 export type Run = { readonly outcome: Outcome; readonly source: () => RunSource };
 
+/** The modules of `--actors` that this process has loaded, each with a function that creates its runs. */
+export const ACTOR_RUNS = new Map<string | undefined, typeof createRun>();
+
 /** A run of any workload that has not begun. @param observe called for each line of `--verbose` */
 export function createRun(
   options: SimulationOptions,
   observe: (line: string) => void = () => {},
   records: TraceSink | null = null,
 ): SimulatedRun<object> {
+  const create = ACTOR_RUNS.get(options.actors);
+  if (create !== undefined) return create(options, observe, records);
   if (hasLog(options.workload)) return new LogRun(options, observe, records);
   return new (options.workload === 'lww-kv' ? StoreRun : SolutionRun)(options, observe, records);
 }
@@ -76,6 +83,7 @@ export function runTask(
       failure,
       lines: [...lines, ...linesAbout(result, wanted, isStock)],
       reached,
+      unseen: judgement.details.unseen as Outcome['unseen'],
       traceHash,
       virtualSeconds: stats.virtualSeconds,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { assign, setup } from 'xstate';
-import { order } from '../../examples/order.ts';
+import { order } from '../../examples/order/order.ts';
 import { DeterminismCheck } from '../../src/actors/determinism.ts';
 import { MachineType } from '../../src/actors/machine-type.ts';
 import { atAnotherTime } from '../../src/host/clock.ts';

@@ -1,7 +1,10 @@
+import { deepStrictEqual } from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
 import { type AnyActorRef, type AnyStateMachine, createActor } from 'xstate';
 import type { ActorState, ActorStep, Refusal } from '../../src/actors/actor-state.ts';
 import { MachineType } from '../../src/actors/machine-type.ts';
+import type { TrailEntry } from '../../src/actors/trail.ts';
+import { standInMs } from '../../src/scenario/scenario.ts';
 import { randomMachine } from '../accelerate/random-machine.ts';
 import { Tape } from '../accelerate/tape.ts';
 import type { Trial } from '../accelerate/trial.ts';
@@ -20,11 +23,11 @@ export class LoneActor {
   /** Whether the actor has taken the latest event. */
   hasTaken = false;
 
-  constructor(machine: AnyStateMachine, nowMs: number, id = 'x') {
+  constructor(machine: AnyStateMachine, nowMs: number, id = 'x', delayMs = (ms: number) => ms) {
     this.nowMs = nowMs;
     const clock = {
       setTimeout: (fire: () => void, ms: number) => {
-        const timer = { dueMs: this.nowMs + ms, fire };
+        const timer = { dueMs: this.nowMs + delayMs(ms), fire };
         this.timers.add(timer);
         return timer;
       },
@@ -162,4 +165,43 @@ function canTake(actor: AnyActorRef, event: object): boolean | null {
   } catch {
     return null;
   }
+}
+
+/**
+ * Gives the events that a cluster has applied to lone actors, and compares the states after each.
+ * @returns the number of steps that were compared
+ */
+export function compareTrailWithLoneActors(
+  machine: AnyStateMachine,
+  trail: readonly TrailEntry[],
+  label: string,
+): number {
+  const actors = new Map<string, LoneActor>();
+  let steps = 0;
+  for (const [index, op, [change]] of trail) {
+    if (change === undefined) continue;
+    const lone = actors.get(op.id) ?? new LoneActor(machine, op.nowMs, op.id, standInMs);
+    actors.set(op.id, lone);
+    if (lone.failure !== null) continue;
+    lone.nowMs = op.nowMs;
+    if (op.type === 'send') lone.actor.send(op.event);
+    else if ('output' in op.what) lone.settle(op.what.promise, 'resolve', op.what.output);
+    else if ('error' in op.what) lone.settle(op.what.promise, 'reject', op.what.error);
+    else {
+      const { dueMs } = op.what;
+      // The lone actor's clock knows its timers only by their times.
+      if ([...lone.timers].filter((one) => one.dueMs === dueMs).length > 1) lone.failure = 'two equal timers';
+      else lone.fire(dueMs);
+    }
+    if (lone.hasLostTimer) lone.failure = 'a lost timer';
+    if (lone.timers.size > 256) lone.failure = 'more timers than a cluster allows';
+    if (lone.failure !== null) continue;
+    const [, state, emitted] = change;
+    deepStrictEqual(
+      [label, index, sightOf({ state, emitted, sent: [], actions: [] })],
+      [label, index, lone.sight()],
+    );
+    steps += 1;
+  }
+  return steps;
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { cancel, fromCallback, fromPromise, sendTo, setup } from 'xstate';
-import { order } from '../../examples/order.ts';
+import { cancel, createMachine, fromCallback, fromPromise, raise, sendTo, setup } from 'xstate';
+import { order } from '../../examples/order/order.ts';
 import type { ActorState, ActorStep, Refusal } from '../../src/actors/actor-state.ts';
 import { MachineType } from '../../src/actors/machine-type.ts';
 
@@ -146,8 +146,16 @@ describe('a type of replicated actors', () => {
       context: { at: new Date(0) },
       on: { GO: { actions: cancel('x') } },
     });
-    expect(new MachineType('dated', withDate).send('d', null, { type: 'GO' }, at(1))).toMatchObject({
-      text: 'dated d fails on GO: the context.at is a Date, which is no JSON: keep its data in plain fields',
+    expect(() => new MachineType('dated', withDate)).toThrow(
+      'in the first state of dated, the context.at is a Date, which is no JSON: keep its data in plain fields',
+    );
+  });
+
+  it('refuses an event that would give an actor too many timers', () => {
+    const actions = Array.from({ length: 300 }, () => raise({ type: 'GO' }, { delay: 5 }));
+    const type = new MachineType('busy', createMachine({ on: { GO: { actions: actions as never } } }));
+    expect(type.send('b', null, { type: 'GO' }, at(1))).toMatchObject({
+      text: 'busy b fails on GO: it has more than 256 timers at once',
     });
   });
 });

@@ -48,7 +48,7 @@ export const FOLDERS: readonly Folder[] = [
   { path: 'src/accelerate/', folders: [], packages: ['xstate'] },
   {
     path: 'src/actors/',
-    folders: ['machines/', 'src/accelerate/', 'src/kit/due-queue.ts'],
+    folders: ['machines/', 'src/accelerate/', 'src/kit/due-queue.ts', 'src/kit/usage.ts'],
     packages: ['rxjs', 'xstate'],
   },
   { path: 'src/maelstrom/', folders: ['machines/'], packages: ['valibot'], runsNoChart: true },
@@ -86,6 +86,17 @@ export const FOLDERS: readonly Folder[] = [
     packages: [],
     runsNoChart: true,
   },
+  // These two run the user's machines with the streams of `serve`, and so do not run in browsers.
+  ...['src/sim/actor-run.ts', 'src/sim/subscribers.ts'].map((path) => ({
+    path,
+    folders: [
+      'machines/',
+      ...['sim', 'actors', 'scenario', 'serve', 'kit', 'page', 'trace', 'workloads'].map(
+        (name) => `src/${name}/`,
+      ),
+    ],
+    packages: ['rxjs'],
+  })),
   {
     path: 'src/sim/',
     folders: [
@@ -122,6 +133,22 @@ export const FOLDERS: readonly Folder[] = [
       'src/verify/',
     ],
     packages: ['preact', 'xstate'],
+  },
+  // The user's machines as a workload, and as a model.
+  {
+    path: 'src/scenario/',
+    folders: [
+      'machines/',
+      'src/actors/',
+      'src/charts/',
+      'src/kit/',
+      'src/page/',
+      'src/verify/',
+      'src/workloads/',
+      'src/host/clock.ts',
+      'src/host/load-module.ts',
+    ],
+    packages: ['xstate', 'node:path'],
   },
   // Simulates seeds on other machines.
   {
@@ -175,6 +202,7 @@ export const FOLDERS: readonly Folder[] = [
       'src/host/clock.ts',
       'src/host/load-module.ts',
       'src/inspect/actors.ts',
+      'src/scenario/',
       'src/kit/usage.ts',
       'src/trace/',
       USAGE,

@@ -124,7 +124,7 @@ describe('actorum check', () => {
     [['gossip', '--seconds', 'ten'], /--seconds is "ten"/],
     [['nothing.ts'], /no file "nothing.ts"/],
     [[join(ROOT, 'examples/lock.ts'), '--nodes', '3'], /--nodes is a limit of a protocol/],
-    [[join(ROOT, 'examples/checkout.ts')], /exports no system/],
+    [[join(ROOT, 'machines/json.ts')], /exports no machine/],
   ])('%j: says what is wrong', async (args, message) => {
     const error = await run(...args).catch((reason: unknown) => reason);
     expect(error).toMatchObject({

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { filter, firstValueFrom } from 'rxjs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { order } from '../../examples/order.ts';
-import { order as machine } from '../../examples/order.ts';
+import type { order } from '../../examples/order/order.ts';
+import { order as machine } from '../../examples/order/order.ts';
 import { type Cluster, type ClusterActor, connect, RequestFailed } from '../../src/client/index.ts';
 import { type EmbeddedNode, startNode } from '../../src/serve/index.ts';
 

@@ -20,7 +20,7 @@ export class MemoryNode implements ServedNode {
   openRequests = 0;
   readonly actors: ServedActors = {
     types: [],
-    faultOf: () => null,
+    faultOf: async () => null,
     look: () => ({ type: 'look_ok', actor: null, takes: [] }),
     get: () => null,
     list: () => [],

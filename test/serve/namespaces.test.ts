@@ -4,7 +4,7 @@ import { Dice } from '../../src/kit/dice.ts';
 import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
 import { hasNats, type NatsServer, startNatsOn } from '../support/nats-server.ts';
 import { HttpLoad, pause } from './http-load.ts';
-import { ServedCluster } from './served-cluster.ts';
+import { leaderOf, ServedCluster } from './served-cluster.ts';
 
 /** Three nodes on three machines with addresses of their own, whose network and processes fail while clients write. */
 
@@ -26,16 +26,6 @@ afterEach(async () => {
   network?.close();
   [cluster, network] = [null, null];
 });
-
-async function leaderOf(urls: readonly string[]): Promise<string> {
-  for (;;) {
-    for (const url of urls) {
-      const answer = await fetch(`${url}/members`, { signal: AbortSignal.timeout(1000) }).catch(() => null);
-      const { leader } = ((await answer?.json()) ?? {}) as { readonly leader?: string | null };
-      if (leader) return leader;
-    }
-  }
-}
 
 type Fault = (leader: string, other: string) => unknown;
 

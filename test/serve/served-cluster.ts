@@ -137,3 +137,14 @@ async function freePorts(count: number): Promise<readonly number[]> {
   await Promise.all(servers.map((server) => once(server.close(), 'close')));
   return ports;
 }
+
+/** Asks the nodes until one of them knows a leader. */
+export async function leaderOf(urls: readonly string[]): Promise<string> {
+  for (;;) {
+    for (const url of urls) {
+      const answer = await fetch(`${url}/members`, { signal: AbortSignal.timeout(1000) }).catch(() => null);
+      const { leader } = ((await answer?.json()) ?? {}) as { readonly leader?: string | null };
+      if (leader) return leader;
+    }
+  }
+}

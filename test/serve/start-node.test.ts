@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { setup } from 'xstate';
-import { order } from '../../examples/order.ts';
+import { order } from '../../examples/order/order.ts';
 import { type EmbeddedNode, startNode } from '../../src/serve/index.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-node-'));

@@ -1,9 +1,10 @@
+import { always, eventually, scenario, sometimes } from 'actorum/check';
 import { assign, emit, fromPromise, setup } from 'xstate';
 
 /**
  * An order with payment and refund. Run it on a cluster:
  *
- *     npx actorum serve --actors examples/order.ts
+ *     npx actorum serve --actors examples/order/order.ts
  *     curl -X POST http://127.0.0.1:7070/actors/order/o-17 -d '{"type": "PAY", "amount": 5}'
  */
 
@@ -34,7 +35,7 @@ export const order = setup({
       pay(self.id, -input.amount),
     ),
   },
-  delays: { timeToPay: 30 * 60 * 1000, timeToReturn: 14 * 24 * 60 * 60 * 1000 },
+  delays: { timeToRetry: 60 * 1000, timeToPay: 30 * 60 * 1000, timeToReturn: 14 * 24 * 60 * 60 * 1000 },
   guards: { isPositive: ({ event }) => event.type === 'PAY' && event.amount > 0 },
 }).createMachine({
   id: 'order',
@@ -80,10 +81,34 @@ export const order = setup({
           target: 'refunded',
           actions: emit(({ context }) => ({ type: 'refunded', amount: context.amount })),
         },
+        onError: 'refundFailed',
       },
     },
+    refundFailed: { after: { timeToRetry: 'refunding' } },
     refunded: { type: 'final' },
     closed: { type: 'final' },
     expired: { type: 'final' },
   },
+});
+
+/** What `actorum check`, `sim` and `test` try, and what must hold. They never call the payment provider. */
+export default scenario({
+  actors: { order },
+  events: { order: [{ type: 'PAY', amount: 5 }, { type: 'SHIP' }, { type: 'CANCEL' }, { type: 'RETURN' }] },
+  results: { charge: [{ output: { receipt: 'r-1' } }, { error: { message: 'declined' } }] },
+  properties: [
+    always('an order is paid at most once', ({ order }) => order.timesEmitted('paid') <= 1),
+    always('a paid order ends only with its goods or a refund', ({ order }) => {
+      if (order.status !== 'done' || !order.was('paid')) return true;
+      return order.was('shipped') || order.timesEmitted('refunded') === 1;
+    }),
+    eventually(
+      'an order is paid or expires',
+      ({ order }) => order.matches('paid') || order.matches('expired'),
+    ),
+    sometimes(
+      'returned goods are refunded',
+      ({ order }) => order.was('shipped') && order.matches('refunded'),
+    ),
+  ],
 });

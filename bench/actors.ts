@@ -1,0 +1,177 @@
+// npm run bench:actors: durable actors beside the built-in registers, and beside an XState actor that writes a file.
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, fdatasyncSync, mkdirSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { createActor } from 'xstate';
+import { monotonicMs } from '../src/host/clock.ts';
+import { numberOption, parseOptions } from '../src/host/command-line.ts';
+import { formatNumber } from '../src/page/numbers.ts';
+import { freePorts } from '../test/support/served-cluster.ts';
+import { counter, NAMES, type Phase, type PhaseResult } from './actors/task.ts';
+import { bundleOf, NODE_FLAGS } from './bundle.ts';
+import { markdown, progress, runScript } from './script.ts';
+import { measureLoad, type Speed, speedOf } from './serve/load.ts';
+
+const HELP = `Usage: npm run bench:actors -- [options]
+
+Measures events for actors and writes of keys on three durable nodes, from clients inside the nodes and over HTTP. Beside
+them runs one XState actor that syncs its snapshot to a file after each event. Then one node is filled with idle orders.
+
+  --seconds S           each measurement, after as much warming up (default 5)
+  --clients N           inside each node (default 256); HTTP has 64 connections in all
+  --idle N              orders, and keys, whose memory is measured (default 1000000)
+  --repetitions N       (default 1)
+  --json                JSON instead of the tables
+  -h, --help            this text
+`;
+
+type Options = Exclude<ReturnType<typeof readOptions>, 'help'>;
+type Row = { readonly what: string } & (Speed | { readonly bytesEach: number; readonly residentMb: number });
+
+function readOptions(argv: readonly string[]) {
+  const given = parseOptions('bench:actors', argv, {
+    seconds: { type: 'string', default: '5' },
+    clients: { type: 'string', default: '256' },
+    idle: { type: 'string', default: '1000000' },
+    repetitions: { type: 'string', default: '1' },
+    json: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
+  });
+  if (given.help) return 'help' as const;
+  const count = (name: 'clients' | 'idle' | 'repetitions', max: number) =>
+    numberOption(`--${name}`, given[name], { min: 1, max, whole: true });
+  const forMs = numberOption('--seconds', given.seconds, { min: 0.1, max: 3600 }) * 1000;
+  return {
+    forMs,
+    clients: count('clients', 5000),
+    idle: count('idle', 5e6),
+    repetitions: count('repetitions', 1000),
+    json: given.json,
+  };
+}
+
+/** Starts nodes, each of which performs every phase. */
+async function startNodes(bundle: string, dir: string, count: number) {
+  const members = (await freePorts(count)).map((port, i) => `n${i}=127.0.0.1:${port}`);
+  const children = members.map((_, i) => {
+    const options = [
+      `--id=n${i}`,
+      `--cluster=${members}`,
+      '--http=127.0.0.1:0',
+      `--data-dir=${mkdtempSync(join(dir, 'n'))}`,
+    ];
+    return fork(bundle, options, { execArgv: [...NODE_FLAGS, '--expose-gc'] }).on('exit', (code) => {
+      if (code !== null) throw new Error(`a node has ended with exit code ${code}`);
+    });
+  });
+  const answers = <T>() => Promise.all(children.map(async (child) => (await once(child, 'message'))[0] as T));
+  return {
+    urls: await answers<string>(),
+    run(phase: Phase) {
+      for (const child of children) child.send(phase);
+      return answers<PhaseResult>();
+    },
+    stop: () => Promise.all(children.map((child) => child.kill('SIGKILL') && once(child, 'exit'))),
+  };
+}
+
+async function measureCluster(bundle: string, dir: string, { forMs, clients }: Options): Promise<Row[]> {
+  const nodes = await startNodes(bundle, dir, 3);
+  const rows: Row[] = [];
+  for (const [what, kind, method, path, body] of [
+    ['actors', 'add', 'POST', '/actors/counter/c-', '{"type":"ADD","amount":1}'],
+    ['registers', 'write', 'PUT', '/kv/k-', '1'],
+  ] as const) {
+    progress(what);
+    await nodes.run({ kind, clients, forMs });
+    const latencies = (await nodes.run({ kind, clients, forMs })).flatMap((result) => result.latencies);
+    rows.push({ what: `${what}, ${3 * clients} clients inside the nodes`, ...speedOf(latencies, forMs) });
+    let number = 0;
+    const next = () => ({ method, path: path + (number++ % NAMES), body });
+    rows.push({
+      what: `${what}, 64 HTTP connections`,
+      ...(await measureLoad(nodes.urls, 64, forMs, forMs, next)),
+    });
+  }
+  await nodes.stop();
+  return rows;
+}
+
+function measureFile(dir: string, forMs: number): Row {
+  const actor = createActor(counter).start();
+  const file = openSync(join(dir, 'counter.jsonl'), 'a');
+  const latencies: number[] = [];
+  for (let beganMs = monotonicMs(), untilMs = beganMs + forMs; beganMs < untilMs; beganMs = monotonicMs()) {
+    actor.send({ type: 'ADD', amount: 1 });
+    writeSync(file, `${JSON.stringify(actor.getPersistedSnapshot())}\n`);
+    fdatasyncSync(file);
+    latencies.push(monotonicMs() - beganMs);
+  }
+  closeSync(file);
+  return { what: 'one XState actor and a file, not replicated', ...speedOf(latencies, forMs) };
+}
+
+/** The memory of one node after each of these phases, by their titles. */
+async function measureMemory(
+  bundle: string,
+  dir: string,
+  count: number,
+  phases: { readonly [what: string]: Phase['kind'] },
+): Promise<Row[]> {
+  const node = await startNodes(bundle, dir, 1);
+  const [empty] = (await node.run({ kind: 'fill', clients: 1, count: 0 })) as [PhaseResult];
+  const rows: Row[] = [];
+  for (const [name, kind] of Object.entries(phases)) {
+    const what = `${formatNumber(count)} ${name}`;
+    progress(what);
+    const [{ heapUsed, rss }] = (await node.run({ kind, clients: 256, count })) as [PhaseResult];
+    rows.push({ what, bytesEach: (heapUsed - empty.heapUsed) / count, residentMb: rss / 1e6 });
+  }
+  await node.stop();
+  return rows;
+}
+
+async function repeat(options: Options): Promise<Row[]> {
+  // On the disk of the project, where the bundle also finds its packages.
+  mkdirSync('store', { recursive: true });
+  const dir = mkdtempSync(resolve('store', 'bench-actors-'));
+  try {
+    const bundle = await bundleOf('actors/node.ts', dir);
+    return [
+      ...(await measureCluster(bundle, dir, options)),
+      measureFile(dir, options.forMs),
+      ...(await measureMemory(bundle, dir, options.idle, {
+        'paid orders': 'pay',
+        'shipped orders, each with a timer': 'ship',
+      })),
+      ...(await measureMemory(bundle, dir, options.idle, { registers: 'fill' })),
+    ];
+  } finally {
+    rmSync(dir, { recursive: true, force: true });
+  }
+}
+
+function tableOf(rows: readonly Row[]): string {
+  const whole = (value: number) => formatNumber(Math.round(value));
+  const speed = markdown(
+    rows.filter((row) => 'perSecond' in row),
+    [
+      ['what', ({ what }) => what],
+      ['per second', ({ perSecond }) => whole(perSecond)],
+      ['p50 ms', ({ p50Ms }) => p50Ms],
+      ['p99 ms', ({ p99Ms }) => p99Ms],
+    ],
+  );
+  const memory = markdown(
+    rows.filter((row) => 'bytesEach' in row),
+    [
+      ['idle', ({ what }) => what],
+      ['heap, bytes each', ({ bytesEach }) => whole(bytesEach)],
+      ['whole process, MB', ({ residentMb }) => whole(residentMb)],
+    ],
+  );
+  return `${speed}\n\n${memory}`;
+}
+
+runScript({ name: 'bench:actors', help: HELP, readOptions, repeat, tableOf, subject: () => 'durable nodes' });

@@ -1,0 +1,59 @@
+// One node of npm run bench:actors, with clients in its own process. The parent sends it phases.
+import { order } from '../../examples/order/order.ts';
+import type { ClientOperation, JsonEvent } from '../../machines/operations.ts';
+import { typesOf } from '../../src/actors/machine-versions.ts';
+import { monotonicMs, sleep } from '../../src/host/clock.ts';
+import { createLogger } from '../../src/host/log.ts';
+import { readServeOptions, type ServeOptions } from '../../src/serve/options.ts';
+import { type Serving, serve } from '../../src/serve/serving.ts';
+import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
+
+const types = typesOf([counter, order].map((machine) => ({ name: machine.id, machine })));
+const options = readServeOptions(process.argv.slice(2), {}) as ServeOptions;
+const { node, url } = (await serve(options, types, createLogger('warn'))) as Serving;
+
+async function perform(op: ClientOperation): Promise<void> {
+  const { outcome } = await node.request(op, 100);
+  if (outcome.type === 'error') throw new Error(outcome.text);
+}
+
+/** As `send` of `actorum/node` does it. */
+async function send(actor: string, id: string, event: JsonEvent): Promise<void> {
+  await node.actors.faultOf(actor, id, event);
+  await perform({ type: 'send', actor, id, event, nowMs: node.wallMs() });
+}
+
+const OPERATIONS: { readonly [kind in Phase['kind']]: (number: number) => Promise<void> } = {
+  write: (number) => perform({ type: 'write', key: `k-${number % NAMES}`, value: number }),
+  add: (number) => send('counter', `c-${number % NAMES}`, { type: 'ADD', amount: 1 }),
+  fill: (number) => perform({ type: 'write', key: `k-${number}`, value: number }),
+  pay: (number) => send('order', `o-${number}`, { type: 'PAY', amount: 5 }),
+  ship: (number) => send('order', `o-${number}`, { type: 'SHIP' }),
+};
+
+async function run({ kind, clients, forMs = 1e9, count = 1e9 }: Phase): Promise<PhaseResult> {
+  const untilMs = monotonicMs() + forMs;
+  const latencies: number[] = [];
+  let number = 0;
+  const work = async () => {
+    for (let beganMs = monotonicMs(); beganMs < untilMs && number < count; beganMs = monotonicMs()) {
+      number += 1;
+      await OPERATIONS[kind](number);
+      if (kind === 'write' || kind === 'add') latencies.push(monotonicMs() - beganMs);
+    }
+  };
+  await Promise.all(Array.from({ length: clients }, work));
+  // Promises and checkpoints come to their end.
+  if (number === count) {
+    await sleep(2000);
+    globalThis.gc?.();
+    await sleep(1000);
+  }
+  const { heapUsed, rss } = process.memoryUsage();
+  return { latencies, heapUsed, rss };
+}
+
+await node.ready();
+process.on('message', (phase: Phase) => void run(phase).then((result) => process.send?.(result)));
+process.on('disconnect', () => process.exit());
+process.send?.(url);

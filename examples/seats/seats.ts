@@ -1,0 +1,94 @@
+import { always, scenario, sometimes } from 'actorum/check';
+import { assign, enqueueActions, sendTo, setup } from 'xstate';
+
+/** Seat reservation without double booking: a booking holds all of its seats, or none. See README.md. */
+
+export const seat = setup({
+  types: {
+    context: {} as { booking: string | null },
+    events: {} as { type: 'TAKE' | 'RELEASE'; booking: string },
+  },
+  actions: {
+    answer: sendTo(
+      ({ system, event }) => system.get(`booking/${event.booking}`),
+      ({ context, event }) => ({ type: context.booking === event.booking ? 'GRANTED' : 'DENIED' }),
+    ),
+  },
+  guards: { isOwner: ({ context, event }) => context.booking === event.booking },
+}).createMachine({
+  id: 'seat',
+  context: { booking: null },
+  initial: 'free',
+  states: {
+    free: {
+      on: {
+        TAKE: { target: 'taken', actions: [assign({ booking: ({ event }) => event.booking }), 'answer'] },
+      },
+    },
+    taken: {
+      on: {
+        TAKE: { actions: 'answer' },
+        RELEASE: { guard: 'isOwner', target: 'free', actions: assign({ booking: null }) },
+      },
+    },
+  },
+});
+
+export const booking = setup({
+  types: {
+    context: {} as { id: string; seats: readonly string[]; granted: number },
+    events: {} as
+      | { type: 'HOLD'; seats: readonly string[] }
+      | { type: 'CONFIRM' | 'CANCEL' | 'GRANTED' | 'DENIED' },
+    input: {} as { id: string },
+  },
+  actions: {
+    tellSeats: enqueueActions(({ context, system, enqueue }, type: 'TAKE' | 'RELEASE') => {
+      const event = { type, booking: context.id };
+      for (const id of context.seats) enqueue.sendTo(system.get(`seat/${id}`), event);
+    }),
+  },
+  guards: { hasAllSeats: ({ context }) => context.granted === context.seats.length },
+  delays: { timeToConfirm: 10 * 60 * 1000 },
+}).createMachine({
+  id: 'booking',
+  context: ({ input }) => ({ id: input.id, seats: [], granted: 0 }),
+  initial: 'empty',
+  states: {
+    empty: {
+      entry: [{ type: 'tellSeats', params: 'RELEASE' }, assign({ seats: [], granted: 0 })],
+      on: { HOLD: { target: 'asking', actions: assign({ seats: ({ event }) => event.seats }) } },
+    },
+    // No client sees this state: the seats answer within the same entry of the log.
+    asking: {
+      entry: { type: 'tellSeats', params: 'TAKE' },
+      always: { guard: 'hasAllSeats', target: 'held' },
+      on: {
+        GRANTED: { actions: assign({ granted: ({ context }) => context.granted + 1 }) },
+        DENIED: 'empty',
+      },
+    },
+    held: { on: { CONFIRM: 'confirmed', CANCEL: 'empty' }, after: { timeToConfirm: 'empty' } },
+    confirmed: { type: 'final' },
+  },
+});
+
+/** Ann and Ben both want the seat in the middle. */
+export default scenario({
+  actors: { ann: booking, ben: booking, left: seat, middle: seat, right: seat },
+  events: ({ left, middle, right }) => ({
+    ann: [{ type: 'HOLD', seats: [left, middle] }, { type: 'CONFIRM' }, { type: 'CANCEL' }],
+    ben: [{ type: 'HOLD', seats: [right, middle] }, { type: 'CONFIRM' }],
+  }),
+  properties: [
+    always('no seat is booked twice', ({ ann, ben }) => ann.matches('empty') || ben.matches('empty')),
+    always(
+      'a booking that fails holds no seat',
+      ({ ben, right }) => ben.matches('empty') === right.matches('free'),
+    ),
+    sometimes(
+      'Ben gets the seat that Ann gave up',
+      ({ ann, ben }) => ann.was('held') && ben.matches('confirmed'),
+    ),
+  ],
+});
