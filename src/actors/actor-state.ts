@@ -84,3 +84,17 @@ function isEmpty(fields: object | undefined): boolean {
   for (const _ in fields) return false;
   return true;
 }
+
+/**
+ * An actor as it is stored: as JSON text. That takes less than half the memory of objects, and no action can modify it.
+ * Earlier data directories have objects.
+ */
+export function storedState(stored: Json): ActorState {
+  return (typeof stored === 'string' ? JSON.parse(stored) : stored) as ActorState;
+}
+
+/** The state value of a stored actor. Most are read without parsing the context. */
+export function storedValue(stored: Json): Json {
+  const simple = typeof stored === 'string' ? /^\{"value":"([^"\\]*)"/.exec(stored) : null;
+  return simple?.[1] ?? storedState(stored).value;
+}

@@ -57,13 +57,19 @@ export class Audit implements ActorType<AuditOperation | DisputeOperation> {
   }
 
   /** Notes the result of an entry. */
-  record({ index, op, type, value, event, changes }: AppliedEvent): void {
+  record({ index, op, type, value, event, changes, texts }: AppliedEvent): void {
     const { host } = this;
     if (host === null) return;
-    const text = JSON.stringify(changes);
-    const digest = hash(0, text);
+    let digest = 0;
+    let text = '';
+    for (const [place, [name, state, emitted]] of changes.entries()) {
+      const [stored, events] = [texts[place] ?? JSON.stringify(state), JSON.stringify(emitted)];
+      // Reading the stored text also lets V8 join its pieces, which saves memory.
+      digest = hash(hash(hash(digest, name), stored), events);
+      text += `${place === 0 ? '' : ','}[${JSON.stringify(name)},${stored},${events}]`;
+    }
     const names = changes.length === 0 ? [`${op.actor}/${op.id}`] : changes.map(([name]) => name);
-    const kept = text.length <= KEPT_LENGTH ? text : null;
+    const kept = text.length <= KEPT_LENGTH ? `[${text}]` : null;
     this.#results[index % KEPT_ENTRIES] = { index, type, value, event, names, digest, changes: kept };
     if (!host.leads()) return;
     const count = this.#unpublished.push([index, digest]);

@@ -1,20 +1,13 @@
 import { type AnyActorLogic, createActor } from 'xstate';
 import type { Json } from '../../machines/json.ts';
-import type { SettleOperation } from '../../machines/operations.ts';
-import { DueQueue } from '../kit/due-queue.ts';
 import type { ActorState, Invoked, PromiseResult } from './actor-state.ts';
+import { ActorTimers, AGAIN_MS, type TimersHost } from './actor-timers.ts';
 import { hash } from './cluster-identity.ts';
 import type { Acted } from './machine-actors.ts';
 import type { MachineType } from './machine-type.ts';
 import { toPlain } from './plain.ts';
-import type { Timers } from './ports.ts';
 
-type DutiesHost = {
-  readonly timers: Timers;
-  /** Milliseconds since 1970 by the clock of this node. */
-  wallMs(): number;
-  /** Puts the end of a timer or a promise into the log, after the present turn. */
-  submit(op: SettleOperation): void;
+type DutiesHost = TimersHost & {
   /** Takes a line for the log of the node. */
   warn(text: string): void;
 };
@@ -22,39 +15,29 @@ type DutiesHost = {
 /** An actor that waits for a timer or a promise. */
 type Waiting = { readonly type: MachineType; readonly id: string; readonly state: ActorState };
 type Running = { stop(): void };
-type Alarm = { readonly name: string; readonly timer: string; readonly dueMs: number };
 
-/** When the log has not taken the end of a timer within this time, the leader reports it again. */
-const AGAIN_MS = 2000;
-/** This node looks at its clock at least so often while an actor waits, in case the clock was corrected. */
-const LONGEST_WAIT_MS = 1000;
 /** The longest time that the stand-in for a promise takes. */
 const STAND_IN_MS = 600;
-/** The queue of timers is rebuilt without the cancelled ones when they are this many, and half of it. */
-const MAX_CANCELLED = 10_000;
 
 /**
  * What the leader does for the actors of the user's machines: it waits for their timers, runs their promises, and reports
- * the end of both to the log. All nodes know who waits for what, so the next leader can continue at once.
+ * the end of both to the log. All nodes know what each actor waits for, so the next leader can continue at once.
  *
  * A promise runs at least once. After a failover it may run again, with the same `self.id`, by which a called service can
  * recognise it. The log takes only the first result.
  */
 export class Duties {
   readonly #host: DutiesHost;
-  readonly #waiting = new Map<string, Waiting>();
-  /** Those of `#waiting` that wait for a promise. */
-  readonly #invoking = new Set<string>();
-  /** The timers of all actors. Some may be cancelled. */
-  readonly #alarms = new DueQueue<Alarm>();
+  readonly #timers: ActorTimers;
+  /** The actors that wait for a promise. */
+  readonly #invoking = new Map<string, Waiting>();
   /** The promises of each actor, by their ids. */
   readonly #running = new Map<string, Map<string, Running>>();
-  /** The number of timers that are not cancelled. */
-  #timerCount = 0;
   #leads = false;
 
   constructor(host: DutiesHost) {
     this.#host = host;
+    this.#timers = new ActorTimers(host);
   }
 
   get leads(): boolean {
@@ -64,8 +47,6 @@ export class Duties {
   /** An entry of the log has changed an actor. */
   follow({ type, id, state, actions }: Acted): void {
     this.#note({ type, id, state });
-    if (this.#alarms.size > 2 * this.#timerCount + MAX_CANCELLED)
-      this.#alarms.retain((alarm) => this.#isSet(alarm));
     if (!this.#leads) return;
     const name = `${type.name}/${id}`;
     for (const { exec, info, params, type: action } of actions) {
@@ -80,20 +61,18 @@ export class Duties {
 
   /** A checkpoint has replaced the state. */
   restore(waiting: Iterable<Waiting>): void {
-    this.#waiting.clear();
     this.#invoking.clear();
-    this.#alarms.clear();
-    this.#timerCount = 0;
+    this.#timers.clear();
     for (const one of waiting) this.#note(one);
-    if (this.#leads) for (const name of this.#invoking) this.#updatePromises(name);
+    if (this.#leads) for (const name of this.#invoking.keys()) this.#updatePromises(name);
   }
 
   changeLeader(leads: boolean): void {
     if (leads === this.#leads) return;
     this.#leads = leads;
+    this.#timers.changeLeader(leads);
     if (leads) {
-      for (const name of this.#invoking) this.#updatePromises(name);
-      this.#setTimer();
+      for (const name of this.#invoking.keys()) this.#updatePromises(name);
       return;
     }
     for (const promises of this.#running.values()) for (const promise of promises.values()) promise.stop();
@@ -103,22 +82,14 @@ export class Duties {
   #note(one: Waiting): void {
     const { timers, invoked } = one.state;
     const name = `${one.type.name}/${one.id}`;
-    const before = this.#waiting.get(name)?.state.timers ?? {};
-    if (timers === undefined && invoked === undefined) this.#waiting.delete(name);
-    else this.#waiting.set(name, one);
+    this.#timers.follow(name, timers);
     if (invoked === undefined) this.#invoking.delete(name);
-    else this.#invoking.add(name);
-    this.#timerCount += Object.keys(timers ?? {}).length - Object.keys(before).length;
-    const firstMs = this.#alarms.firstDueMs ?? Number.POSITIVE_INFINITY;
-    for (const [timer, { dueMs }] of Object.entries(timers ?? {})) {
-      if (before[timer]?.dueMs !== dueMs) this.#alarms.add(dueMs, { name, timer, dueMs });
-    }
-    if ((this.#alarms.firstDueMs ?? firstMs) < firstMs) this.#setTimer();
+    else this.#invoking.set(name, one);
   }
 
   /** Starts the promises that an actor waits for, and stops those that it does not wait for any more. */
   #updatePromises(name: string): void {
-    const waiting = this.#waiting.get(name);
+    const waiting = this.#invoking.get(name);
     const invoked = Object.entries(waiting?.state.invoked ?? {});
     const wanted = new Map(invoked.map(([child, one]) => [`${name}/${child}/${one.since}`, { child, one }]));
     const running = this.#running.get(name) ?? new Map<string, Running>();
@@ -159,35 +130,7 @@ export class Duties {
       },
     };
   }
-
-  #isSet({ name, timer, dueMs }: Alarm): boolean {
-    return this.#waiting.get(name)?.state.timers?.[timer]?.dueMs === dueMs;
-  }
-
-  #setTimer(): void {
-    const { firstDueMs } = this.#alarms;
-    if (firstDueMs === undefined) return this.#host.timers.clear(TIMER);
-    const ms = Math.min(LONGEST_WAIT_MS, Math.max(1, firstDueMs - this.#host.wallMs()));
-    this.#host.timers.set(TIMER, ms, () => this.#ring());
-  }
-
-  /** Reports the timers that are due. Nodes that do not lead keep them, in case that they lead later. */
-  #ring(): void {
-    const nowMs = this.#host.wallMs();
-    while ((this.#alarms.firstDueMs ?? Number.POSITIVE_INFINITY) <= nowMs) {
-      const alarm = this.#alarms.takeFirst() as Alarm;
-      const { name, timer, dueMs } = alarm;
-      if (!this.#isSet(alarm)) continue;
-      this.#alarms.add(nowMs + AGAIN_MS, alarm);
-      if (!this.#leads) continue;
-      const { type, id } = this.#waiting.get(name) as Waiting;
-      this.#host.submit({ type: 'settle', actor: type.name, id, nowMs, what: { timer, dueMs } });
-    }
-    this.#setTimer();
-  }
 }
-
-const TIMER = 'actors';
 
 function startPromise(
   logic: AnyActorLogic,

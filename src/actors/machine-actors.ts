@@ -1,5 +1,4 @@
 import type { Subject } from 'rxjs';
-import type { Json } from '../../machines/json.ts';
 import {
   type ActorView,
   ERROR,
@@ -8,7 +7,15 @@ import {
   type SendOperation,
   type SettleOperation,
 } from '../../machines/operations.ts';
-import type { ActorChange, ActorEvent, ActorState, ActorStep, Moment, Refusal } from './actor-state.ts';
+import {
+  type ActorChange,
+  type ActorEvent,
+  type ActorState,
+  type ActorStep,
+  type Moment,
+  type Refusal,
+  storedState,
+} from './actor-state.ts';
 import type { ActorStore, ActorType } from './actor-type.ts';
 import { type CellStep, emit } from './cell.ts';
 import type { MachineAction } from './detached-machine.ts';
@@ -33,6 +40,8 @@ export type AppliedEvent = Cause & {
   readonly op: SendOperation | SettleOperation;
   /** The actor of the operation comes first. Empty if it did not take the event. */
   readonly changes: readonly ActorChange[];
+  /** The new states as JSON, as far as that was needed already. */
+  readonly texts: readonly string[];
   /** What a machine has thrown, so that the event was refused; null for nothing. */
   readonly failure: string | null;
 };
@@ -47,6 +56,8 @@ type Taken = {
 
 /** How many events one event may cause at other actors. Beyond that, they would probably go on for ever. */
 const MAX_EVENTS = 1000;
+/** A state must fit into one message between nodes, also with escapes. */
+const MAX_STATE_LENGTH = 2_000_000;
 
 /**
  * The actors of the user's machines. Between events an actor is plain data. Events that actors send each other are part
@@ -79,14 +90,20 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
 
   look(op: LookOperation): Extract<Outcome, { type: 'look_ok' }> {
     const type = this.#versions.of(op.actor);
-    const state = type === null ? null : this.#stateOf(type, op.id);
+    const state = type === null ? null : this.#migrated(type, op.id);
     if (type === null || state === null) return { type: 'look_ok', actor: null, takes: [] };
     return { type: 'look_ok', actor: viewOf(state), takes: type.takes(state), written: this.#writtenOf(op) };
   }
 
+  /** The stored state of the actor `type/id`, before any migration; null if it never had an event. */
+  stateOf(name: string): ActorState | null {
+    const stored = this.#store.get(ACTOR + name);
+    return stored === undefined ? null : storedState(stored[1]);
+  }
+
   /** Whether the actor `type/id` has the status `error`. */
   hasFailed(name: string): boolean {
-    return (this.#store.get(ACTOR + name)?.[1] as ActorState | undefined)?.status === 'error';
+    return this.stateOf(name)?.status === 'error';
   }
 
   /** Gives the actor `type/id` the status `error`. It keeps its context, and takes no more events. */
@@ -94,7 +111,7 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     const found = this.#find(name);
     if (found === null) return;
     const { type, id } = found;
-    const step = type.fail(this.#stateOf(type, id), `${type.name} ${id} was stopped: ${reason}`);
+    const step = type.fail(this.#migrated(type, id), `${type.name} ${id} was stopped: ${reason}`);
     this.#keep({ type, id, event: { type: 'xstate.stop' }, step }, index);
   }
 
@@ -106,17 +123,25 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
       return { type: 'error', code: ERROR.temporarilyUnavailable, text };
     }
     const now = { index, nowMs };
-    const before = this.#stateOf(type, id);
+    const before = this.#migrated(type, id);
     const event = eventOf(op, before);
     const value = before?.value ?? null;
     const step = op.type === 'send' ? type.send(id, before, event, now) : settled(type, op, before, now);
     let result = step === null ? [] : 'text' in step ? step : this.#follow({ type, id, event, step }, now);
+    const texts = 'text' in result ? [] : result.map((taken) => JSON.stringify(taken.step.state));
+    if (texts.some(({ length }) => length > MAX_STATE_LENGTH)) {
+      texts.length = 0;
+      result = thrown(
+        { type, id, event },
+        `a state would be longer than ${MAX_STATE_LENGTH} characters as JSON; split the actor into several`,
+      );
+    }
     // The end of a timer or a promise has no sender that could get an error, so its actor fails.
     if (op.type === 'settle' && 'text' in result)
       result = [{ type, id, event, step: type.fail(before, result.text) }];
-    const changes = 'text' in result ? [] : result.map((taken) => this.#keep(taken, index));
+    const changes = 'text' in result ? [] : result.map((taken, i) => this.#keep(taken, index, texts[i]));
     const failure = 'text' in result && result.hasThrown ? result.text : null;
-    this.onApplied?.({ index, op, type, value, event: event.type, changes, failure });
+    this.onApplied?.({ index, op, type, value, event: event.type, changes, texts, failure });
     if (op.type === 'settle') return { type: 'settle_ok' };
     if ('text' in result) {
       const refusal = { value: result.hasThrown ? value : result.value, takes: result.takes };
@@ -133,15 +158,14 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     const queue = [...first.step.sent];
     for (const { to, event } of queue) {
       if (queue.length > MAX_EVENTS) {
-        const text = `${first.type.name} ${first.id} fails on ${first.event.type}: it leads to more than ${MAX_EVENTS} events between actors`;
-        return { text, value: null, takes: [], hasThrown: true };
+        return thrown(first, `it leads to more than ${MAX_EVENTS} events between actors`);
       }
       const receiver = typeof to === 'string' ? this.#find(to) : null;
       // As in XState, an event for an actor that cannot exist is lost.
       if (receiver === null) continue;
       const { type, id } = receiver;
       const before = all.get(to)?.step;
-      const next = type.send(id, before?.state ?? this.#stateOf(type, id), event, now);
+      const next = type.send(id, before?.state ?? this.#migrated(type, id), event, now);
       if ('text' in next && next.hasThrown) return next;
       // As in XState, an actor ignores an event that its state does not take.
       if ('text' in next) continue;
@@ -153,12 +177,16 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     return [...all.values()];
   }
 
-  #keep({ type, id, event, step: { state, emitted, actions } }: Taken, index: number): ActorChange {
+  #keep(
+    { type, id, event, step: { state, emitted, actions } }: Taken,
+    index: number,
+    text = JSON.stringify(state),
+  ): ActorChange {
     const name = `${type.name}/${id}`;
-    this.#store.set(ACTOR + name, [index, state as Json], emitted);
+    this.#store.set(ACTOR + name, [index, text], emitted);
     this.onActed?.({ type, id, state, actions });
     if (this.#steps?.observed) {
-      const chart = { cell: name, chart: `${type.name} actor`, machine: type.machine };
+      const chart = { cell: `${type.name} ${id}`, chart: `${type.name} actor`, machine: type.machine };
       emit(this.#steps, { ...chart, event, before: null, snapshot: state, effects: emitted });
     }
     return [name, state, emitted];
@@ -171,15 +199,24 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     return type && { type, id };
   }
 
-  #stateOf(type: MachineType, id: string): ActorState | null {
-    const state = this.#store.get(`${ACTOR}${type.name}/${id}`)?.[1];
-    return state === undefined ? null : type.adopt(id, state as ActorState);
+  #migrated(type: MachineType, id: string): ActorState | null {
+    const state = this.stateOf(`${type.name}/${id}`);
+    return state && type.adopt(id, state);
   }
 
   /** The index of an actor's latest event; 0 without one. */
   #writtenOf({ actor, id }: LookOperation | SendOperation): number {
     return this.#store.get(`${ACTOR}${actor}/${id}`)?.[0] ?? 0;
   }
+}
+
+function thrown({ type, id, event }: Omit<Taken, 'step'>, reason: string): Refusal {
+  return {
+    text: `${type.name} ${id} fails on ${event.type}: ${reason}`,
+    value: null,
+    takes: [],
+    hasThrown: true,
+  };
 }
 
 /** The type and the id in the name `type/id`. An id may contain slashes. */

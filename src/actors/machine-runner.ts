@@ -37,7 +37,8 @@ export function runMachines(
     if (queue.push(op) === 1) timers.set('submit', 0, flush);
   };
   const warning = (kind: Notice['kind']) => (text: string) => emit(streams.notices, { kind, text });
-  const duties = new Duties({ timers, wallMs, submit, warn: warning('failed action') });
+  const stateOf = (name: string) => registers.actors.stateOf(name);
+  const duties = new Duties({ timers, wallMs, submit, stateOf, warn: warning('failed action') });
   const declare = () => {
     const op = registers.versions.declarationOf(id);
     if (op === null) return;

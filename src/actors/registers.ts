@@ -14,7 +14,7 @@ import { membersReply } from '../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Checkpoint, Membership, StateItem } from '../../machines/raft/types.ts';
 import type { Result } from '../../machines/requests/events.ts';
-import type { ActorState } from './actor-state.ts';
+import { type ActorState, storedState } from './actor-state.ts';
 import type { ActorStore, ActorType, Stored } from './actor-type.ts';
 import { Audit } from './audit.ts';
 import type { CellStep } from './cell.ts';
@@ -235,7 +235,8 @@ export class Registers {
   }> {
     for (const [name, [, value]] of this.#stored) {
       if (!name.startsWith(ACTOR)) continue;
-      const state = value as unknown as ActorState;
+      if (typeof value === 'string' && !/"(?:timers|invoked)":/.test(value)) continue;
+      const state = storedState(value);
       if (state.timers === undefined && state.invoked === undefined) continue;
       const [actor, id] = partsOf(name.slice(ACTOR.length));
       const type = this.versions.find(actor);

@@ -9,7 +9,7 @@ const LAST = 2 ** 50;
  * heap.
  */
 export class DueQueue<T> {
-  #heap: Due<T>[] = [];
+  readonly #heap: Due<T>[] = [];
   #sequence = 0;
 
   get size(): number {
@@ -64,10 +64,9 @@ export class DueQueue<T> {
     return first.item;
   }
 
-  /** Removes all items but these. */
-  retain(isKept: (item: T) => boolean): void {
-    // A sorted list is a heap.
-    this.#heap = this.#heap.filter(({ item }) => isKept(item)).sort((a, b) => (isBefore(a, b) ? -1 : 1));
+  /** Removes all items but these. Items with the same due time may change their order. */
+  retain(isKept: (item: T, dueMs: number) => boolean): void {
+    for (const due of this.#heap.splice(0)) if (isKept(due.item, due.dueMs)) this.add(due.dueMs, due.item);
   }
 
   clear(): void {

@@ -1,5 +1,4 @@
 import type { AnyStateNode } from 'xstate';
-import type { Json } from '../../machines/json.ts';
 import type { SendOperation, SettleOperation } from '../../machines/operations.ts';
 import type { ActorChange, ActorState } from '../actors/actor-state.ts';
 import { type AtAnotherTime, differenceOf, notDeterministic } from '../actors/determinism.ts';
@@ -42,8 +41,7 @@ export function applied(
     {
       get(name) {
         const state = world[name.slice(ACTOR.length)]?.state;
-        // A copy, because an action may modify the context in place.
-        return state && [0, copyOf(state as Json)];
+        return state && [0, JSON.stringify(state)];
       },
       set() {},
     },

@@ -1,7 +1,7 @@
 import { filter, map, type Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOutcome, JsonEvent } from '../../machines/operations.ts';
-import type { ActorState } from '../actors/actor-state.ts';
+import { storedState, storedValue } from '../actors/actor-state.ts';
 import { DeterminismCheck } from '../actors/determinism.ts';
 import { ACTOR, viewOf } from '../actors/machine-actors.ts';
 import type { RegisterChange, Registers } from '../actors/registers.ts';
@@ -36,8 +36,7 @@ export class NodeActors implements ServedActors {
     for (let ms = 0; ms < DECLARED_MS && this.#registers.versions.find(name) === null; ms += POLL_MS)
       await pause(POLL_MS);
     const type = this.#registers.versions.of(name);
-    const [, state = null] = this.#registers.entries().get(`${ACTOR}${name}/${id}`) ?? [];
-    const before = state as unknown as ActorState | null;
+    const before = this.#registers.actors.stateOf(`${name}/${id}`);
     return type && this.#check.faultOf(type, id, before && type.adopt(id, before), event);
   }
 
@@ -58,9 +57,9 @@ export class NodeActors implements ServedActors {
       index = new KeyIndex(this.#registers.entries(), idOf);
       this.#indexes.set(type, index);
     }
-    const isWanted = (item: StoredItem) => state === null || isIn(stateOf(item).value, state);
+    const isWanted = (item: StoredItem) => state === null || isIn(storedValue(item.value), state);
     return index.page('', after, limit, isWanted).map((item) => {
-      const { value, status } = stateOf(item);
+      const { value, status } = storedState(item.value);
       return { id: item.key, value, status, index: item.index };
     });
   }
@@ -72,13 +71,9 @@ export class NodeActors implements ServedActors {
   }
 }
 
-function stateOf({ value }: StoredItem): ActorState {
-  return value as unknown as ActorState;
-}
-
 /** A change as a client sees it: the actor after the event, and what it has emitted. */
 function changeOf({ name, index, stored, emitted = [] }: RegisterChange): Change {
-  const view = stored === undefined ? {} : viewOf(stored[1] as unknown as ActorState);
+  const view = stored === undefined ? {} : viewOf(storedState(stored[1]));
   return { key: name.slice(ACTOR.length), index, value: { index, ...view, emitted } as unknown as Json };
 }
 

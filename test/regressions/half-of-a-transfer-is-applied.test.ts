@@ -5,6 +5,7 @@ import { MachineCluster } from '../actors/machine-cluster.ts';
 /** When the receiver of an event from another actor threw an error, the sender changed alone, and no error was reported. */
 it.each([
   ['CREDIT', 'thing b fails on CREDIT'],
+  ['GROW', 'longer than 2000000 characters'],
   ['DEBIT', 'more than 1000 events'],
 ])('an event is refused as a whole if %s fails at its receiver', async (next, text) => {
   const machine = createMachine({
@@ -13,6 +14,7 @@ it.each([
       DEBIT: {
         actions: [assign({ balance: 0 }), sendTo(({ system }) => system.get('thing/b'), { type: next })],
       },
+      GROW: { actions: assign({ balance: () => 'x'.repeat(3e6) as never }) },
       CREDIT: { actions: assign({ balance: ({ event }) => event.money.amount }) },
     },
   });

@@ -65,7 +65,7 @@ it('a trace has the chart of the machine, and the steps of its actors', () => {
   );
   const trace = readFileSync(join(cwd, 'run.jsonl'), 'utf8');
   expect(trace).toMatch(/"kind":"chart".*"chart":"order actor".*refunding/);
-  expect(trace).toMatch(/"actor":"order\/order-\d+","chart":"order actor".*"state":"paid"/);
+  expect(trace).toMatch(/"actor":"order order-\d+","chart":"order actor".*"state":"paid"/);
 });
 
 it.each([

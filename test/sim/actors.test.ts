@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { assign, fromPromise, setup } from 'xstate';
 import type { SendOperation, SettleOperation } from '../../machines/operations.ts';
 import type { Entry } from '../../machines/raft/events.ts';
-import type { ActorState } from '../../src/actors/actor-state.ts';
+import { storedState } from '../../src/actors/actor-state.ts';
 import { listen } from '../../src/actors/cell.ts';
 import { ACTOR } from '../../src/actors/machine-actors.ts';
 import { MachineType } from '../../src/actors/machine-type.ts';
@@ -148,7 +148,7 @@ async function simulate(seed: number) {
   await run(10_000);
   const states = hosts.map(({ node }) => {
     const entries = [...(node?.raftReplica?.registers.entries() ?? [])];
-    return Object.fromEntries(entries.map(([name, [, state]]) => [name, state as unknown as ActorState]));
+    return Object.fromEntries(entries.map(([name, [, state]]) => [name, storedState(state)]));
   });
   return { states, log };
 }
