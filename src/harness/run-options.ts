@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import type { Injection } from '../faults/grammar.ts';
+import { FAULTS } from '../faults/index.ts';
 import type { Mix, Settings, Workload } from '../workloads/workload.ts';
+import { timeoutMsFor } from './clients.ts';
 import type { ClusterOptions } from './cluster.ts';
 import type { Latency } from './network.ts';
 
@@ -34,6 +36,14 @@ export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeout
   /** After the last fault, every node must answer within this time. */
   readonly recoveryTimeoutMs: number;
 };
+
+/** How long clients wait for a reply. If nodes are killed, a long wait would leave restarted nodes without requests. */
+export function timeoutMsOf({ workload, latency, nemesis }: RunOptions): number {
+  const kills = FAULTS.some(
+    ({ name, stops }) => stops === 'down' && nemesis.some(({ fault }) => fault === name),
+  );
+  return (kills ? undefined : workload.timeoutMs) ?? timeoutMsFor(latency.meanMs);
+}
 
 /** The arguments that a run adds to those of its program. @param dataDir the parent of the nodes' directories */
 export function argsOf(node: string, options: RunOptions, dataDir: string | null): string[] {

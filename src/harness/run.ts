@@ -8,7 +8,7 @@ import { counted } from '../page/numbers.ts';
 import type { RunSource } from '../report/source.ts';
 import type { Circumstances } from '../verify/index.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
-import { Client, ClientRunner, timeoutMsFor } from './clients.ts';
+import { Client, ClientRunner } from './clients.ts';
 import { Cluster, StartError } from './cluster.ts';
 import { openDoor } from './door.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
@@ -18,7 +18,7 @@ import { Network } from './network.ts';
 import { Pace } from './pace.ts';
 import { Recorder } from './recorder.ts';
 import { awaitAgreement, awaitAnswers, type RecoveryOptions } from './recovery.ts';
-import { argsOf, type RunOptions } from './run-options.ts';
+import { argsOf, type RunOptions, timeoutMsOf } from './run-options.ts';
 import { RunTrace, type TraceHost } from './run-trace.ts';
 import { sleep } from './sleep.ts';
 
@@ -80,7 +80,7 @@ export class Run {
     this.#host = host;
     this.#startMs = nowMs();
     this.#dice = new Dice(options.seed);
-    this.#timeoutMs = options.workload.timeoutMs ?? timeoutMsFor(options.latency.meanMs);
+    this.#timeoutMs = timeoutMsOf(options);
     interrupted.addEventListener('abort', () => this.#abandon.abort());
     // Every wait in the run listens to this signal.
     setMaxListeners(0, this.#abandoned);

@@ -50,6 +50,7 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
     ['ids.mjs omits-zero', 'valid'],
     ['ids.mjs omits-zero', 'availability', '--availability total'],
     ['ids.mjs count', 'duplicate-id'],
+    ['ids.mjs name-and-count', 'duplicate-id', `${KILL} --concurrency 30n`],
     ['ids.py lww-kv', 'duplicate-id'],
     ['ids.mjs refuses', 'no-success'],
   ],
