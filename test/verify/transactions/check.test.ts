@@ -129,8 +129,8 @@ describe('the cycle', () => {
   });
 
   it('leaves out the transactions that only lie between two others in time', () => {
-    const [{ operations = [] } = {}] = check('x+1 | a+1 | b+1 | c+1 | x?', STRICT).problems;
-    expect(operations.map(({ process }) => process)).toEqual([0, 4]);
+    const [{ operations = [] } = {}] = check('x+1 | a+1 | b+1 | c+1 | x?[1] | x?', STRICT).problems;
+    expect(operations.map(({ process }) => process)).toEqual([0, 5]);
   });
 
   it('passes no transaction twice', () => {
