@@ -8,7 +8,7 @@ import { tint } from './words.ts';
 const LANE = 13;
 /** The space below for the times, and on the left for the names of nodes or of actors, in pixels. */
 const SCALE = 16;
-const LABEL = { node: 46, actor: 102 } as const;
+const LABEL = { node: 34, longName: 50, actor: 102 } as const;
 /** The most actors in the overview, and the most letters of their names. */
 const MOST = 12;
 
@@ -22,7 +22,11 @@ export function Timeline(props: Props) {
   const { picture, startMs, isOfActors } = recording;
   const endMs = Math.max(recording.endMs, startMs + 1);
   const nodes = picture.nodesIn(player.ms - spanOf(props), player.ms, MOST);
-  const label = isOfActors ? LABEL.actor : LABEL.node;
+  const label = isOfActors
+    ? LABEL.actor
+    : picture.nodes.some(({ length }) => length > 4)
+      ? LABEL.longName
+      : LABEL.node;
   const height = Math.max(1, nodes.length) * LANE + 3;
   const width = Math.max(1, size.width - label);
   const xOf = (t: number) => label + (Math.max(0, t - startMs) / (endMs - startMs)) * width;
