@@ -72,7 +72,7 @@ export function Diagram(props: Props) {
     >
       <svg width={width} height={height} aria-label="the messages over time">
         <g transform={`translate(0 ${HEAD - yOf(fromMs)})`}>
-          <Bands scene={scene} x={gutter} width={width - gutter} />
+          <Bands scene={scene} x={gutter} width={Math.max(0, width - gutter)} />
           {timesIn(recording, scene, placed, height).map(([t, text]) => (
             <g key={t} class="tick" transform={`translate(0 ${yOf(t)})`}>
               <path d={`M${gutter} 0H${width}`} />
