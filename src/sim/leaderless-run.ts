@@ -67,6 +67,12 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
 
 /** A run of a leaderless solution. The judge of its workload checks the answers. */
 export class SolutionRun extends LeaderlessRun<object> {
+  /** The judge of echo requires an answer to every request, so its clients wait for `init`, as in Maelstrom. */
+  protected override *beforeClients(): Course {
+    if (this.options.workload !== 'echo') return;
+    yield until(this.options.seconds * 1000, () => this.survivors.every(({ node }) => node !== null));
+  }
+
   protected override *recover(): Course {
     yield* this.converge();
     yield* this.readEverything();

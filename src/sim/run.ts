@@ -144,8 +144,9 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   *#wholeCourse(): Course {
     const { seconds, concurrency, opsPerSecond, moves = [] } = this.options;
     this.cluster.start();
-    this.clients.run(opsPerSecond / concurrency, seconds * 1000);
     for (const move of moves) this.add(move);
+    yield* this.beforeClients();
+    this.clients.run(opsPerSecond / concurrency, seconds * 1000);
     yield until(seconds * 1000);
     this.cluster.heal();
     yield* this.recover();
@@ -156,6 +157,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.schedule.last(move.atMs, () => this.#mover.make(move));
   }
 
+  /** What the clients wait for. By default, they also meet nodes that are still starting. */
+  protected *beforeClients(): Course {}
   /** Checks that the cluster recovers after the end of all faults. */
   protected abstract recover(): Course;
   /** Additional statistics of this kind of cluster. */
