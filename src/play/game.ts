@@ -16,6 +16,8 @@ const EVENTS_AT_OPENING = 200_000;
 const FORESEEN_SECONDS = 60;
 /** A step that finds no event ends after this time. */
 const LONGEST_STEP_MS = 1000;
+/** How much longer `prolong` makes a run. */
+const MORE_SECONDS = 300;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** The place of the reader in a story. After the last scene comes the question. */
@@ -129,6 +131,13 @@ export class Game {
     const { options, nowMs } = this.session;
     const moves = (options.moves ?? []).filter(({ atMs }) => atMs <= nowMs);
     this.open({ ...options, moves, seconds: Math.ceil(nowMs / 100 + 0.01) / 10 }, NEVER);
+  }
+
+  /** Undoes the end of load and faults, and plays on from there. */
+  prolong(): void {
+    const { options } = this.session;
+    this.open({ ...options, seconds: Math.ceil(options.seconds) + MORE_SECONDS }, options.seconds * 1000);
+    this.isPlaying = true;
   }
 
   /** Shows another run, paused at this time. */

@@ -30,10 +30,12 @@ export function readLink(text: string): Link {
   const unknown = Object.keys(given).find((name) => !allowed.includes(name));
   if (unknown !== undefined)
     throw new UsageError(`there is no option "${unknown}"`, `a link takes ${inWords(allowed)}`);
+  // Only stores of keys take the plain writes of a move.
+  const load = (given.workload ?? 'lin-kv').endsWith('-kv') ? 'moves=700:writer:500' : 'ops=4';
   const explains = given.explain === '1';
   const atMs = given.t === undefined ? null : numberOption('t', given.t, { min: 0, max: 1e9 });
   return {
-    options: given.seed === undefined ? playground(`moves=700:writer:500&${text}`) : optionsOf(given),
+    options: given.seed === undefined ? playground(`${load}&${text}`) : optionsOf(given),
     atMs: given.run === '1' || explains ? Number.POSITIVE_INFINITY : atMs,
     explains,
     story: given.story ?? null,

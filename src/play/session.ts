@@ -25,8 +25,8 @@ export type Note = {
 export type Seen = {
   /** When each running timer was set, and when it expires. */
   readonly timers: Map<string, { readonly setMs: number; readonly dueMs: number }>;
-  /** The latest step that changed the state. */
-  change: CellStep;
+  /** The latest step that changed the state, and its reason. */
+  change: CellStep & { readonly note?: Note };
   /** The latest transition, routine included. */
   latest: (() => Note) | null;
   /** Its last commit index, which pictures still show while the node is down. */
@@ -152,7 +152,7 @@ export class Session {
       seen.latest = () => ({ atMs, text: text(), kind: 'step', node, rule });
       if (isRoutine) continue;
       this.notes.push(seen.latest());
-      if (stateOf(step.before) !== stateOf(step.snapshot)) seen.change = step;
+      if (stateOf(step.before) !== stateOf(step.snapshot)) seen.change = { ...step, note: seen.latest() };
       this.#noteLeader();
     }
   }

@@ -56,6 +56,16 @@ it('going back keeps the future, until a move replaces it', () => {
   expect(game.session.hosts.filter(({ isDown }) => isDown).map(({ name }) => name)).toEqual(['n2']);
 });
 
+it('judges a session at any moment, and plays on from there', () => {
+  const game = new Game(readLink('moves=700:write:n1,800:kill:n2&t=1000'));
+  game.finish();
+  while (game.soughtMs !== null) game.tick(16);
+  expect(game.session.result?.judgement.valid).toBe(true);
+  game.prolong();
+  expect(game.takesMoves).toBe(true);
+  expect(game.session.hosts[1]?.isDown).toBe(true);
+});
+
 it('a lost request is never written', () => {
   const outcome = (loses: boolean) => {
     const session = new Session(readLink('moves=700:write:n1').options, 710);

@@ -136,6 +136,18 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('.guide', 'Try to break it');
   });
 
+  it('shows the answer to a reader on a phone, who has scrolled away from the question', async () => {
+    await open('#story=vote', { hasTouch: true, viewport: { width: 360, height: 480 } });
+    await page.getByLabel('speed').selectOption('1');
+    while (await button('Next').isVisible()) await button('Next').tap();
+    await page.locator('[data-member=n2] .name').tap();
+    await button('Kill').tap();
+    await button('Restart').tap();
+    await says('.answer', 'n2 has voted twice');
+    await says('.headline', 'n1 and n3 both lead term 1');
+    await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
+  });
+
   it.each([
     ['mouse', false, 1900],
     ['touch', true, 360],

@@ -35,10 +35,10 @@ function opaqueNodesOf({ nodes }: World): string | null {
 
 function leadershipOf(standings: readonly Standing[]): string {
   const withRole = (wanted: Standing['role']) => standings.filter(({ role }) => role === wanted);
-  const [leader] = withRole('leader');
+  const [leader, rival] = withRole('leader');
   const [old] = withRole('old-leader');
   if (leader !== undefined) {
-    if (old?.term === leader.term) return `${leader.name} and ${old.name} both lead term ${leader.term}`;
+    if (rival !== undefined) return `${leader.name} and ${rival.name} both lead term ${leader.term}`;
     const leads = `${leader.name} leads term ${leader.term}`;
     return old === undefined ? leads : `${leads}, and ${old.name} does not know it yet`;
   }

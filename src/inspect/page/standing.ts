@@ -34,7 +34,7 @@ export function standingsOf(world: World, nodes: readonly string[]): Standing[] 
     if (SERVICE_NAMES.includes(name))
       return { name, role: 'other', text: 'service', term: null, isCutOff: false };
     const node = world.nodes.get(name);
-    const role = roleOf(node, name === leader);
+    const role = roleOf(node, termOf(node) === termOf(world.nodes.get(leader ?? name)));
     const single = node?.actors.get('');
     const state = single === undefined ? '' : stateText(single.chart, single.state);
     const text = state || (role === 'other' ? 'running' : role.replace('-', ' '));

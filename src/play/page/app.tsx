@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { Throttled, useMoves } from '../../inspect/page/frames.tsx';
+import { useMoves } from '../../inspect/page/frames.tsx';
 import { headlineOf } from '../../inspect/page/headline.ts';
 import { useKeys } from '../../inspect/page/transport.tsx';
 import { BUGS } from '../../sim/bugs.ts';
@@ -50,14 +50,7 @@ export function App({ game }: { readonly game: Game }) {
         </button>
       </header>
       <Stage {...props} />
-      <aside>
-        <Throttled player={game} class="guide">
-          {() => <Guide {...props} />}
-        </Throttled>
-        <Throttled player={game} class="details">
-          {() => <Details {...props} />}
-        </Throttled>
-      </aside>
+      <Side {...props} />
       {view.dialog === null ? null : <Dialog {...props} />}
     </div>
   );
@@ -90,6 +83,23 @@ function Stage(props: Props) {
       <Actions {...props} />
       <Player {...props} />
     </main>
+  );
+}
+
+const SIDE_INTERVAL_MS = 200;
+
+/** It is updated also while it is out of sight, because a screen reader may read it. */
+function Side(props: Props) {
+  useMoves(props.game, SIDE_INTERVAL_MS);
+  return (
+    <aside>
+      <div class="guide">
+        <Guide {...props} />
+      </div>
+      <div class="details">
+        <Details {...props} />
+      </div>
+    </aside>
   );
 }
 

@@ -1,3 +1,4 @@
+import { useEffect, useRef } from 'preact/hooks';
 import { describeOptions } from '../../sim/report.ts';
 import type { Reading } from '../game.ts';
 import { STORIES } from '../stories/index.ts';
@@ -14,8 +15,8 @@ export function Guide(props: Props) {
       <h2>{isPlayground ? 'Try to break it' : `A replay of seed ${options.seed}`}</h2>
       {isPlayground ? (
         <p>
-          These computers must agree on what the client in the middle writes. They run the real code of
-          Actorum, in slow motion.
+          These computers must agree on what the client in the middle writes. They elect a leader, which
+          copies each write to the others. This is Raft, with Actorum's real code.
         </p>
       ) : (
         <p class="quiet">
@@ -45,11 +46,9 @@ export function Guide(props: Props) {
           <a class="main" href={`#story=${STORIES[0]?.id}`}>
             Start the tour
           </a>
-          {game.takesMoves ? (
-            <button type="button" onClick={() => game.finish()}>
-              Did I break it?
-            </button>
-          ) : null}
+          <button type="button" onClick={() => (game.takesMoves ? game.finish() : game.prolong())}>
+            {game.takesMoves ? 'Did I break it?' : 'Play on'}
+          </button>
           <a href="#seed=129&bug=blind-vote&explain=1">See a bug explained</a>
         </div>
       ) : null}
@@ -62,6 +61,11 @@ function Scene({ game, setView, reading }: Props & { readonly reading: Reading }
   const { question } = story;
   const scene = story.scenes[place];
   const following = STORIES[STORIES.indexOf(story) + 1];
+  const card = useRef<HTMLElement>(null);
+  // On a phone, the reader has scrolled to the buttons.
+  useEffect(() => {
+    if (isSolved) card.current?.scrollIntoView({ block: 'nearest' });
+  }, [isSolved]);
   const go = (to: number, ...moves: readonly string[]) => {
     game.read(story, to);
     game.play(...moves);
@@ -72,7 +76,7 @@ function Scene({ game, setView, reading }: Props & { readonly reading: Reading }
     return at < place || isSolved ? 1 : at > place ? 0 : (game.session.nowMs - fromMs) / (toMs - fromMs);
   };
   return (
-    <section class="card scene">
+    <section class="card scene" ref={card}>
       <h2>{story.title}</h2>
       <div class="parts" role="img" aria-label={`part ${place + 1} of ${clips.length}`}>
         {clips.map((_, at) => (

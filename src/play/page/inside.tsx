@@ -25,8 +25,16 @@ export function Inside(props: Props & { readonly host: SimulatedHost }) {
       <section class="card inside">
         <h3>Inside {host.name}</h3>
         <p class="facts">{[...votesOf(host), ...timersOf(host, seen, session.nowMs)].join(' ')}</p>
-        {seen?.latest ? <Notes {...props} notes={[seen.latest()]} /> : null}
+        {seen?.change.note ? (
+          <Notes {...props} notes={[seen.change.note]} marked={[seen.change.note]} />
+        ) : null}
         {seen === undefined ? null : <Overview seen={seen} state={host.raft?.value as StateValue} />}
+        {seen?.latest ? (
+          <>
+            <h3>Its latest step</h3>
+            <Notes {...props} notes={[seen.latest()]} />
+          </>
+        ) : null}
       </section>
       <Logs {...props} hosts={[host]} />
     </>
@@ -47,13 +55,13 @@ function votesOf({ name, raft, witness, isRunning }: SimulatedHost): string[] {
   }
   const { term, votedFor, votes } = raft.context;
   const isDurable = durable.term === term && durable.votedFor === votedFor;
-  const supporters = Object.keys(votes)
-    .filter((node) => votes[node])
-    .map(nameOf);
+  const supporters = Object.keys(votes).filter((node) => votes[node] && node !== name);
   return [
     `In term ${term} it has ${votedFor === null ? 'not voted' : `voted for ${nameOf(votedFor)}`}.`,
     ...(isDurable ? [] : ['That is not on its disk.']),
-    ...(raft.matches('candidate') ? [`It has the support of ${inWords(supporters, 'and')}.`] : []),
+    ...(raft.matches('candidate')
+      ? [`So far it has a yes from ${inWords(supporters, 'and') || 'no other node'}.`]
+      : []),
   ];
 }
 

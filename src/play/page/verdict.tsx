@@ -13,12 +13,21 @@ export function Verdict(props: Props) {
   if (result === null) return null;
   const { failure, judgement, traceHash } = result;
   const headlines = judgement.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
+  // Last-writer-wins may lose writes without breaking a promise.
+  const isFine = judgement.headlines.every(({ kind }) => kind === 'good');
+  const [look, title] =
+    failure !== null
+      ? ['bad', 'This run breaks a promise']
+      : isFine
+        ? ['good', 'The cluster keeps its promises']
+        : ['', 'How this run ends'];
   return (
     <section class="card verdict">
-      <h2 class={failure === null ? 'good' : 'bad'}>
-        {failure === null ? 'The cluster keeps its promises' : 'This run breaks a promise'}
-      </h2>
+      <h2 class={look}>{title}</h2>
       <p>{failure === null ? headlines.join(' ') : `${propertyOf(failure)}.`}</p>
+      {look === 'good' && result.options.workload === 'lin-kv' ? (
+        <p class="quiet">This means that clients got only answers that a single computer could have given.</p>
+      ) : null}
       <details class="quiet">
         <summary>Evidence</summary>
         <pre>

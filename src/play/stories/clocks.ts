@@ -60,6 +60,7 @@ export const clocks: Story = {
     text: 'Back to stamps, with all clocks right. Can a slow clock lose a write, too?',
     hint: 'Select n2, set its clock back, and write there.',
     back: 0,
+    waitsFor: 'write',
     isSolved: hasLostLatest,
     solution: ['clock:n2:-5000', 'write:n2'],
     answer:
