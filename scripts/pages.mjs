@@ -70,6 +70,8 @@ async function bundleOf(build, entry, define, hasLicences = false) {
     target: 'es2022',
     format: 'esm',
     minify: true,
+    // Embedded files stay on one line.
+    supported: { 'template-literal': false },
     legalComments: 'none',
     logLevel: 'warning',
     jsx: 'automatic',
