@@ -99,6 +99,9 @@ export type TrailOperation = {
   readonly nowMs: number;
 };
 
+/** Every node takes a checkpoint, and truncates its log through this entry. */
+export type CompactOperation = { readonly type: 'compact' };
+
 /** Reads the state of an actor. */
 export type LookOperation = { readonly type: 'look'; readonly actor: string; readonly id: string };
 
@@ -124,6 +127,7 @@ export type LoggedOperation =
   | SendOperation
   | SettleOperation
   | DeclareOperation
+  | CompactOperation
   | AuditOperation
   | DisputeOperation
   | ForgetOperation;
@@ -195,6 +199,7 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'send',
   'settle',
   'declare',
+  'compact',
   'audit',
   'dispute',
   'forget',

@@ -1035,8 +1035,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a restart loses the timers of actors in the checkpoint',
     file: 'src/actors/registers.ts',
-    search: 'this.onRestore?.();',
-    replace: '',
+    search: 'restore(repeats);\n    this.onRestore?.();',
+    replace: 'restore(repeats);',
     test: 'test/sim/actor-run.test.ts',
     title: 'orders survive a minute of kills and partitions, and subscribers see every state',
   },

@@ -36,7 +36,9 @@ export const order = setup({
     ),
   },
   delays: { timeToRetry: 60 * 1000, timeToPay: 30 * 60 * 1000, timeToReturn: 14 * 24 * 60 * 60 * 1000 },
-  guards: { isPositive: ({ event }) => event.type === 'PAY' && event.amount > 0 },
+  guards: {
+    isPositive: ({ event }) => event.type === 'PAY' && Number.isFinite(event.amount) && event.amount > 0,
+  },
 }).createMachine({
   id: 'order',
   context: ({ input }) => ({ id: input.id, amount: 0, receipt: null, problem: null }),

@@ -1,7 +1,7 @@
 import type { EventOf } from '../chart.ts';
 import { decide, type RaftContext, type Snapshots } from './context.ts';
 import type { RaftEffect, RaftEvent } from './events.ts';
-import { bytesOf, compact, entryAt, type Log, lastIndex, termAt } from './log.ts';
+import { compact, entryAt, type Log, lastIndex, termAt } from './log.ts';
 import { membershipAt, sinceBase } from './membership.ts';
 import type { Checkpoint } from './types.ts';
 
@@ -48,19 +48,25 @@ function beginCheckpoint(
  * @returns the checkpoint to take as `due`; null for none
  */
 export function planCheckpoint(
-  { settings, snapshots, commitIndex: before }: RaftContext,
+  context: RaftContext,
   log: Log,
   memberships: RaftContext['memberships'],
   commitIndex: number,
 ): { readonly snapshots: Snapshots; readonly due: Checkpoint | null } {
-  const grown = withBytes(snapshots, bytesOf(log, before + 1, commitIndex));
-  if (!isDue(settings, grown, commitIndex)) return { snapshots: grown, due: null };
+  const grown = withApplied(context, commitIndex, log);
+  if (!isDue(context.settings, grown, commitIndex)) return { snapshots: grown, due: null };
   const due = checkpointAt(log, memberships, commitIndex);
   return { snapshots: beginCheckpoint(grown, due), due };
 }
 
-/** Counts the bytes of applied entries. */
-export function withBytes(snapshots: Snapshots, bytes: number): Snapshots {
+/** Counts the bytes of the entries that are applied next, up to `through`. An entry `compact` makes a checkpoint due. */
+export function withApplied(context: RaftContext, through: number, log = context.log): Snapshots {
+  const { snapshots, settings, commitIndex } = context;
+  let bytes = 0;
+  for (let index = commitIndex + 1; index <= through; index += 1) {
+    const entry = entryAt(log, index);
+    bytes += entry.op?.type === 'compact' ? settings.checkpointBytes : entry.bytes;
+  }
   if (bytes === 0) return snapshots;
   const { checkpoint, checkpointing, appliedBytes, incoming, recovering } = snapshots;
   return { checkpoint, checkpointing, appliedBytes: appliedBytes + bytes, incoming, recovering };
@@ -119,14 +125,15 @@ function compactionPoint({ log, settings, progress }: RaftContext, index: number
   return from - 1;
 }
 
-/** The first entry of the longest tail that ends at `through` and is within both limits. */
+/** The first entry of the longest tail that ends at `through` within both limits, and without an entry `compact`. */
 function tailOf(log: Log, through: number, maxEntries: number, maxBytes: number): number {
   const least = Math.max(log.base.index, through - maxEntries) + 1;
   let from = Math.min(through, lastIndex(log)) + 1;
   let bytes = 0;
   while (from > least) {
-    bytes += entryAt(log, from - 1).bytes;
-    if (bytes > maxBytes) break;
+    const entry = entryAt(log, from - 1);
+    bytes += entry.bytes;
+    if (bytes > maxBytes || entry.op?.type === 'compact') break;
     from -= 1;
   }
   return from;

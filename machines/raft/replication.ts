@@ -1,6 +1,6 @@
 import { invariant } from '../assert.ts';
 import type { EventOf } from '../chart.ts';
-import { planCheckpoint, withBytes } from './checkpoints.ts';
+import { planCheckpoint, withApplied } from './checkpoints.ts';
 import {
   type Decision,
   decide,
@@ -11,7 +11,7 @@ import {
   type RaftContext,
 } from './context.ts';
 import type { AppendResponse, Entry, RaftEffect, RaftEvent, SnapshotResponse } from './events.ts';
-import { append, bytesOf, lastIndex, slice, termAt } from './log.ts';
+import { append, lastIndex, slice, termAt } from './log.ts';
 import { isQuorum, reachedByQuorum } from './membership.ts';
 import { copyOf, freshProgress, lacksNews, learn, markDue, markQuick, planAppends } from './progress.ts';
 import { confirmForwarded, openRound, pendingRound } from './reads.ts';
@@ -197,13 +197,12 @@ export function majorityHoldsEntryOfThisTerm(context: RaftContext): boolean {
 
 /** Commits every entry that a majority holds. The new ones are applied next. */
 export function commit(context: RaftContext): Patch {
-  const { log, snapshots } = context;
   const from = context.commitIndex + 1;
   const commitIndex = heldByMajority(context);
   return {
     commitIndex,
     progress: markQuick(context, ({ match }) => match >= commitIndex),
-    snapshots: withBytes(snapshots, bytesOf(log, from, commitIndex)),
+    snapshots: withApplied(context, commitIndex),
     decided: decide({ applyFrom: from }),
   };
 }

@@ -1,8 +1,8 @@
-import { withBytes } from './checkpoints.ts';
+import { withApplied } from './checkpoints.ts';
 import { decide, type RaftContext } from './context.ts';
 import type { RaftEffect, SnapshotRequest } from './events.ts';
 import { followLeader } from './following.ts';
-import { bytesOf, emptyLog, lastIndex, termAt } from './log.ts';
+import { emptyLog, lastIndex, termAt } from './log.ts';
 import { clusterAt } from './membership.ts';
 import type { Checkpoint, Incoming } from './types.ts';
 
@@ -58,14 +58,14 @@ function isOf(incoming: Incoming, { index, term }: Checkpoint): boolean {
 
 /** The snapshot is not needed, but all entries up to its index are committed. */
 export function commitThroughSnapshot(context: RaftContext, event: SnapshotRequest): Patch {
-  const { log, commitIndex, snapshots } = context;
+  const { commitIndex, snapshots } = context;
   const { incoming } = snapshots;
   const newCommit = Math.max(commitIndex, event.checkpoint.index);
   return {
     ...followLeader(context, event),
     commitIndex: newCommit,
     snapshots: {
-      ...withBytes(snapshots, bytesOf(log, commitIndex + 1, newCommit)),
+      ...withApplied(context, newCommit),
       incoming: incoming !== null && incoming.index > newCommit ? incoming : null,
     },
     decided: decide({

@@ -98,3 +98,10 @@ export function storedValue(stored: Json): Json {
   const simple = typeof stored === 'string' ? /^\{"value":"([^"\\]*)"/.exec(stored) : null;
   return simple?.[1] ?? storedState(stored).value;
 }
+
+/** The event by which XState tells an actor that its promise has ended. */
+export function endOfPromise(child: string, result: PromiseResult): ActorEvent {
+  return 'output' in result
+    ? { type: `xstate.done.actor.${child}`, output: result.output, actorId: child }
+    : { type: `xstate.error.actor.${child}`, error: result.error, actorId: child };
+}

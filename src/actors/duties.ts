@@ -5,7 +5,7 @@ import { ActorTimers, AGAIN_MS, type TimersHost } from './actor-timers.ts';
 import { hash } from './cluster-identity.ts';
 import type { Acted } from './machine-actors.ts';
 import type { MachineType } from './machine-type.ts';
-import { toPlain } from './plain.ts';
+import { copyOf, excerpt, toPlain } from './plain.ts';
 
 type DutiesHost = TimersHost & {
   /** Takes a line for the log of the node. */
@@ -18,6 +18,8 @@ type Running = { stop(): void };
 
 /** The longest time that the stand-in for a promise takes. */
 const STAND_IN_MS = 600;
+/** The result of a promise is an entry of the log, and may be as long as a request. */
+const MAX_RESULT_LENGTH = 1024 * 1024;
 
 /**
  * What the leader does for the actors of the user's machines: it waits for their timers, runs their promises, and reports
@@ -50,21 +52,22 @@ export class Duties {
     if (!this.#leads) return;
     const name = `${type.name}/${id}`;
     for (const { exec, info, params, type: action } of actions) {
-      try {
-        exec?.(info, params);
-      } catch (error) {
+      const log = () => this.#host.warn(`${params.label ?? name}: ${excerpt(params.value)}`);
+      // An action may be asynchronous, and fail later.
+      (async () => (action === 'xstate.log' ? log() : exec?.(info, params)))().catch((error) => {
         this.#host.warn(`the action ${action} of ${type.name} ${id} has failed: ${String(error)}`);
-      }
+      });
     }
     if (this.#invoking.has(name) || this.#running.has(name)) this.#updatePromises(name);
   }
 
-  /** A checkpoint has replaced the state. */
+  /** A checkpoint has replaced the state, or a new version of a machine has begun. */
   restore(waiting: Iterable<Waiting>): void {
     this.#invoking.clear();
     this.#timers.clear();
     for (const one of waiting) this.#note(one);
-    if (this.#leads) for (const name of this.#invoking.keys()) this.#updatePromises(name);
+    if (this.#leads)
+      for (const name of [...this.#running.keys(), ...this.#invoking.keys()]) this.#updatePromises(name);
   }
 
   changeLeader(leads: boolean): void {
@@ -138,14 +141,20 @@ function startPromise(
   input: Json | undefined,
   report: (result: PromiseResult) => void,
 ): Running {
-  const fail = (error: unknown) => report({ error: errorFields(error) });
-  const promise = createActor(logic, { id, input });
+  const end = (result: PromiseResult) => {
+    const text = JSON.stringify(result);
+    const message = `the result of ${id} has ${text.length} characters as JSON; at most ${MAX_RESULT_LENGTH} are allowed`;
+    // A copy, because the promise may still hold its result.
+    report(text.length > MAX_RESULT_LENGTH ? { error: { name: 'RangeError', message } } : JSON.parse(text));
+  };
+  const fail = (error: unknown) => end({ error: errorFields(error) });
+  const promise = createActor(logic, { id, input: input && copyOf(input) });
   promise.subscribe({
     error: fail,
     complete: () => {
       const { output } = promise.getSnapshot() as { readonly output?: unknown };
       try {
-        report({ output: output === undefined ? null : toPlain(output, `the output of ${id}`) });
+        end({ output: output === undefined ? null : toPlain(output, `the output of ${id}`) });
       } catch (error) {
         fail(error);
       }

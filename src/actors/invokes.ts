@@ -28,6 +28,14 @@ export function checkInvokes(name: string, machine: AnyStateMachine): void {
   }
 }
 
+/** @throws Error unless a child that starts is a promise that other nodes can find by its name */
+export function checkSpawned(machine: AnyStateMachine, src: unknown): void {
+  if (typeof src === 'string' && isPromise(logicIn(machine, src))) return;
+  throw new Error(
+    'it spawns an actor that cannot move to another node: only promises named in setup({ actors }) can',
+  );
+}
+
 /** Every copy of XState has its own classes, so this looks at what the logic does. */
 function isPromise(logic: AnyActorLogic): boolean {
   try {

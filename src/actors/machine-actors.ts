@@ -12,6 +12,7 @@ import {
   type ActorEvent,
   type ActorState,
   type ActorStep,
+  endOfPromise,
   type Moment,
   type Refusal,
   storedState,
@@ -20,8 +21,9 @@ import type { ActorStore, ActorType } from './actor-type.ts';
 import { type CellStep, emit } from './cell.ts';
 import type { MachineAction } from './detached-machine.ts';
 import type { Cause } from './determinism.ts';
-import { endOfPromise, type MachineType } from './machine-type.ts';
+import type { MachineType } from './machine-type.ts';
 import type { MachineVersions } from './machine-versions.ts';
+import { copyOf } from './plain.ts';
 
 /** The name of an actor in the state is this prefix, its type, a slash and its id. */
 export const ACTOR = 'actor/';
@@ -95,10 +97,10 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     return { type: 'look_ok', actor: viewOf(state), takes: type.takes(state), written: this.#writtenOf(op) };
   }
 
-  /** The stored state of the actor `type/id`, before any migration; null if it never had an event. */
+  /** The actor `type/id` in the version that the cluster runs; null if it never had an event. */
   stateOf(name: string): ActorState | null {
-    const stored = this.#store.get(ACTOR + name);
-    return stored === undefined ? null : storedState(stored[1]);
+    const found = this.#find(name);
+    return found && this.#migrated(found.type, found.id);
   }
 
   /** Whether the actor `type/id` has the status `error`. */
@@ -126,7 +128,9 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     const before = this.#migrated(type, id);
     const event = eventOf(op, before);
     const value = before?.value ?? null;
-    const step = op.type === 'send' ? type.send(id, before, event, now) : settled(type, op, before, now);
+    // With copies, because an action may modify its event in place, and the log must stay as it is.
+    const step =
+      op.type === 'send' ? type.send(id, before, copyOf(event), now) : settled(type, copyOf(op), before, now);
     let result = step === null ? [] : 'text' in step ? step : this.#follow({ type, id, event, step }, now);
     const texts = 'text' in result ? [] : result.map((taken) => JSON.stringify(taken.step.state));
     if (texts.some(({ length }) => length > MAX_STATE_LENGTH)) {
@@ -200,8 +204,8 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
   }
 
   #migrated(type: MachineType, id: string): ActorState | null {
-    const state = this.stateOf(`${type.name}/${id}`);
-    return state && type.adopt(id, state);
+    const stored = this.#store.get(`${ACTOR}${type.name}/${id}`);
+    return stored === undefined ? null : type.adopt(id, storedState(stored[1]));
   }
 
   /** The index of an actor's latest event; 0 without one. */

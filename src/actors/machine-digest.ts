@@ -6,10 +6,15 @@ import { hash } from './cluster-identity.ts';
  * different digests might come to different states.
  */
 export function digestOf(machine: AnyStateMachine): string {
-  const text = JSON.stringify([machine.config, machine.implementations], (_name, value: unknown) =>
+  const text = sourceOf(machine);
+  return [0, 1].map((seed) => hash(seed, text).toString(16).padStart(8, '0')).join('');
+}
+
+/** The config of a machine and the source texts of its functions, as JSON. */
+export function sourceOf(machine: AnyStateMachine): string {
+  return JSON.stringify([machine.config, machine.implementations], (_name, value: unknown) =>
     typeof value === 'function' ? functionText(value) : isLogic(value) ? functionText(value.config) : value,
   );
-  return [0, 1].map((seed) => hash(seed, text).toString(16).padStart(8, '0')).join('');
 }
 
 /** The logic of an invoked actor. Its other functions are XState's. */
@@ -27,8 +32,11 @@ function functionText(value: object): unknown {
     type,
     resolve: _resolve,
     execute: _execute,
+    check,
     ...params
   } = value as never as { readonly [name: string]: unknown };
   if (typeof type === 'string' && type.startsWith('xstate.')) return { type, ...params };
+  // The guards `and`, `or`, `not` and `stateIn`.
+  if (typeof check === 'function') return { guard: check.name, ...params };
   return String(value).replace(/\s+/g, ' ');
 }

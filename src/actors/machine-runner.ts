@@ -53,7 +53,20 @@ export function runMachines(
   });
   // A new leader first applies the entries of earlier terms. Most of their promises have ended, and must not run again.
   registers.onTerm = (term) => duties.changeLeader(term === ledTerm);
-  registers.onRestore = () => duties.restore(registers.waitingActors());
+  /** After an upgrade, the entries for earlier versions leave the log, so that a node can start without these. */
+  const truncate = (isAsked: boolean) => {
+    if (replica.raft.snapshot.context.log.base.index < registers.versions.upgradedAt) {
+      submit({ type: 'compact' });
+      timers.set('compact', DECLARE_MS, () => truncate(true));
+    } else if (isAsked)
+      warning('upgraded')(
+        'the upgrade of a machine is complete: this node no longer needs the earlier version',
+      );
+  };
+  registers.onRestore = () => {
+    duties.restore(registers.waitingActors());
+    if (registers.versions.upgradedAt > 0) timers.set('compact', 0, () => truncate(false));
+  };
   registers.actors.onActed = (acted) => duties.follow(acted);
   registers.audit.host = { id, timers, submit, leads: () => duties.leads, warn: warning('disagreement') };
 }

@@ -18,10 +18,11 @@ import type {
   PromiseResult,
   Refusal,
 } from './actor-state.ts';
-import { compact } from './actor-state.ts';
+import { compact, endOfPromise } from './actor-state.ts';
 import { DetachedMachine, type DetachedStep, type MachineAction, referenceTo } from './detached-machine.ts';
-import { checkInvokes, logicIn } from './invokes.ts';
+import { checkInvokes, checkSpawned, logicIn } from './invokes.ts';
 import { digestOf } from './machine-digest.ts';
+import { migrated } from './migration.ts';
 import { stateText, toPlain } from './plain.ts';
 
 /** What replaces time and the outside world when `actorum sim`, `test` or `check` runs a machine. */
@@ -30,12 +31,6 @@ export type StandIns = {
   delayMs(ms: number): number;
   /** How a promise can end. It is not run, and neither are the machine's own actions. */
   resultsOf(child: string, src: string): readonly PromiseResult[];
-};
-
-/** Turns the state of an actor of an earlier version into one of this version. */
-type Migrate = (old: { readonly value: Json; readonly context: Json; readonly version: string }) => {
-  readonly value: unknown;
-  readonly context: unknown;
 };
 
 type WithInternals = AnyMachineSnapshot & {
@@ -79,6 +74,9 @@ export class MachineType {
     this.#earlier = earlier;
     this.name = name;
     this.machine = machine;
+    // An endless loop of `always` would stop every node, also after each restart.
+    if (!Number.isFinite(machine.options?.maxIterations))
+      machine.options = { ...machine.options, maxIterations: 10_000 };
     this.#steps = new DetachedMachine(machine, referenceTo);
     try {
       checkInvokes(name, machine);
@@ -113,20 +111,17 @@ export class MachineType {
     const { version = '' } = state;
     if (version === this.version) return state;
     try {
-      const { migrate = (old) => old } = (this.machine.config.meta ?? {}) as { readonly migrate?: Migrate };
-      const { value, context } = migrate({ value: state.value, context: state.context, version });
-      const next = compact({
-        ...state,
-        value: toPlain(value, 'the migrated value'),
-        context: toPlain(context, 'the migrated context'),
-        version: this.version === '' ? undefined : this.version,
-      });
+      const next = migrated(
+        this.machine,
+        state,
+        (value) => this.snapshotOf({ value, context: {}, status: 'active' })._nodes,
+      );
       this.snapshotOf(next);
       return next;
     } catch (error) {
       const from = version === '' ? 'a machine without a version' : `version ${version}`;
-      const output = `${this.name} ${id} comes from ${from} and does not fit version ${this.version}: ${(error as Error).message}; the machine needs a function meta.migrate`;
-      return { ...state, status: 'error', output };
+      const output = `${this.name} ${id} comes from ${from} and does not fit version ${this.version}: ${(error as Error).message}; mend that in a later version, such as with a function meta.migrate`;
+      return compact({ ...state, status: 'error', output, timers: {}, invoked: {} });
     }
   }
 
@@ -225,7 +220,7 @@ export class MachineType {
   #refusal(id: string, snapshot: AnyMachineSnapshot, { type }: ActorEvent): Refusal {
     const { value, status } = snapshot as { readonly value: Json; readonly status: string };
     const takes = status === 'active' ? takenBy(snapshot) : [];
-    const where = status === 'active' ? stateText(value) : status;
+    const where = status === 'active' ? stateText(value) || status : status;
     const why = takes.includes(type)
       ? `a condition refuses this ${type}`
       : takes.length === 0
@@ -274,18 +269,29 @@ export class MachineType {
           type === 'xstate.raise' || params.to === this.#steps.self ? null : (params.to as AnyActorRef).id;
         if (params.delay !== undefined) {
           const id = String(params.id ?? unusedId(`${event.type} ${now.index}`, timers));
-          const dueMs = now.nowMs + (this.standIns?.delayMs(Number(params.delay)) ?? Number(params.delay));
-          timers[id] = { dueMs, event, ...(to === null ? {} : { to }) };
+          const dueMs =
+            now.nowMs + Math.max(0, this.standIns?.delayMs(Number(params.delay)) ?? Number(params.delay));
+          if (Number.isNaN(dueMs))
+            throw new Error(`the delay of ${id} is ${params.delay}, which is no number`);
+          if (dueMs !== Number.POSITIVE_INFINITY)
+            timers[id] = { dueMs, event, ...(to === null ? {} : { to }) };
         } else if (to !== null) sent.push({ to, event });
       } else if (type === 'xstate.spawnChild') {
         const { id, src } = params.actorRef as { readonly id: string; readonly src: unknown };
         const input =
           params.input === undefined ? {} : { input: toPlain(params.input, `the input of ${id}`) };
+        checkSpawned(this.machine, src);
         invoked[id] = { src: String(src), since: now.index, ...input };
-      } else if (!type.startsWith('xstate.') && this.standIns === null) own.push(action);
+      } else if ((type === 'xstate.log' || !type.startsWith('xstate.')) && this.standIns === null)
+        own.push(action);
     }
     const { value, context, status, output, children, historyValue } = snapshot as WithInternals;
     for (const id of Object.keys(invoked)) if (children[id] === undefined) delete invoked[id];
+    if (Object.keys(children).some((id) => children[id] && !(invoked[id] ?? before?.invoked?.[id]))) {
+      throw new Error(
+        'it spawns an actor without an id, or within assign: use invoke, or spawnChild with an id',
+      );
+    }
     if (Object.keys(timers).length > MAX_TIMERS)
       throw new Error(`it has more than ${MAX_TIMERS} timers at once`);
     const isOver = status !== 'active';
@@ -304,13 +310,6 @@ export class MachineType {
     });
     return { state, emitted, sent, actions: own };
   }
-}
-
-/** The event by which XState tells an actor that its promise has ended. */
-export function endOfPromise(child: string, result: PromiseResult): ActorEvent {
-  return 'output' in result
-    ? { type: `xstate.done.actor.${child}`, output: result.output, actorId: child }
-    : { type: `xstate.error.actor.${child}`, error: result.error, actorId: child };
 }
 
 /** The message of a failed promise. */

@@ -15,6 +15,8 @@ type Declared = {
   readonly founders?: readonly string[];
   /** The cluster had no data before its first declaration, so it was founded with machines. */
   readonly isFromStart?: boolean;
+  /** The index at which a version last replaced an earlier one. */
+  readonly upgradedAt?: number;
   /** The version that the cluster runs. */
   readonly active: { readonly [type: string]: string };
 };
@@ -32,6 +34,7 @@ export class MachineVersions {
   readonly #types: ReadonlyMap<string, MachineType>;
   #declared: Declared = { nodes: {}, digests: {}, active: {} };
   #hasChanged = false;
+  #hasUpgraded = false;
 
   constructor(types: ReadonlyMap<string, MachineType>) {
     this.#types = types;
@@ -66,17 +69,17 @@ export class MachineVersions {
 
   /** @param isEmpty whether the cluster has no keys and no actors */
   declare({ node, machines, voters = [] }: DeclareOperation, membership: Membership, isEmpty = false): void {
-    const { nodes, digests, active, founders = [], isFromStart = isEmpty } = this.#declared;
+    const { nodes, digests, founders = [], isFromStart = isEmpty } = this.#declared;
     const versions = Object.entries(machines).map(([name, some]) => [name, Object.keys(some)] as const);
     const all = Object.entries(machines).flatMap(([name, some]) =>
       Object.entries(some).map(([version, digest]) => [titleOf(name, version), digest] as const),
     );
     this.#declared = {
+      ...this.#declared,
       nodes: { ...nodes, [node]: Object.fromEntries(versions) },
       digests: { ...Object.fromEntries(all), ...digests },
       founders: founders.length === 0 ? voters : founders,
       isFromStart,
-      active,
     };
     this.#hasChanged = true;
     this.#compare();
@@ -101,8 +104,22 @@ export class MachineVersions {
       const next = latest(version === undefined ? common : [version, ...common]);
       if (next === undefined || next === version) continue;
       this.#declared = { ...this.#declared, active: { ...this.#declared.active, [name]: next } };
+      this.#hasUpgraded ||= version !== undefined;
       this.#hasChanged = true;
     }
+  }
+
+  /** The entries up to this index may need an earlier version of a machine; 0 if there was no upgrade. */
+  get upgradedAt(): number {
+    return this.#declared.upgradedAt ?? 0;
+  }
+
+  /** Whether the entry at this index, which was just applied, has begun a later version. */
+  takeUpgrade(index: number): boolean {
+    if (!this.#hasUpgraded) return false;
+    this.#hasUpgraded = false;
+    this.#declared = { ...this.#declared, upgradedAt: index };
+    return true;
   }
 
   takeChanges(): Declared | null {

@@ -12,7 +12,8 @@ export type Notice = {
     | 'impossible message'
     | 'foreign message'
     | 'failed action'
-    | 'disagreement';
+    | 'disagreement'
+    | 'upgraded';
   readonly text: string;
 };
 

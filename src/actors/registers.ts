@@ -59,7 +59,7 @@ export class Registers {
   appliedTerm = 0;
   /** Called before the first entry of each term is applied. */
   onTerm: ((term: number) => void) | null = null;
-  /** Called when a checkpoint has replaced the state. */
+  /** Called when a checkpoint has replaced the state, or a later version of a machine has begun. */
   onRestore: (() => void) | null = null;
   /** Called with each change of a key or an actor. */
   onChange: ((change: RegisterChange) => void) | null = null;
@@ -139,6 +139,7 @@ export class Registers {
       if (op?.type === 'members') {
         this.#membership = op.membership;
         this.versions.follow(op.membership);
+        this.#followUpgrade();
       }
       if (op === null || origin === null) continue;
       // A change of members is sent only once, so there are no copies.
@@ -240,7 +241,7 @@ export class Registers {
       if (state.timers === undefined && state.invoked === undefined) continue;
       const [actor, id] = partsOf(name.slice(ACTOR.length));
       const type = this.versions.find(actor);
-      if (type !== null) yield { type, id, state };
+      if (type !== null) yield { type, id, state: type.adopt(id, state) };
     }
   }
 
@@ -254,8 +255,10 @@ export class Registers {
       this.#repeats.forget(op.through);
       return { index, outcome: { type: 'forget_ok' } };
     }
+    if (op.type === 'compact') return { index, outcome: { type: 'forget_ok' } };
     if (op.type === 'declare') {
       this.versions.declare(op, this.#membership, this.#stored.size === 0);
+      this.#followUpgrade();
       return { index, outcome: { type: 'declare_ok' } };
     }
     const apply = () => this.#perform(op);
@@ -268,6 +271,10 @@ export class Registers {
     // A repetition for a large actor: only the index and what was emitted are those of the first time.
     const actor = this.actors.look({ type: 'look', actor: op.actor, id: op.id }).actor ?? outcome.actor;
     return { ...result, outcome: { ...outcome, actor } };
+  }
+
+  #followUpgrade(): void {
+    if (this.versions.takeUpgrade(this.#appliedIndex)) this.onRestore?.();
   }
 
   #perform(op: LoggedOperation | UnloggedOperation): Outcome {

@@ -281,7 +281,7 @@ function tell({ name, model, bounds }: Subject, result: CheckResult, seconds: nu
     const claims = [...model.properties, ...builtIn].map(
       ({ kind, name: claim }) => `  ${kind.padEnd(12)}${claim}`,
     );
-    return `${name}: all properties hold
+    return `${name}: ${model.properties.length === 0 && model.builtIn ? 'no failure, but also no properties' : 'all properties hold'}
 ${claims.join('\n')}
 
 Explored everything that can happen: ${size}

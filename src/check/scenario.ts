@@ -1,7 +1,6 @@
 import type { SendOperation, SettleOperation } from '../../machines/operations.ts';
-import type { ActorEvent, PromiseResult } from '../actors/actor-state.ts';
+import { type ActorEvent, endOfPromise, type PromiseResult } from '../actors/actor-state.ts';
 import { partsOf } from '../actors/machine-actors.ts';
-import { endOfPromise } from '../actors/machine-type.ts';
 import { atAnotherTime } from '../host/clock.ts';
 import { type Roles, Scenario, type ScenarioOptions } from '../scenario/scenario.ts';
 import {
@@ -9,6 +8,7 @@ import {
   actorsIn,
   applied,
   failureIn,
+  isFinding,
   observe,
   secondRunDiffers,
   typeOf,
@@ -47,15 +47,18 @@ export function modelOf(scenario: Scenario): ScenarioModel {
     actors: [CLUSTER],
     symmetries: [new Map()],
     shared: 0,
-    bounds: `${maxEvents} ${isGuessed ? 'guessed events' : 'events of clients (maxEvents)'}`,
-    builtIn: ['the machines are deterministic', ...(isGuessed ? [] : ['no actor fails'])],
+    bounds: `${maxEvents} ${isGuessed ? `guessed events, out of ${copy.events.map(({ event }) => JSON.stringify(event)).join(', ')}` : 'events of clients (maxEvents)'}`,
+    builtIn: [
+      'the machines are deterministic, as far as these events show',
+      ...(isGuessed ? [] : ['no actor fails']),
+    ],
     start: () => outcome({}),
     step(_cluster, world, { to, event }) {
       // Time and index stand still, so that equal states are equal data.
       const step = applied(scenario, world, operationOf(world, copy.names.get(to) ?? to, event), 1);
-      const failure =
-        secondRunDiffers(scenario, world, step, atAnotherTime) ?? (isGuessed ? null : failureIn(step));
-      if (failure !== null) throw new Error(failure);
+      const [difference, failure] = [secondRunDiffers(scenario, world, step, atAnotherTime), failureIn(step)];
+      if (difference !== null) throw new Error(difference);
+      if (isFinding(scenario, failure)) throw new Error(failure);
       return step.changes.length === 0
         ? []
         : [outcome({ ...world, ...observe(scenario, world, step.changes) })];

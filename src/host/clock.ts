@@ -29,7 +29,7 @@ export function atAnotherTime<T>(run: () => T): T {
       return Usual.now() + shiftMs;
     }
   }
-  globalThis.Date = Shifted as DateConstructor;
+  globalThis.Date = Object.defineProperty(Shifted, 'name', { value: 'Date' }) as DateConstructor;
   try {
     return run();
   } finally {

@@ -201,6 +201,7 @@ function isLoggedOperation(value: unknown): boolean {
       isStorable(value.machines) &&
       isListOf(value.voters ?? [], isText)
     );
+  if (value.type === 'compact') return true;
   if (value.type === 'audit') return isListOf(value.digests, (pair) => isListOf(pair, isCount));
   if (value.type === 'dispute') return isDispute(value);
   if (value.type === 'settle') return isActor(value) && isClock(value.nowMs) && isEnd(value.what);

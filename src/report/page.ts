@@ -174,7 +174,10 @@ function failuresOfNodes({ judgement }: RunSource): string {
   const { anomalies, contradictions } = judgement;
   const untold = contradictions.length === 0 ? anomalies : anomalies.filter(({ node }) => node !== undefined);
   if (untold.length === 0) return '';
-  const texts = untold.slice(0, SHOWN_ANOMALIES).map(({ text }) => `<pre>${escaped(text)}</pre>`);
+  // A text with columns scrolls sideways, and others wrap.
+  const texts = untold
+    .slice(0, SHOWN_ANOMALIES)
+    .map(({ text }) => `<pre${/\S {2}\S/.test(text) ? ' class="table"' : ''}>${escaped(text)}</pre>`);
   return `<section class="evidence" aria-label="What went wrong"><h2>What went wrong</h2>${texts.join('')}</section>`;
 }
 

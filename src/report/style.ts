@@ -98,7 +98,7 @@ tbody th { font-weight: 400; }
 .evidence .note { max-width: 70rem; }
 .evidence .groups { margin: 0.5rem 0; }
 .evidence pre { font-size: 0.85rem; }
-.evidence > pre { white-space: pre-wrap; }
+.evidence > pre:not(.table) { white-space: pre-wrap; }
 @media (max-width: 600px) { figure, .over-time figure { padding: 0.6rem; } .tiles { grid-template-columns: 1fr 1fr; } }
 @media print { .tools, .keys { display: none; } }
 `;

@@ -63,13 +63,13 @@ export function judgeActors(scenario: Scenario, history: readonly HistoryEvent[]
   const held = scenario.properties.filter(({ kind }) => kind !== 'sometimes').length;
   const text = `the machines give every answer of the cluster, one event at a time${held === 0 ? '' : `; ${counted(held, 'property holds', 'properties hold')}`}`;
   const { counts, unseen, failure } = replay;
-  const isEmpty = counts.events + counts.refused === 0;
+  const isEmpty = counts.events === 0;
   return {
     ...nothing,
     valid: isEmpty ? 'unknown' : true,
     headlines: [
       isEmpty
-        ? { kind: 'fair', mark: 'UNKNOWN', text: 'no event has reached an actor' }
+        ? { kind: 'fair', mark: 'UNKNOWN', text: 'no actor has taken an event' }
         : { kind: 'good', mark: 'LINEARIZABLE', text },
     ],
     figures: [

@@ -2,14 +2,23 @@ import type { Once, SettleOperation } from '../../machines/operations.ts';
 import type { ActorEvent, ActorState } from '../actors/actor-state.ts';
 import { differenceOf, notDeterministic } from '../actors/determinism.ts';
 import { statesOf } from '../actors/invokes.ts';
-import { type AppliedEvent, eventOf } from '../actors/machine-actors.ts';
+import { type AppliedEvent, eventOf, partsOf } from '../actors/machine-actors.ts';
 import { excerpt, stateText } from '../actors/plain.ts';
 import type { TrailEntry } from '../actors/trail.ts';
 import { eventText } from '../charts/words.ts';
 import { atAnotherTime } from '../host/clock.ts';
 import { isUsageError } from '../kit/usage.ts';
 import type { Copy, Property, Scenario } from './scenario.ts';
-import { actorsIn, applied, failureIn, type Observed, observe, pathsOf, secondRunDiffers } from './world.ts';
+import {
+  actorsIn,
+  applied,
+  failureIn,
+  isFinding,
+  type Observed,
+  observe,
+  pathsOf,
+  secondRunDiffers,
+} from './world.ts';
 
 /** What is wrong with a run. The message is one sentence. */
 export class Finding extends Error {
@@ -72,7 +81,7 @@ export class Replay {
     return this.#versions.size;
   }
 
-  /** The states that no actor has reached, and the `sometimes` properties that have never held. */
+  /** The states that no actor has reached, the events that none has taken, and the `sometimes` properties that have never held. */
   get unseen(): readonly string[] {
     const { types, properties } = this.#scenario;
     const actors = Object.entries(this.#world);
@@ -90,7 +99,11 @@ export class Replay {
     const never = properties.filter(
       (one) => one.kind === 'sometimes' && !copies.some(({ held }) => held.has(one)),
     );
-    return [...states, ...never.map(({ name }) => `"${name}"`)];
+    const untaken = new Set(
+      this.#scenario.copy(null).events.map(({ to, event }) => `${partsOf(to)[0]} take ${event.type}`),
+    );
+    for (const [{ type, event }] of this.#steps.values()) untaken.delete(`${type.name} take ${event}`);
+    return [...states, ...untaken, ...never.map(({ name }) => `"${name}"`)];
   }
 
   versionsOf(actor: string): readonly Version[] {
@@ -130,9 +143,9 @@ export class Replay {
     if (op.type === 'send') this.counts[changes.length === 0 ? 'refused' : 'events'] += 1;
     else this.counts['timer' in op.what ? 'timers' : 'promises'] += 1;
     this.#keep(step, eventOf(op, before));
-    this.failure ??= failureIn(step);
-    if (this.failure !== null && !this.#scenario.isGuessed)
-      throw new Finding('actor-failed', actor, this.failure);
+    const failure = failureIn(step);
+    this.failure ??= failure;
+    if (isFinding(this.#scenario, failure)) throw new Finding('actor-failed', actor, failure);
     if (changes.length > 0) this.#checkProperties(actor);
   }
 

@@ -1,4 +1,4 @@
-import type { AnyStateMachine, EventFromLogic, SnapshotFrom } from 'xstate';
+import type { AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
 import type { ActorEvent, PromiseResult } from '../actors/actor-state.ts';
 import { statesOf } from '../actors/invokes.ts';
 import { MachineType } from '../actors/machine-type.ts';
@@ -17,15 +17,18 @@ type MachineOf<R> = R extends AnyStateMachine
 type Events<A> = { readonly [Name in keyof A]?: readonly EventFromLogic<MachineOf<A[Name]>>[] };
 
 /** What a property can ask about the past of an actor. */
-export type Past = {
+export type Past<Emitted extends string = string> = {
   /** Whether the actor is or was in a state, such as `paid` or `shipping.packed`. States that it only passed within one event do not count. */
   was(state: string): boolean;
   /** How often the actor has emitted an event of this type: 0, 1, 2, or 3 for three times and more. */
-  timesEmitted(type: string): number;
+  timesEmitted(type: Emitted): number;
 };
 
 /** The actors as a property sees them: XState snapshots with their past. An actor without events is in its first state. */
-export type Actors<A> = { readonly [Name in keyof A]: SnapshotFrom<MachineOf<A[Name]>> & Past };
+export type Actors<A> = {
+  readonly [Name in keyof A]: SnapshotFrom<MachineOf<A[Name]>> &
+    Past<EmittedFrom<MachineOf<A[Name]>>['type']>;
+};
 
 /** A property, made by `always`, `sometimes` or `eventually`. */
 export type Property<A = Roles> = {

@@ -98,7 +98,7 @@ class ActorClients implements Clients {
     const [actor, id] = partsOf(key);
     this.#eventCount += 1;
     const once = { series: `c${client}`, number: this.#eventCount, floor: this.#eventCount };
-    const value: Sent = { name: spellOnce(once), event };
+    const value: Sent = { event, name: spellOnce(once) };
     return { node, operation: { f: 'send', key, value }, request: { type: 'send', actor, id, event, once } };
   }
 

@@ -36,8 +36,14 @@ export function applied(
   op: SendOperation | SettleOperation,
   index: number,
 ): AppliedEvent {
+  let lost: string | null = null;
+  const of = (type: string) => {
+    if (!scenario.types.has(type))
+      lost = `${op.actor} ${op.id} sends an event to the type "${type}", which the scenario lacks: add an actor of it to "actors"`;
+    return scenario.types.get(type) ?? null;
+  };
   const actors = new MachineActors(
-    { of: (type) => scenario.types.get(type) ?? null },
+    { of },
     {
       get(name) {
         const state = world[name.slice(ACTOR.length)]?.state;
@@ -48,9 +54,9 @@ export function applied(
   );
   let result: AppliedEvent | undefined;
   actors.onApplied = (one) => {
-    result = { ...one, changes: copyOf(one.changes) };
+    result = { ...one, changes: copyOf(one.changes), failure: one.failure ?? lost };
   };
-  actors.perform(copyOf(op), index);
+  actors.perform(op, index);
   return result as AppliedEvent;
 }
 
@@ -67,9 +73,19 @@ export function secondRunDiffers(
 }
 
 /** The error that a machine has thrown, or with which an actor has ended; null for none. */
-export function failureIn({ failure, changes }: AppliedEvent): string | null {
+export function failureIn({ op, failure, changes }: AppliedEvent): string | null {
   const [, failed] = changes.find(([, { status }]) => status === 'error') ?? [];
-  return failed === undefined ? failure : String(failed.output);
+  const isDefault = op.type === 'settle' && 'output' in op.what && op.what.output === null;
+  const hint = isDefault ? '. The output was null: list real ones in "results" of the scenario' : '';
+  return failed === undefined ? failure : `${failed.output}${hint}`;
+}
+
+/** Whether a failure is a finding. With guessed events, only objects that JSON cannot hold are the machine's fault for certain. */
+export function isFinding(
+  { isGuessed }: Pick<Scenario, 'isGuessed'>,
+  failure: string | null,
+): failure is string {
+  return failure !== null && (!isGuessed || / is an? \w+, which is no JSON|it spawns an actor/.test(failure));
 }
 
 /** The changed actors, with their past. */

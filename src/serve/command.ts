@@ -45,6 +45,7 @@ async function greet(options: ServeOptions, { node, url }: Serving): Promise<voi
   const others = namesOf(options.members, id).filter((name) => name !== id);
   if (others.length > 0) process.stdout.write(`${id} waits for a majority of ${id}, ${others.join(', ')}\n`);
   await node.ready();
+  if (node.failure !== null) return;
   const auth = tokens === null ? '' : ' -H "Authorization: Bearer TOKEN"';
   const ca = tls === null ? '' : ' --cacert CA.pem';
   const curl = `curl${ca}${auth}`;

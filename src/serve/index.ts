@@ -25,8 +25,8 @@ export type NodeOptions = {
   readonly dataDir?: string;
   /** The address of the HTTP interface; `127.0.0.1:7070` by default. Port 0 takes any free port. */
   readonly http?: string;
-  /** The machines that the cluster runs, by the names of their types. All nodes need the same. */
-  readonly actors?: { readonly [type: string]: AnyStateMachine };
+  /** The machines that the cluster runs, by the names of their types. All nodes need the same. A list has several versions. */
+  readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] };
   /** PEM files: the certificate and the key of this node, and the CA that has signed the certificates of all nodes. */
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string };
   readonly tokenFile?: string;
@@ -79,13 +79,23 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}=${value}`]));
   const checked = readServeOptions(options.insecure === true ? [...args, '--insecure'] : args, {});
   if (checked === null) throw new Error('the options ask for help');
-  const types = typesOf(Object.entries(actors).map(([name, machine]) => ({ name, machine })));
+  const types = typesOf(
+    Object.entries(actors).flatMap(([name, some]) => [some].flat().map((machine) => ({ name, machine }))),
+  );
   const problems: string[] = [];
   const log = createLogger(logLevel);
-  const serving = await serve(checked, types, { ...log, error: (text) => void problems.push(text) });
+  let onError = (text: string): void => void problems.push(text);
+  const serving = await serve(checked, types, { ...log, error: (text) => onError(text) });
+  onError = log.error;
   if (serving === null) throw new Error(problems.join('; '));
   const { node, url, close } = serving;
+  node.failures.subscribe(log.error);
   await node.ready();
+  const { failure } = node;
+  if (failure !== null) {
+    await close();
+    throw new Error(failure);
+  }
   return {
     id: node.id,
     url,

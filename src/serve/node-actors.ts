@@ -37,7 +37,7 @@ export class NodeActors implements ServedActors {
       await pause(POLL_MS);
     const type = this.#registers.versions.of(name);
     const before = this.#registers.actors.stateOf(`${name}/${id}`);
-    return type && this.#check.faultOf(type, id, before && type.adopt(id, before), event);
+    return type && this.#check.faultOf(type, id, before, event);
   }
 
   look(type: string, id: string): ClientOutcome {
@@ -57,9 +57,14 @@ export class NodeActors implements ServedActors {
       index = new KeyIndex(this.#registers.entries(), idOf);
       this.#indexes.set(type, index);
     }
-    const isWanted = (item: StoredItem) => state === null || isIn(storedValue(item.value), state);
+    const machine = this.#registers.versions.find(type);
+    const stateOf = ({ key, value }: StoredItem) =>
+      machine?.adopt(key, storedState(value)) ?? storedState(value);
+    // Without a version, no actor needs a migration.
+    const isWanted = (item: StoredItem) =>
+      state === null || isIn(machine?.version ? stateOf(item).value : storedValue(item.value), state);
     return index.page('', after, limit, isWanted).map((item) => {
-      const { value, status } = storedState(item.value);
+      const { value, status } = stateOf(item);
       return { id: item.key, value, status, index: item.index };
     });
   }

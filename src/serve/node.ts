@@ -264,7 +264,11 @@ export class ClusterNode implements ServedNode {
 
   /** Resolves when a leader has confirmed that this node can serve requests. */
   async ready(): Promise<void> {
-    while ((await this.request({ type: 'read', key: null }, 0)).outcome.type === 'error') await pause(100);
+    while (
+      (await this.request({ type: 'read', key: null }, 0)).outcome.type === 'error' &&
+      this.failure === null
+    )
+      await pause(100);
     const { versions } = this.#replica.registers;
     while (this.failure === null && versions.declarationOf(this.id) !== null) await pause(10);
   }

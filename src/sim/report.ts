@@ -8,15 +8,13 @@ import type { RunResult } from './run.ts';
 /** Describes what is simulated, in the first line about a run. */
 export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
-  const clients =
-    counted(concurrency, 'client') +
-    (options.actors || !hasKeys(options) ? '' : ` on ${counted(keys, 'key')}`);
+  const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
   const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? workload);
   return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} operations/s, ${formatNumber(seconds)} virtual seconds, faults ${spellNemesis(nemesis)}`;
 }
 
-function hasKeys({ workload }: SimulationOptions): boolean {
-  return hasLog(workload) || workload === 'lww-kv';
+function hasKeys({ workload, actors }: SimulationOptions): boolean {
+  return actors === undefined && (hasLog(workload) || workload === 'lww-kv');
 }
 
 /** Describes what happened in a run, with one line for each subject. */
@@ -132,7 +130,7 @@ export function sourceOf(result: RunResult): RunSource {
     recoveryMs: stats.recoveryMs,
     // An invariant may end a run before clients notice anything.
     judgement:
-      failure === null
+      failure === null || judgement.headlines.some(({ mark, text }) => failure === `${mark}: ${text}`)
         ? judgement
         : {
             ...judgement,

@@ -191,8 +191,9 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     const broken = judgement.headlines.find(({ kind }) => kind === 'bad');
     const failure = failed ?? (broken === undefined ? null : `${broken.mark}: ${broken.text}`);
     this.#tracer?.verdict(failure === null ? 'ok' : 'illegal', failure ?? 'every property held');
-    const count = (type: HistoryEvent['type']) =>
-      history.filter((event) => event.type === type && event.process !== 'nemesis').length;
+    // Only requests name a node; faults and subscriptions do not.
+    const requests = history.filter(({ node }) => node !== undefined);
+    const count = (type: HistoryEvent['type']) => requests.filter((event) => event.type === type).length;
     return {
       options: this.options,
       /** What is wrong, in one line; null if every property held. */
@@ -221,7 +222,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
         fail: count('fail'),
         info: count('info'),
         /** Operations that took effect or that the register refused, of `ok + fail + info`. */
-        served: history.filter(isServed).length,
+        served: requests.filter(isServed).length,
         messages: Object.fromEntries([...this.network.sent.totals].sort(([a], [b]) => (a < b ? -1 : 1))),
         lost: this.network.lost,
         duplicated: this.network.duplicated,

@@ -1,6 +1,7 @@
 import type { AnyStateMachine } from 'xstate';
 import type { JsonEvent, Once } from '../../machines/operations.ts';
 import { MachineType } from '../../src/actors/machine-type.ts';
+import { typesOf } from '../../src/actors/machine-versions.ts';
 import { Dice } from '../../src/kit/dice.ts';
 import { SimulatedHost } from '../../src/sim/host.ts';
 import { Schedule } from '../../src/sim/schedule.ts';
@@ -13,8 +14,12 @@ export class MachineCluster {
   readonly answers: unknown[] = [];
   readonly #schedule = new Schedule();
 
+  readonly #machines = new Map<string, Map<string, MachineType>>();
+
   /** @param machineAt the machine of a node; its type is `thing` */
   constructor(names: readonly string[], machineAt: (node: string) => AnyStateMachine) {
+    for (const name of names)
+      this.#machines.set(name, new Map([['thing', new MachineType('thing', machineAt(name))]]));
     this.hosts = names.map(
       (name, seed) =>
         new SimulatedHost(name, names, {
@@ -23,7 +28,7 @@ export class MachineCluster {
           workload: 'lin-kv',
           rywWaitMs: 100,
           syncMs: () => 2,
-          machines: new Map([['thing', new MachineType('thing', machineAt(name))]]),
+          machines: this.#machines.get(name),
           watcher: {
             onStart: ({ node }) => void node?.notices.subscribe(({ text }) => this.notices.push(text)),
           },
@@ -46,7 +51,14 @@ export class MachineCluster {
   /** Sends an event through the first node, without the check of determinism that `serve` makes first. */
   async send(id: string, event: JsonEvent, once?: Once): Promise<unknown> {
     const { node } = this.hosts[0] as SimulatedHost;
-    const op = { type: 'send', actor: 'thing', id, event, nowMs: 0, ...(once && { once }) } as const;
+    const op = {
+      type: 'send',
+      actor: 'thing',
+      id,
+      event,
+      nowMs: 1_700_000_000_000 + this.#schedule.nowMs,
+      ...(once && { once }),
+    } as const;
     node?.receive({
       type: 'requests.received',
       dest: 'n1',
@@ -62,6 +74,17 @@ export class MachineCluster {
     return this.hosts.map(
       ({ node }) => node?.raftReplica?.registers.actors.look({ type: 'look', actor: 'thing', id }).actor,
     );
+  }
+
+  /** Restarts one node after the other with these versions of the machine. */
+  async upgrade(...versions: AnyStateMachine[]): Promise<void> {
+    const type = typesOf(versions.map((machine) => ({ name: 'thing', machine }))).get('thing') as MachineType;
+    for (const host of this.hosts) {
+      host.crash();
+      this.#machines.get(host.name)?.set('thing', type);
+      host.start();
+      await this.run(5000);
+    }
   }
 
   async restart(): Promise<void> {

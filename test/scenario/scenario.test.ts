@@ -121,6 +121,22 @@ it('without a scenario, the fields of events and outputs are guessed, and lead t
   });
 });
 
+it('guessed events pass a guard that compares with a string, and show a date in the context', () => {
+  const PAY = {
+    guard: ({ event }: { event: object }) => (event as { by?: string }).by === 'card',
+    actions: assign({ at: () => new Date() }),
+  };
+  const guessed = guessScenario([new MachineType('order', createMachine({ on: { PAY: PAY as never } }))]);
+  expect(simulateActors(guessed, 1, CALM).failure).toContain('the context.at is a Date');
+});
+
+it('an event for a type that the scenario lacks is a finding', () => {
+  const actions = sendTo(({ system }) => system.get('stock/apples'), { type: 'TAKE' }) as never;
+  expect(check(paying(createMachine({ on: { PAY: { actions } } }))).property).toContain(
+    'the type "stock", which the scenario lacks',
+  );
+});
+
 it.each([
   [{ events: { odrer: PAY.order } }, '"events" names "odrer"'],
   [{ events: { order: ['PAY'] } }, '"events" has "PAY" for "order"'],
