@@ -2,6 +2,7 @@ import { invariant } from '../assert.ts';
 import type { PlannedAppend, PlannedChunk, Progress, RaftContext, ReplicationState } from './context.ts';
 import type { AppendResponse } from './events.ts';
 import { bytesOf, chunkEnd, firstIndexOfTerm, type Log, lastIndex, lastIndexOfTerm } from './log.ts';
+import { REPEATED_BYTES } from './settings.ts';
 
 /**
  * What a leader knows of each follower, and which entries to send it next. As in etcd, the leader first finds the entry at
@@ -12,6 +13,13 @@ import { bytesOf, chunkEnd, firstIndexOfTerm, type Log, lastIndex, lastIndexOfTe
 export const NO_APPENDS: readonly PlannedAppend[] = [];
 const NOTHING_INFLIGHT: Progress['inflight'] = [];
 
+/**
+ * After a rejection the leader sends entries again, while their first copies may still fill the link. So the window
+ * starts small, and grows with each acknowledgement, as in TCP's congestion avoidance (RFC 5681, section 3.1).
+ */
+const LEAST_WINDOW_BYTES = 16 * 1024;
+const WINDOW_STEP_BYTES = 8 * 1024;
+
 /** A new leader assumes that the follower has the whole log, and probes whether it does. */
 export function freshProgress(log: Log): Progress {
   return {
@@ -20,6 +28,7 @@ export function freshProgress(log: Log): Progress {
     next: lastIndex(log) + 1,
     paused: false,
     inflight: NOTHING_INFLIGHT,
+    windowBytes: null,
     active: true,
     due: 'now',
     quick: true,
@@ -44,6 +53,7 @@ export function copyOf(progress: Progress): Draft {
     next: progress.next,
     paused: progress.paused,
     inflight: progress.inflight,
+    windowBytes: progress.windowBytes,
     active: progress.active,
     due: progress.due,
     quick: progress.quick,
@@ -149,19 +159,26 @@ function postpone(context: RaftContext, before: Progress, round: number): Portio
 /** Whether a message would tell the follower anything: entries, a round of reads, or a commit index. */
 export function lacksNews(
   { log, commitIndex, settings }: RaftContext,
-  { state, next, inflight, sentRound, sentCommit }: Progress,
+  { state, next, inflight, windowBytes, sentRound, sentCommit }: Progress,
   round: number,
 ): boolean {
   if (state !== 'replicating') return false;
   if (sentRound < round || sentCommit < Math.min(commitIndex, next - 1)) return true;
-  return next <= lastIndex(log) && mayPipeline(inflight, settings);
+  return next <= lastIndex(log) && mayPipeline(inflight, windowBytes, settings);
 }
 
 /** Whether the follower may get another message with entries before it has answered these. */
-function mayPipeline(inflight: Progress['inflight'], settings: RaftContext['settings']): boolean {
+function mayPipeline(
+  inflight: Progress['inflight'],
+  windowBytes: number | null,
+  settings: RaftContext['settings'],
+): boolean {
   let bytes = 0;
   for (const message of inflight) bytes += message.bytes;
-  return inflight.length < settings.maxInflightMessages && bytes < settings.maxInflightBytes;
+  return (
+    inflight.length < settings.maxInflightMessages &&
+    bytes < Math.min(settings.maxInflightBytes, windowBytes ?? Infinity)
+  );
 }
 
 type Plan = {
@@ -173,9 +190,12 @@ type Plan = {
 function planProbe(context: RaftContext, to: string, progress: Progress): Plan {
   const { next, inflight, paused, due } = progress;
   if (paused && due !== 'now') return { next, appends: NO_APPENDS, inflight };
-  const last = lastIndex(context.log);
-  const count =
-    next > last ? 0 : chunkEnd(context.log, next, last, context.settings.maxMessageBytes) - next + 1;
+  const { log, settings } = context;
+  const last = lastIndex(log);
+  const end = next > last ? last : chunkEnd(log, next, last, settings.maxMessageBytes);
+  // A probe without entries finds the same place in the log, and costs one more round trip.
+  const mayBeCopy = paused || progress.windowBytes !== null;
+  const count = mayBeCopy && bytesOf(log, next, end) > REPEATED_BYTES ? 0 : end - next + 1;
   return { next, appends: [{ to, prevIndex: next - 1, count }], inflight };
 }
 
@@ -186,7 +206,7 @@ function planPipeline(context: RaftContext, to: string, progress: Progress): Pla
   const appends: PlannedAppend[] = [];
   const inflight = progress.inflight.slice();
   let next = progress.next;
-  while (next <= last && mayPipeline(inflight, settings)) {
+  while (next <= last && mayPipeline(inflight, progress.windowBytes, settings)) {
     const end = chunkEnd(log, next, last, settings.maxMessageBytes);
     appends.push({ to, prevIndex: next - 1, count: end - next + 1 });
     inflight.push({ last: end, bytes: bytesOf(log, next, end) });
@@ -224,7 +244,13 @@ export function learnMatch(log: Log, before: Progress, index: number, ackedRound
   progress.active = true;
   progress.ackedRound = ackedRound;
   progress.next = Math.max(progress.next, match + 1);
-  if (state === 'replicating' && isAwaited) progress.inflight = inflight.filter(({ last }) => last > match);
+  if (state === 'replicating' && isAwaited) {
+    progress.inflight = inflight.filter(({ last }) => last > match);
+    for (const { last, bytes } of inflight) {
+      if (progress.windowBytes !== null && last <= match)
+        progress.windowBytes += Math.min(bytes, WINDOW_STEP_BYTES);
+    }
+  }
   return progress;
 }
 
@@ -240,6 +266,7 @@ function learnMismatch(log: Log, before: Progress, answer: AppendResponse, acked
     isOutdated || conflict === null
       ? copyOf(before)
       : enter('probing', before, Math.max(verified + 1, Math.min(rejected, nextToTry(log, conflict))));
+  if (!isOutdated) progress.windowBytes = LEAST_WINDOW_BYTES;
   progress.match = Math.min(match, progress.next - 1);
   progress.active = true;
   progress.ackedRound = ackedRound;

@@ -42,3 +42,9 @@ export const DEFAULT_LIMITS = {
   checkpointBytes: 16 * 1024 * 1024,
   trailingEntries: 1000,
 } as const;
+
+/**
+ * The most bytes of entries or items in a repeated probe or chunk. A leader repeats both with each heartbeat.
+ * Copies of a whole message would need 3 MB/s, and the queue of a slower link would grow without bound.
+ */
+export const REPEATED_BYTES = 8 * 1024;

@@ -11,7 +11,7 @@ export type OpenRequest = Submission & {
 };
 
 /** From this size on, a request is large: small ones pass it, and only a few are on their way to the leader at a time. */
-const LARGE_BYTES = 16 * 1024;
+export const LARGE_BYTES = 16 * 1024;
 
 export function isLarge({ bytes }: Submission): boolean {
   return bytes >= LARGE_BYTES;

@@ -17,7 +17,7 @@ import type {
   QueuedRead,
   RaftEvent,
 } from '../raft/events.ts';
-import { isLarge, type RequestContext } from './context.ts';
+import { isLarge, LARGE_BYTES, type RequestContext } from './context.ts';
 import type { Result } from './events.ts';
 
 /** The messages that carry requests to the leader, and outcomes back. Their size is bounded. */
@@ -106,13 +106,10 @@ export function outcomeMessages(
 /** The outcomes of one message. */
 type Group = { readonly origin: Life; readonly outcomes: ForwardedOutcome[]; bytesLeft: number };
 
-/** From this size on, a value is sent only to a node that has room for it. */
-const LARGE_VALUE_BYTES = 64 * 1024;
-
 /** The outcome, or only its size if it is a large value and the node does not know that. Only a read can be repeated. */
 function valueIfRoom(outcome: Outcome, room: number | undefined): LeaderOutcome {
   const bytes = room === undefined && outcome.type === 'read_ok' ? outcomeBytes(outcome) : 0;
-  return bytes < LARGE_VALUE_BYTES ? outcome : { type: 'read_large', bytes };
+  return bytes < LARGE_BYTES ? outcome : { type: 'read_large', bytes };
 }
 
 /** About how many bytes an outcome takes in a message. Only values that were read can be long. */

@@ -1,5 +1,6 @@
 import { invariant } from '../../machines/assert.ts';
 import type { Entry } from '../../machines/raft/events.ts';
+import { REPEATED_BYTES } from '../../machines/raft/settings.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 import type { Result } from '../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader } from './ports.ts';
@@ -32,6 +33,8 @@ export class AppliedState {
    * chunk to the last. So all chunks show the same checkpoint, even if the leader takes a later one meanwhile.
    */
   readonly #readers = new Map<string, SnapshotReader>();
+  /** The key after which each reader has read its latest chunk. */
+  readonly #readAfter = new WeakMap<SnapshotReader, string | null>();
   /** The index of the checkpoint that the registers were last restored from; 0 for none. */
   #restoredIndex = 0;
 
@@ -90,11 +93,18 @@ export class AppliedState {
   }
 
   /**
-   * Reads the chunk of a checkpoint that follows the key `after`, for one follower.
+   * Reads the chunk of a checkpoint that follows the key `after`, for one follower. A repeated chunk has only its first
+   * items: see `REPEATED_BYTES`. The follower's answer says where to continue, whichever copy it has received.
    * @returns null if the disk has replaced this checkpoint by a later one, or has failed (`onFailure`)
    */
   chunk(to: string, checkpoint: Checkpoint, after: string | null, maxBytes: number): Chunk | null {
-    return this.#reading(() => this.#readerOf(to, checkpoint)?.read(after, maxBytes) ?? null);
+    return this.#reading(() => {
+      const reader = this.#readerOf(to, checkpoint);
+      if (reader === null) return null;
+      const isRepeated = this.#readAfter.get(reader) === after;
+      this.#readAfter.set(reader, after);
+      return reader.read(after, isRepeated ? Math.min(maxBytes, REPEATED_BYTES) : maxBytes);
+    });
   }
 
   #readerOf(to: string, checkpoint: Checkpoint): SnapshotReader | null {

@@ -227,7 +227,10 @@ function lacksNews({ progress, log, commitIndex, reads, settings }: RaftContext,
   const known = progress[peer];
   if (known?.state !== 'replicating') return false;
   const bytes = known.inflight.reduce((sum, message) => sum + message.bytes, 0);
-  const isFull = known.inflight.length >= settings.maxInflightMessages || bytes >= settings.maxInflightBytes;
+  const isFull =
+    known.inflight.length >= settings.maxInflightMessages ||
+    bytes >= settings.maxInflightBytes ||
+    bytes >= (known.windowBytes ?? Infinity);
   return (
     (known.next <= log.length && !isFull) ||
     known.sentCommit < Math.min(commitIndex, known.next - 1) ||

@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest';
+import { readNemesis } from '../../src/faults/grammar.ts';
+import { readMoves } from '../../src/sim/moves.ts';
+import { CALM, drawOptions, replayCommand } from '../../src/sim/options.ts';
+import { LogRun, simulate } from '../../src/sim/simulation.ts';
+
+/**
+ * Found by the simulator. With values of 20 KB on lossy links of 1 MB/s, a healthy majority served no write for 6 s.
+ *
+ * Cause: the leader repeated an unanswered probe, or chunk of a snapshot, with each heartbeat. That is up to 256 KiB
+ * every 80 ms. The copies queued up on the link and delayed the next answer, which caused still more copies.
+ * After each rejection it also sent up to 1 MiB of entries again. And the values for forwarded reads of less than
+ * 64 KiB had no limit at all.
+ */
+it.each([5011410, 50008417])('a majority serves large writes over slow, lossy links (seed %i)', (seed) => {
+  const options = drawOptions(seed, 'lin-kv');
+  expect(simulate(options).failure, replayCommand(options)).toBeNull();
+});
+
+it.each([
+  ['append.request', 10_000],
+  ['snapshot.request', 20],
+])('a follower that catches up by %s gets each message within 0.4 s', (type, checkpointEntries) => {
+  const options = {
+    ...drawOptions(1, 'ryw-kv'),
+    ...CALM,
+    ...{ nodes: 3, seconds: 10, opsPerSecond: 40, concurrency: 30, keys: 100, valueBytes: 20_000 },
+    checkpointEntries,
+    trailingEntries: 0,
+    nemesis: readNemesis('bandwidth:1'),
+    moves: readMoves('1000:kill:n3,6000:start:n3'),
+  };
+  const run = new LogRun(options, () => {}, null);
+  let longestMs = 0;
+  run.network.onTransit = ({ body, sentMs, dueMs }) => {
+    if (body.type === type) longestMs = Math.max(longestMs, dueMs - sentMs);
+  };
+  expect(run.run().failure, replayCommand(options)).toBeNull();
+  // A full message takes 262 ms.
+  expect(longestMs).toBeGreaterThan(200);
+  expect(longestMs, replayCommand(options)).toBeLessThan(400);
+});
