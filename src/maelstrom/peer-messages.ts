@@ -3,6 +3,7 @@ import { hasLog } from '../../machines/operations.ts';
 import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import { type Protocol, read } from './messages.ts';
+import { isStateItem } from './state-items.ts';
 import { type Fields, isBody, isCount, isFields, isListOf, isStorable } from './values.ts';
 
 /**
@@ -118,13 +119,6 @@ function isConflict(value: unknown): boolean {
 
 function isCheckpoint(value: unknown): boolean {
   return isFields(value) && isCount(value.index) && isCount(value.term) && isMembership(value.membership);
-}
-
-function isStateItem(value: unknown): boolean {
-  if (!Array.isArray(value) || value.length !== 2 || !isText(value[0])) return false;
-  const [, item] = value as unknown[];
-  // A key is stored with its index around its value, which may use all levels.
-  return isStorable(item) || (Array.isArray(item) && item.length === 2 && isStorable(item[1]));
 }
 
 function isEntry(value: unknown): value is Fields & { readonly term: number } {

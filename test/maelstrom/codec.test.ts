@@ -353,8 +353,8 @@ const PEER_MESSAGES: PeerMessage[] = [
     },
     after: 'key/"a"',
     items: [
-      ['key/"b"', { a: [null] }],
-      ['origin/n1', [1, 2]],
+      ['key/"b"', [3, { a: [null] }]],
+      ['origin/n1', [1, 2, []]],
     ],
     next: null,
     round: 7,
