@@ -38,6 +38,8 @@ export type EndedCall = {
   readonly startedMs: number;
   readonly outcome: Outcome;
   readonly reply: Reply;
+  /** The client's own link has lost each copy of the request, or its answer. */
+  readonly isLost: boolean;
 };
 
 /** Performs the operations of a workload's clients in virtual time, and records the history. */
@@ -48,6 +50,8 @@ export class Clients {
   readonly #network: Network;
   readonly #options: ClientsOptions;
   readonly #drawn: Drawn;
+  /** The latest request of each client: how often it was sent, and how many copies and answers were lost. */
+  readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
   #processes = 0;
   /** The number of clients that `single` has added. */
   singles = 0;
@@ -57,6 +61,10 @@ export class Clients {
     this.#dice = dice;
     this.#network = network;
     this.#options = options;
+    network.onClientLoss = (client, msgId) => {
+      const request = this.#requests.get(client);
+      if (request !== undefined && request.msgId === msgId) request.lost += 1;
+    };
     const { workload, count, nodes, keys } = options;
     this.#drawn = workload.clients({ dice: dice.fork(), count, nodes: () => nodes, keys });
   }
@@ -154,6 +162,8 @@ export class Clients {
     this.record({ process, type: 'invoke', ...operation, node });
     const msgId = this.history.length;
     const startedMs = this.#schedule.nowMs;
+    const request = { msgId, sent: 0, lost: 0 };
+    this.#requests.set(name, request);
     let isOver = false;
     const end = (reply: Reply) => {
       if (isOver) return;
@@ -161,7 +171,8 @@ export class Clients {
       this.#schedule.cancel(timeout);
       const outcome = this.#drawn.ended(client, call, reply);
       this.record(completionOf(process, call, outcome));
-      this.#options.onEnd({ call, startedMs, outcome, reply });
+      const isLost = reply === 'no answer' && request.lost > 0 && request.lost >= request.sent;
+      this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
       done(outcome);
     };
     const timeout = this.#schedule.after(CLIENT_TIMEOUT_MS, () => end('no answer'));
@@ -173,7 +184,10 @@ export class Clients {
     const send = () => {
       if (isOver) return;
       const isUp = this.#network.isUp(node);
-      if (isUp || !isRepeated) this.#network.sendCalmly(name, node, body);
+      if (isUp || !isRepeated) {
+        request.sent += 1;
+        this.#network.sendCalmly(name, node, body);
+      }
       if (isRepeated) this.#schedule.after(isUp ? REPEAT_MS : RECONNECT_MS, send);
     };
     send();

@@ -75,6 +75,8 @@ export class Network {
   duplicated = 0;
   /** Called for each message between nodes that is lost or delayed by chance, and not by a cut link. */
   onMishap: (src: string, dest: string, type: string) => void = () => {};
+  /** Called for each request of a client, and each answer, that is lost by chance. */
+  onClientLoss: (client: string, msgId: unknown) => void = () => {};
 
   constructor(schedule: Schedule, dice: Dice, trace: Trace, options: NetworkOptions = {}) {
     const { delayMs = CALM_MS, tracer = null, onlyLines = false } = options;
@@ -171,7 +173,11 @@ export class Network {
   sendCalmly(src: string, dest: string, body: Body): void {
     const id = this.#traced(src, dest, body);
     const { clientLoss } = this.#links.troubleOf(src, dest);
-    if (clientLoss > 0 && this.#dice.chance(clientLoss)) return this.#tracer?.lost(id, 'loss');
+    if (clientLoss > 0 && this.#dice.chance(clientLoss)) {
+      if (body.in_reply_to === undefined) this.onClientLoss(src, body.msg_id);
+      else this.onClientLoss(dest, body.in_reply_to);
+      return this.#tracer?.lost(id, 'loss');
+    }
     const isHanded = (this.#addresses.get(dest)?.hand ?? null) !== null;
     const carried = isHanded ? new Packet(src, dest, body) : lineOf(src, dest, body);
     const delayMs = this.#dice.between(0.1, 1) + this.#clientDelayMs;

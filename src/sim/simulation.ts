@@ -103,8 +103,9 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     return [['raft', parts.join(', ')]];
   }
 
-  protected override onEnd({ call, startedMs, outcome }: EndedCall): void {
-    if (this.schedule.nowMs > this.options.seconds * 1000) return;
+  protected override onEnd({ call, startedMs, outcome, isLost }: EndedCall): void {
+    // An operation that the client's own link has lost says nothing about the cluster.
+    if (isLost || this.schedule.nowMs > this.options.seconds * 1000) return;
     const { f } = call.operation;
     this.#availability.ended({ f, node: call.node, startedMs, isServed: isServed(outcome) });
   }

@@ -1,0 +1,22 @@
+import { expect, it } from 'vitest';
+import { readNemesis } from '../../src/faults/grammar.ts';
+import { CALM, drawOptions, replayCommand } from '../../src/sim/options.ts';
+import { simulate } from '../../src/sim/simulation.ts';
+
+/**
+ * Found by the simulator (seed 5040504). It reported that "none of 3 reads succeeded" at a node that had served them.
+ *
+ * Cause: the check of availability counted operations whose request or answer the client's own link had lost.
+ */
+const LOSSY = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 3, seconds: 10, concurrency: 3 };
+
+it("operations that a client's link loses are no outage", () => {
+  for (const options of [drawOptions(5040504), { ...LOSSY, nemesis: readNemesis('client-loss:0.9') }]) {
+    expect(simulate(options).failure, replayCommand(options)).toBeNull();
+  }
+});
+
+it('a real outage is still found behind such links', () => {
+  const options = { ...LOSSY, syncMs: 5000, seconds: 30, nemesis: readNemesis('client-loss:0.2') };
+  expect(simulate(options).failure, replayCommand(options)).toMatch(/none of \d+ \w+ succeeded/);
+});
