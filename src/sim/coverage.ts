@@ -8,11 +8,17 @@ import type { SimulationOptions } from './options.ts';
  */
 export class Coverage {
   readonly #points = new Set<string>();
+  /** The latest chart for each state and event. Most steps repeat a point, and building its text is slow. */
+  readonly #reached = new Map<string, Map<string, string>>();
 
   /** @param faults returns the active faults */
   step({ chart, event, before, snapshot }: CellStep, faults: () => readonly string[]): void {
     const [from, to] = [stateOf(before), stateOf(snapshot)];
-    this.#points.add(`${chart} ${event.type} ${to}`);
+    const events = this.#reached.get(to) ?? new Map<string, string>();
+    if (events.get(event.type) !== chart) {
+      this.#reached.set(to, events.set(event.type, chart));
+      this.#points.add(`${chart} ${event.type} ${to}`);
+    }
     if (from === to && !event.type.startsWith('snapshot.')) return;
     for (const fault of faults()) this.#points.add(`${fault} ${event.type} ${to}`);
   }
@@ -22,11 +28,19 @@ export class Coverage {
   }
 }
 
+/** The names of nested states, by parent and child. A map finds a known string faster than a new one. */
+const NESTED: { [parent: string]: { [child: string]: string } } = Object.create(null);
+
 function stateOf(snapshot: unknown): string {
   const value = (snapshot as { readonly value?: unknown } | null)?.value;
   if (typeof value !== 'object' || value === null) return String(value);
   const [name] = Object.keys(value);
-  return name === undefined ? '' : `${name}.${(value as { readonly [name: string]: unknown })[name]}`;
+  if (name === undefined) return '';
+  const child = String((value as { readonly [name: string]: unknown })[name]);
+  const children = NESTED[name] ?? Object.create(null);
+  NESTED[name] = children;
+  children[child] ??= `${name}.${child}`;
+  return children[child];
 }
 
 /** The number of seeds to choose from for each later run. */

@@ -75,19 +75,22 @@ export type Wanted = {
 
 /** The lines about a finished run. */
 export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): readonly string[] {
-  const { options, failure, judgement, traceTail, stats, traceHash } = run;
+  const { options, failure, judgement, stats, traceHash } = run;
   if (wanted.json) {
     const about = { ...judgement.details, traceHash, options, stats, replay: replayCommand(options) };
     return [JSON.stringify({ valid: failure === null, failure, ...about })];
   }
   if (failure === null) {
     const headlines = judgement.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
-    return [...(wanted.tail ? traceTail : []), ...(wanted.result ? [describeResult(run), ...headlines] : [])];
+    return [
+      ...(wanted.tail ? run.traceTail : []),
+      ...(wanted.result ? [describeResult(run), ...headlines] : []),
+    ];
   }
   const details = [describeResult(run), ...judgement.anomalies.map(({ text }) => text)];
   // For the user's machines, the anomaly lists the events that matter.
   const isTold = options.actors !== undefined && judgement.anomalies.length > 0;
-  const tail = wanted.tail ? traceTail : isTold ? [] : traceTail.slice(-TAIL_LINES);
+  const tail = wanted.tail ? run.traceTail : isTold ? [] : run.traceTail.slice(-TAIL_LINES);
   return [...tail, ...linesAboutFailure(options, failure, isStock, details)];
 }
 

@@ -184,6 +184,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
 
   #result(failed: string | null) {
     const { history } = this.clients;
+    const trace = this.#trace;
     const { circumstances, bands } = this.cluster.faults;
     const messages = [...this.network.sent.totals.values()].reduce((sum, count) => sum + count, 0);
     const judgement = this.workload.judge(history, { isCancelled: () => false, circumstances, messages });
@@ -214,7 +215,10 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       /** See `Coverage`. */
       reached: this.#coverage.points,
       traceHash: this.#trace.hash,
-      traceTail: this.#trace.tail,
+      /** Built on demand, because most runs never show it. */
+      get traceTail() {
+        return trace.tail;
+      },
       stats: {
         virtualSeconds: this.schedule.nowMs / 1000,
         events: this.#events,
