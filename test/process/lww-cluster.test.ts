@@ -71,6 +71,24 @@ it('a context with events that a node has not received yet is applied when they 
   expect(valuesOf(await ask('c1', 'n2', read()))).toEqual(['second']);
 });
 
+it('a moment of a wrong clock moves only the key that was written then', async () => {
+  const { ask } = bound(await start(['n1'], '--mode', 'lww', '--allow-faults'));
+  const stampOf = async (key: string, offsetMs: number) => {
+    await ask('c1', 'n1', { type: 'inject', clock_offset_ms: offsetMs });
+    return (await ask('c1', 'n1', { type: 'write', key, value: 1 })).ts as number;
+  };
+  const wrong = await stampOf('x', 3_600_000);
+  expect(await stampOf('y', 0)).toBeLessThan(wrong);
+  expect(await stampOf('x', 0)).toBeGreaterThan(wrong);
+});
+
+it('a key refuses the 101st write without a context', async () => {
+  const { ask } = bound(await start(['n1'], '--mode', 'vv'));
+  for (let value = 0; value < 100; value += 1) await ask('c1', 'n1', write(value));
+  expect(await ask('c1', 'n1', write(100))).toMatchObject({ type: 'error', code: 11 });
+  expect(valuesOf(await ask('c1', 'n1', read()))).toHaveLength(100);
+});
+
 it('a deletion reaches all nodes, and does not delete a concurrent write', async () => {
   const { ask, until } = bound(await start(['n1', 'n2', 'n3'], '--tombstone-grace-ms', '0'));
   const { vc } = await ask('c1', 'n1', write('old'));
