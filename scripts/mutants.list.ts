@@ -894,7 +894,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk: missing batches between database and journal ignored',
-    file: 'src/host/journaled-engine.ts',
+    file: 'src/storage/journaled-engine.ts',
     search: 'if (frame.number > number + 1) {',
     replace: 'if (frame.number > number + 1000) {',
     test: 'test/host/journaled-engine.test.ts',
@@ -902,9 +902,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk: a journal overwritten before its batches are in the database',
-    file: 'src/host/journaled-engine.ts',
-    search: 'const failure = await fold(inner, layer, number);',
-    replace: 'const failure = await fold(inner, new Layer(), number);',
+    file: 'src/storage/journaled-engine.ts',
+    search: 'fold(inner, layer, number, then(clear))',
+    replace: 'fold(inner, new Layer(), number, then(clear))',
     test: 'test/host/journaled-engine.test.ts',
     title: 'is a sorted map',
   },
@@ -982,7 +982,7 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/properties/log.test.ts',
     title: 'has the same entries as an array, and older versions stay valid after later changes',
   },
-  // `actorum sim` finds these five by its default options.
+  // `actorum sim` finds these by its default options.
   {
     name: 'sim by default: a checkpoint takes the latest membership, committed or not',
     file: 'machines/raft/checkpoints.ts',
@@ -1023,6 +1023,23 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (requests.applied.has(number)) return false;',
     test: 'test/sim/seeds.test.ts',
     title: 'under the weather of seeds',
+  },
+  {
+    name: 'sim by default: a journal is cleared while its batches are moved',
+    file: 'src/storage/journaled-engine.ts',
+    search: 'const folded = () => {\n      this.#folding = null;\n      this.#prepare(full);',
+    replace:
+      'this.#files.clear(full, () => {});\n const folded = () => {\n this.#folding = null;\n this.#standby = full;',
+    test: 'test/sim/journaled-drive.test.ts',
+    title: 'keeps every acknowledged write',
+  },
+  {
+    name: 'sim by default: the journals are replayed in the order of their names',
+    file: 'src/storage/journaled-engine.ts',
+    search: 'journals.sort((a, b) => (a[0]?.number ?? 0) - (b[0]?.number ?? 0))',
+    replace: 'journals',
+    test: 'test/sim/journaled-drive.test.ts',
+    title: 'keeps every acknowledged write',
   },
   {
     name: 'a subscriber of an actor misses a state when it reconnects',

@@ -1,8 +1,7 @@
 import { dirname, resolve } from 'node:path';
 import type { Engine } from '../storage/engine.ts';
 import { holdDirectory, keepPrivate } from './data-directory.ts';
-import { syncDirectory } from './journal-file.ts';
-import { JournaledEngine } from './journaled-engine.ts';
+import { openJournal, syncDirectory } from './journal-file.ts';
 import { LmdbEngine } from './lmdb-engine.ts';
 
 /** The storage engine of a node's directory, which this process has locked. */
@@ -22,7 +21,7 @@ export async function openDirectory(directory: string): Promise<DurableDirectory
   try {
     // LMDB creates files that other users can read. So the directory is protected before, and the files afterwards.
     keepPrivate(directory);
-    const engine = await JournaledEngine.open(directory, await LmdbEngine.open(directory));
+    const engine = await openJournal(directory, await LmdbEngine.open(directory));
     keepPrivate(directory);
     // The names of the files are synced where they are created. This syncs the name of the directory itself.
     await syncDirectory(dirname(resolve(directory)));

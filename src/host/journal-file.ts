@@ -1,8 +1,10 @@
-import { close, constants, fdatasync, fsync, open, readFileSync, write } from 'node:fs';
-import { dirname } from 'node:path';
+import { close, closeSync, constants, fdatasync, fsync, open, openSync, readFileSync, write } from 'node:fs';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { DiskFailure } from '../actors/ports.ts';
-import { PAGE_BYTES } from '../storage/journal.ts';
+import type { Engine } from '../storage/engine.ts';
+import { JournaledEngine, type JournalFiles } from '../storage/journaled-engine.ts';
+import { StorageError } from '../storage/storage-error.ts';
 
 /**
  * The size of a new journal, which is filled with zeros. Overwriting existing bytes makes a sync faster than
@@ -23,59 +25,103 @@ const APPENDING = IS_SYNCED_BY_WRITE ? constants.O_RDWR | constants.O_DSYNC : 'r
  */
 const WRITE_FAILS = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
-/** An append-only file of frames. Each frame is synced before it counts. */
-export class JournalFile {
-  readonly path: string;
-  readonly #fd: number;
-  #end = 0;
+type Done = (failure: DiskFailure | null) => void;
+/** A storage engine with open files. `close` waits for running commits. */
+type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 
-  private constructor(path: string, fd: number) {
-    this.path = path;
-    this.#fd = fd;
+/**
+ * Puts the journal of a directory in front of its database. Closing the result closes both.
+ * @throws StorageError when a batch is damaged or missing, or a write fails
+ */
+export async function openJournal(directory: string, inner: OpenEngine): Promise<OpenEngine> {
+  const files = new DirectoryJournal(directory);
+  const opened = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
+    JournaledEngine.open(files, inner, resolve),
+  );
+  if ('kind' in opened) {
+    const [fault, advice] = opened.text.split('; ') as [string, string];
+    throw new StorageError('unusable', fault, advice);
+  }
+  return Object.assign(opened, {
+    async close() {
+      await new Promise<void>((resolve) => opened.stop(resolve));
+      for (const path of files.paths) await files.close(path);
+      await inner.close();
+    },
+  });
+}
+
+/** The same data for reading only. @throws StorageError when a batch is damaged or missing */
+export function viewJournal(directory: string, inner: Engine<Uint8Array>): Engine<Uint8Array> {
+  return JournaledEngine.view(new DirectoryJournal(directory), inner);
+}
+
+/** The journal files in a data directory. */
+class DirectoryJournal implements JournalFiles {
+  readonly paths: readonly [string, string];
+  readonly foldBytes = (PREPARED_BYTES * 3) / 4;
+  readonly #directory: string;
+  /** The files that take frames, each with the length of its used part in bytes. */
+  readonly #open = new Map<string, { readonly fd: number; end: number }>();
+
+  constructor(directory: string) {
+    this.#directory = directory;
+    this.paths = [join(directory, 'journal.0'), join(directory, 'journal.1')];
   }
 
-  /** The bytes of the file; none if it does not exist. */
-  static read(path: string): Uint8Array {
+  read(path: string): Uint8Array | null {
     try {
       return readFileSync(path);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Uint8Array(0);
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
       throw error;
     }
   }
 
-  /** Creates the file, or replaces its content. */
-  static async begin(path: string): Promise<JournalFile> {
-    await prepare(path);
-    await syncDirectory(dirname(path));
-    return new JournalFile(path, await promisify(open)(path, APPENDING));
+  create(done: Done): void {
+    this.#change(done, async () => {
+      for (const path of this.paths) closeSync(openSync(path, 'a'));
+    });
   }
 
-  /** The length of the part that is in use, in bytes. */
-  get end(): number {
-    return this.#end;
+  clear(path: string, done: Done): void {
+    this.#change(done, async () => {
+      await this.close(path);
+      await prepare(path);
+      this.#open.set(path, { fd: await promisify(open)(path, APPENDING), end: 0 });
+    });
   }
 
-  /**
-   * Appends a frame and syncs it. The caller must wait for the callback before the next frame, and must not append
-   * after a failure.
-   */
-  append(frame: Uint8Array, done: (failure: DiskFailure | null) => void): void {
-    const start = this.#end;
-    this.#end += Math.ceil(frame.length / PAGE_BYTES) * PAGE_BYTES;
+  append(path: string, frame: Uint8Array, done: Done): void {
+    const file = this.#open.get(path);
+    if (file === undefined) throw new Error(`${path} got a frame before it was cleared`);
+    const { fd, end: start } = file;
+    file.end += frame.length;
     const put = (from: number): void => {
-      write(this.#fd, frame, from, frame.length - from, start + from, (error, written) => {
-        if (error !== null) return done(failureOf(this.path, error, isFull(error) ? 'full' : WRITE_FAILS));
+      write(fd, frame, from, frame.length - from, start + from, (error, written) => {
+        if (error !== null) return done(failureOf(path, error, isFull(error) ? 'full' : WRITE_FAILS));
         if (from + written < frame.length) return put(from + written);
         if (IS_SYNCED_BY_WRITE) return done(null);
-        fdatasync(this.#fd, (failed) => done(failed === null ? null : failureOf(this.path, failed, 'sync')));
+        fdatasync(fd, (failed) => done(failed === null ? null : failureOf(path, failed, 'sync')));
       });
     };
     put(0);
   }
 
-  close(): Promise<void> {
-    return promisify(close)(this.#fd);
+  async close(path: string): Promise<void> {
+    const file = this.#open.get(path);
+    this.#open.delete(path);
+    if (file !== undefined) await promisify(close)(file.fd);
+  }
+
+  /** Changes files, and then syncs their names. */
+  #change(done: Done, change: () => Promise<void>): void {
+    change()
+      .then(() => syncDirectory(this.#directory))
+      .then(
+        () => done(null),
+        (error) => done(failureOf(this.#directory, error, isFull(error) ? 'full' : 'io')),
+      );
   }
 }
 

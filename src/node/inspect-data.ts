@@ -2,7 +2,7 @@ import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseOptionsAndNames, partOfPackage, UsageError } from '../host/command-line.ts';
 import { holderOf } from '../host/data-directory.ts';
-import { JournaledEngine } from '../host/journaled-engine.ts';
+import { viewJournal } from '../host/journal-file.ts';
 import { LmdbEngine } from '../host/lmdb-engine.ts';
 import { type Inspection, inspect } from '../storage/inspection.ts';
 import { MemoryEngine } from '../storage/memory-engine.ts';
@@ -73,11 +73,11 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     }
     // LMDB cannot open an empty file. Until the first checkpoint, all data is in the journals.
     if ((statSync(files[0] as string, { throwIfNoEntry: false })?.size ?? 0) === 0) {
-      return inspect(JournaledEngine.view(directory, new MemoryEngine()), new CheckedRecords());
+      return inspect(viewJournal(directory, new MemoryEngine()), new CheckedRecords());
     }
     const engine = await partOfPackage(() => LmdbEngine.open(directory, { isReadOnly: true }));
     try {
-      return inspect(JournaledEngine.view(directory, engine), new CheckedRecords());
+      return inspect(viewJournal(directory, engine), new CheckedRecords());
     } finally {
       await engine.close();
     }

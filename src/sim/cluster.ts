@@ -125,7 +125,7 @@ export class Cluster {
     const host: SimulatedHost = new SimulatedHost(name, cluster, {
       schedule,
       dice: dice.fork(),
-      drive: { dice: dice.fork(), isChecked },
+      drive: { dice: dice.fork(), isChecked, journalBytes: options.journalBytes },
       raftGate: options.bug === undefined ? undefined : BUGS[options.bug].gate,
       workload,
       rywWaitMs,
@@ -269,7 +269,7 @@ export class Cluster {
   }
 
   #revive(host: SimulatedHost): void {
-    if (host.failure !== null) this.#crash(host, 'lost');
+    if (host.failure !== null || host.drive.hasFailed) this.#crash(host, 'lost');
     this.#start(host);
   }
 

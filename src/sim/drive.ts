@@ -56,7 +56,15 @@ export const PLAIN: Records<never> = {
 /** Greater than every key. */
 const LAST = '\u0100';
 
-type Commit<V> = { readonly batch: readonly Put<V>[]; readonly done: (failure: DiskFailure | null) => void };
+/** Called when a write has ended. */
+export type Done = (failure: DiskFailure | null) => void;
+
+/** A change of a drive that takes one sync. */
+export type Write = {
+  readonly needsSpace: boolean;
+  /** Leaves all of it on the drive, or a random part. @returns how many records */
+  leave(fate: Exclude<Fate, 'lost'>): number;
+};
 
 /**
  * The drive of a simulated machine, with every failure that a node must expect. Commits take time. If the machine
@@ -67,16 +75,19 @@ type Commit<V> = { readonly batch: readonly Put<V>[]; readonly done: (failure: D
 export class SimulatedDrive<V> {
   /** The records that survive a crash. */
   content = new MemoryEngine<V>();
-  readonly #dice: Dice;
+  protected readonly dice: Dice;
   readonly #records: Records<V>;
   readonly #later: (run: () => void) => void;
   /** Called before every commit. @returns whether the commit never completes, because the machine is about to crash */
   readonly #onCommit: (number: number) => boolean;
-  #commit: Commit<V> | null = null;
+  /** The writes that are not synced yet. */
+  readonly #writes = new Set<Write>();
   /** How the next commit fails; null if it does not. */
   #failing: 'io' | 'sync' | null = null;
   /** The number of crashes. */
-  #crashes = 0;
+  protected crashes = 0;
+  /** A write has failed since the last crash. If it ran in the background, the node stops at its next commit. */
+  hasFailed = false;
   /** The drive is full: commits that write records fail. */
   isFull = false;
   /** After this many commits, no commit completes until the machine crashes. */
@@ -92,7 +103,7 @@ export class SimulatedDrive<V> {
     onCommit: (number: number) => boolean = () => false,
   ) {
     this.#onCommit = onCommit;
-    this.#dice = dice;
+    this.dice = dice;
     this.#records = records;
     this.#later = later;
   }
@@ -103,15 +114,27 @@ export class SimulatedDrive<V> {
    */
   open(identity: Identity, nowMs: number, opened: (opening: Opening) => void): void {
     const { codec } = this.#records;
-    const engine = this.untilCrash();
-    try {
+    const refuse = ({ kind, text }: DiskFailure) => opened({ refused: kind, text });
+    const attempt = (act: () => void) => {
+      try {
+        act();
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error;
+        opened({ refused: error.kind, text: error.message });
+      }
+    };
+    const restore = (engine: Engine<V>) =>
       openDisk(engine, codec, recover(engine, codec), { identity, nowMs }, (result) =>
-        opened('disk' in result ? result : { refused: result.kind, text: result.text }),
+        'disk' in result ? opened(result) : refuse(result),
       );
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error;
-      opened({ refused: error.kind, text: error.message });
-    }
+    attempt(() =>
+      this.mount((result) => ('kind' in result ? refuse(result) : attempt(() => restore(result)))),
+    );
+  }
+
+  /** Provides the storage engine for one start of the node. @throws StorageError if its data is damaged */
+  protected mount(mounted: (engine: Engine<V> | DiskFailure) => void): void {
+    mounted(this.untilCrash());
   }
 
   /**
@@ -119,30 +142,39 @@ export class SimulatedDrive<V> {
    * end of that event never happened.
    */
   untilCrash(): Engine<V> {
-    const crashes = this.#crashes;
+    const crashes = this.crashes;
     return {
       get: (key) => this.content.get(key),
       last: (from, to) => this.content.last(from, to),
       range: (from, to) => this.content.range(from, to),
       keys: (from, to) => this.content.keys(from, to),
       commit: (batch, done) => {
-        if (crashes === this.#crashes) this.commit(batch, done);
+        if (crashes === this.crashes) this.commit(batch, done);
       },
     };
   }
 
-  commit(batch: readonly Put<V>[], done: (failure: DiskFailure | null) => void): void {
-    if (this.#commit !== null) throw new Error('a commit was requested before the previous one had ended');
+  commit(batch: readonly Put<V>[], done: Done): void {
+    if (this.#writes.size > 0) throw new Error('a commit was requested before the previous one had ended');
+    const leave = (fate: Fate) => {
+      if (fate === 'torn') return this.#applySome(batch);
+      for (const put of batch) this.#apply(put);
+      return batch.length;
+    };
+    this.write({ needsSpace: batch.some(([, value]) => value !== null), leave }, done);
+  }
+
+  /** Begins a write, which counts as a commit. `done` is never called after a crash. */
+  protected write(write: Write, done: Done): void {
     this.commits += 1;
-    const commit = { batch, done };
-    this.#commit = commit;
+    this.#writes.add(write);
     this.sticksAfter -= 1;
     if (this.#onCommit(this.commits) || this.sticksAfter < 0) return;
     this.#later(() => {
-      if (this.#commit !== commit) return;
-      this.#commit = null;
-      const failure = this.#fail(batch);
-      if (failure === null) for (const put of batch) this.#apply(put);
+      if (!this.#writes.delete(write)) return;
+      const failure = this.#fail(write);
+      if (failure === null) write.leave('kept');
+      else this.hasFailed = true;
       done(failure);
     });
   }
@@ -152,16 +184,14 @@ export class SimulatedDrive<V> {
    * @returns how many puts of the unfinished batch remain; null if there was no batch
    */
   crash(fate: Fate): number | null {
-    const commit = this.#commit;
-    this.#crashes += 1;
-    this.#commit = null;
+    const writes = [...this.#writes];
+    this.crashes += 1;
+    this.#writes.clear();
+    this.hasFailed = false;
     this.#failing = null;
     this.sticksAfter = Number.POSITIVE_INFINITY;
-    if (commit === null) return null;
-    if (fate === 'torn') return this.#applySome(commit.batch);
-    if (fate === 'lost') return 0;
-    for (const put of commit.batch) this.#apply(put);
-    return commit.batch.length;
+    if (writes.length === 0) return null;
+    return fate === 'lost' ? 0 : writes.reduce((sum, write) => sum + write.leave(fate), 0);
   }
 
   /** Makes the next commit fail; null cancels this. */
@@ -171,15 +201,20 @@ export class SimulatedDrive<V> {
 
   /** Whether the drive has free space, and the next commit will succeed. */
   get isSound(): boolean {
-    return !this.isFull && this.sticksAfter === Number.POSITIVE_INFINITY && this.#failing === null;
+    return (
+      !this.isFull &&
+      !this.hasFailed &&
+      this.sticksAfter === Number.POSITIVE_INFINITY &&
+      this.#failing === null
+    );
   }
 
   /** Flips a bit of a synced record. @returns the record's key; null if there is none */
   flipBit(): Key | null {
     const keys = [...this.content.keys('', LAST)];
     if (keys.length === 0) return null;
-    const key = this.#dice.pick(keys);
-    this.content.set(key, this.#records.flipped(this.content.get(key) as V, this.#dice));
+    const key = this.dice.pick(keys);
+    this.content.set(key, this.#records.flipped(this.content.get(key) as V, this.dice));
     return key;
   }
 
@@ -194,27 +229,27 @@ export class SimulatedDrive<V> {
     for (const [key, value] of records) this.content.set(key, value as V);
   }
 
-  #fail(batch: readonly Put<V>[]): DiskFailure | null {
-    if (this.isFull && batch.some(([, value]) => value !== null)) {
+  #fail(write: Write): DiskFailure | null {
+    if (this.isFull && write.needsSpace) {
       return { kind: 'full', text: 'no space left on the simulated drive; free some space and start again' };
     }
     const kind = this.#failing;
     if (kind === null) return null;
     this.#failing = null;
     // A failed commit may have written any part of the batch.
-    this.#applySome(batch);
+    write.leave('torn');
     const what = kind === 'io' ? 'a write to' : 'a sync of';
     return { kind, text: `${what} the simulated drive failed; check the drive and start again` };
   }
 
   /** Applies a random first part of the batch, often with a torn last record. @returns how many puts */
   #applySome(batch: readonly Put<V>[]): number {
-    const count = this.#dice.below(batch.length + 1);
+    const count = this.dice.below(batch.length + 1);
     for (let i = 0; i < count; i += 1) {
       const put = batch[i] as Put<V>;
       const [key, value] = put;
-      const isTorn = i === count - 1 && value !== null && this.#dice.chance(0.5);
-      this.#apply(isTorn ? [key, this.#records.torn(value, this.#dice)] : put);
+      const isTorn = i === count - 1 && value !== null && this.dice.chance(0.5);
+      this.#apply(isTorn ? [key, this.#records.torn(value, this.dice)] : put);
     }
     return count;
   }

@@ -13,7 +13,8 @@ import { createReceiver, type Handed, type Line, type Receiver } from '../maelst
 import { SOLUTIONS } from '../solutions/index.ts';
 import { StorageError } from '../storage/storage-error.ts';
 import { DiskWitness } from './disk-witness.ts';
-import { CHECKED, type Opening, PLAIN, type Records, type Refusal, SimulatedDrive } from './drive.ts';
+import type { Opening, Refusal, SimulatedDrive } from './drive.ts';
+import { createDrive, type DriveOptions } from './journaled-drive.ts';
 import type { Body } from './network.ts';
 import { type Schedule, simulatedTimers } from './schedule.ts';
 
@@ -52,8 +53,7 @@ export type Surroundings = Pick<NodeOptions, 'raftGate' | 'machines'> & {
   readonly store?: Omit<StoreOptions, 'life'>;
   /** The current longest duration of a sync. */
   syncMs(): number;
-  /** The dice of the drive, and whether its records have checksums and can be damaged. */
-  readonly drive?: { readonly dice: Dice; readonly isChecked: boolean };
+  readonly drive?: DriveOptions;
   readonly settings?: RaftInput['settings'];
   /** The node belongs to no cluster until it is added to one. */
   readonly joins?: boolean;
@@ -107,11 +107,10 @@ export class SimulatedHost implements FaultyNode {
     this.#cluster = cluster;
     this.#world = world;
     this.witness = new DiskWitness(name);
-    const { dice = new Dice(0), isChecked = false } = world.drive ?? {};
-    this.#driveDice = dice;
-    this.drive = new SimulatedDrive(
-      this.#driveDice,
-      (isChecked ? CHECKED : PLAIN) as Records<unknown>,
+    const { drive = { dice: new Dice(0) } } = world;
+    this.#driveDice = drive.dice;
+    this.drive = createDrive(
+      drive,
       (run) => this.#afterSync(run),
       (number) => world.onCommit?.(number) ?? false,
     );

@@ -38,6 +38,8 @@ export type SimulationOptions = {
   readonly clientDelayMs: number;
   /** The longest duration of a disk sync. */
   readonly syncMs: number;
+  /** The size at which the journal is moved to the database; 0 for drives without a journal. */
+  readonly journalBytes: number;
   /** The number of entries between two checkpoints, and of those that the log keeps before a checkpoint. */
   readonly checkpointEntries: number;
   readonly trailingEntries: number;
@@ -106,6 +108,13 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
   'max-delay-ms': { field: 'maxDelayMs', min: 0, max: 10_000, help: 'longest time that a message takes' },
   'client-delay-ms': { field: 'clientDelayMs', min: 0, max: 50, help: 'extra time between client and node' },
   'sync-ms': { field: 'syncMs', min: 0, max: 10_000, help: 'longest time that a disk sync takes' },
+  'journal-bytes': {
+    field: 'journalBytes',
+    min: 0,
+    max: 10_000_000,
+    whole: true,
+    help: 'size of a full journal; 0 for disks without one',
+  },
   'checkpoint-entries': {
     field: 'checkpointEntries',
     min: 1,
@@ -207,6 +216,8 @@ export function drawOptions(seed: number, given?: Workload): SimulationOptions {
     mode: dice.pick(['vv', 'vv', 'lww']),
     gossipIntervalMs: dice.pick([500, 200, 100]),
     tombstoneGraceMs: dice.pick([0, 100, 1000, 3_600_000]),
+    // A drive without a journal is faster, and leaves more kinds of damage (decision 0042).
+    journalBytes: seed % 10 === 5 ? dice.pick([4096, 16_384, 262_144]) : 0,
     nemesis,
     crashAt: null,
   };

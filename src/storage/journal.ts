@@ -11,11 +11,12 @@ import { RESTORE, StorageError } from './storage-error.ts';
 
 export const PAGE_BYTES = 4096;
 /** A device writes a sector completely or not at all. */
-const SECTOR_BYTES = 512;
+export const SECTOR_BYTES = 512;
 const MARK = 0x4163_4a31;
 const HEAD_BYTES = 24;
 const CHECKED_HEAD_BYTES = 20;
-const FILLING = 0xff;
+/** The byte that pads a frame. */
+export const FILLING = 0xff;
 /** The header of a put: the length of the key, and the length of the value plus 1, or 0 for a removal. */
 const PUT_HEAD_BYTES = 6;
 

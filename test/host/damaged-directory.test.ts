@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openDirectory } from '../../src/host/durable-directory.ts';
-import { JournaledEngine } from '../../src/host/journaled-engine.ts';
+import { viewJournal } from '../../src/host/journal-file.ts';
 import { LmdbEngine } from '../../src/host/lmdb-engine.ts';
 import { Dice } from '../../src/kit/dice.ts';
 import { type Opened, openDisk } from '../../src/storage/durable-disk.ts';
@@ -77,7 +77,7 @@ type Look = {
 async function look(directory: string): Promise<Look> {
   const inner = await LmdbEngine.open(directory, { isReadOnly: true });
   try {
-    const engine = JournaledEngine.view(directory, inner);
+    const engine = viewJournal(directory, inner);
     const { superblock, entries } = recover(engine, new CheckedRecords());
     return { superblock, entries, damage: inspect(engine, new CheckedRecords()).damage };
   } finally {

@@ -2,7 +2,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { JournaledEngine } from '../../src/host/journaled-engine.ts';
+import { openJournal, viewJournal } from '../../src/host/journal-file.ts';
 import { LmdbEngine } from '../../src/host/lmdb-engine.ts';
 import { Dice } from '../../src/kit/dice.ts';
 import type { Engine, Put } from '../../src/storage/engine.ts';
@@ -17,7 +17,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(root, { recursive: true }));
 
-const open = async (directory: string) => JournaledEngine.open(directory, await LmdbEngine.open(directory));
+const open = async (directory: string) => openJournal(directory, await LmdbEngine.open(directory));
 const text = (of: string) => new TextEncoder().encode(of);
 
 function commit(engine: Engine<Bytes>, batch: readonly Put<Bytes>[]): Promise<void> {
@@ -93,7 +93,7 @@ describe('the engine of a directory', () => {
     await engine.close();
     const before = ['journal.0', 'data.mdb'].map((file) => readFileSync(join(directory, file)));
     const inner = await LmdbEngine.open(directory, { isReadOnly: true });
-    expect(recordsOf(JournaledEngine.view(directory, inner))).toEqual([['a', '1']]);
+    expect(recordsOf(viewJournal(directory, inner))).toEqual([['a', '1']]);
     await inner.close();
     for (const [i, file] of ['journal.0', 'data.mdb'].entries()) {
       expect(readFileSync(join(directory, file)).equals(before[i] as Buffer), file).toBe(true);
@@ -113,10 +113,10 @@ describe('the engine of a directory', () => {
     }
     writeFileSync(join(directory, 'data.mdb'), old);
     const inner = await LmdbEngine.open(directory);
-    await expect(JournaledEngine.open(directory, inner)).rejects.toThrow(
+    await expect(openJournal(directory, inner)).rejects.toThrow(
       /batch 1 is missing: the database ends at batch 0, and the journal begins at batch 3/,
     );
-    await expect(JournaledEngine.open(directory, inner)).rejects.toThrow(StorageError);
+    await expect(openJournal(directory, inner)).rejects.toThrow(StorageError);
     await inner.close();
   });
 
@@ -124,7 +124,7 @@ describe('the engine of a directory', () => {
     const failure = { kind: 'full', text: 'no room; make some' } as const;
     const inner = await LmdbEngine.open(join(root, 'data'));
     let isFull = false;
-    const engine = await JournaledEngine.open(join(root, 'data'), {
+    const engine = await openJournal(join(root, 'data'), {
       get: (key) => inner.get(key),
       last: (from, to) => inner.last(from, to),
       range: (from, to) => inner.range(from, to),

@@ -2,7 +2,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { JournaledEngine } from '../../src/host/journaled-engine.ts';
+import { openJournal, viewJournal } from '../../src/host/journal-file.ts';
 import { LmdbEngine } from '../../src/host/lmdb-engine.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
 
@@ -20,9 +20,9 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-const open = async (directory: string) => JournaledEngine.open(directory, await LmdbEngine.open(directory));
+const open = async (directory: string) => openJournal(directory, await LmdbEngine.open(directory));
 
-function commit(engine: JournaledEngine, batch: number): Promise<void> {
+function commit(engine: Awaited<ReturnType<typeof open>>, batch: number): Promise<void> {
   const put = ['kx', new TextEncoder().encode(`${batch}`)] as const;
   return new Promise((resolve, reject) =>
     engine.commit([put], (failure) => (failure === null ? resolve() : reject(new Error(failure.text)))),
@@ -56,7 +56,7 @@ it('flipped bits in the number of the last applied batch never lose an acknowled
       let inner: LmdbEngine | null = null;
       try {
         inner = await LmdbEngine.open(copy, { isReadOnly: true });
-        const found = JournaledEngine.view(copy, inner).get('kx');
+        const found = viewJournal(copy, inner).get('kx');
         expect(new TextDecoder().decode(found as Uint8Array)).toBe('7');
       } catch (error) {
         if (!(error instanceof StorageError)) throw error;

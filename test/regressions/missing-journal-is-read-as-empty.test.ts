@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { JournaledEngine } from '../../src/host/journaled-engine.ts';
+import { openJournal } from '../../src/host/journal-file.ts';
 import { LmdbEngine } from '../../src/host/lmdb-engine.ts';
 
 /**
@@ -21,7 +21,7 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 /** Opens the directory, writes that many batches and closes it. The batches stay in the journal. */
 async function live(batches: number): Promise<void> {
-  const engine = await JournaledEngine.open(directory, await LmdbEngine.open(directory));
+  const engine = await openJournal(directory, await LmdbEngine.open(directory));
   for (let batch = 0; batch < batches; batch += 1) {
     await new Promise((resolve) => engine.commit([['k', new Uint8Array([batch])]], resolve));
   }
@@ -33,7 +33,7 @@ for (const journal of ['journal.0', 'journal.1']) {
     await live(2);
     rmSync(join(directory, journal));
     const inner = await LmdbEngine.open(directory);
-    await expect(JournaledEngine.open(directory, inner)).rejects.toThrow(
+    await expect(openJournal(directory, inner)).rejects.toThrow(
       `${journal} is missing, and with it the latest writes`,
     );
     await inner.close();

@@ -1,0 +1,228 @@
+import type { DiskFailure } from '../actors/ports.ts';
+import type { Engine, Key, Put } from './engine.ts';
+import { type Frame, readFrames, spellFrame } from './journal.ts';
+import { Layer, Layered } from './memory-engine.ts';
+import { CheckedRecords } from './records.ts';
+import { damaged, RESTORE, StorageError } from './storage-error.ts';
+
+type Bytes = Uint8Array;
+type Done = (failure: DiskFailure | null) => void;
+
+/** The two files of a journal, real or simulated. A change is durable at its callback, which may come at once. */
+export type JournalFiles = {
+  readonly paths: readonly [string, string];
+  /** When a file has this many bytes, its batches are moved to the inner engine. */
+  readonly foldBytes: number;
+  /** The bytes of a file; null if it does not exist. */
+  read(path: string): Bytes | null;
+  /** Creates each file that does not exist. */
+  create(done: Done): void;
+  /** Replaces the content of a file by zeros. The next frame is its first. */
+  clear(path: string, done: Done): void;
+  /** Appends to a cleared file. The caller waits for the callback before the next frame, and stops after a failure. */
+  append(path: string, frame: Bytes, done: Done): void;
+};
+
+/** The batches are also moved to the inner engine when the memory has this many records. */
+const FOLD_RECORDS = 4000;
+/**
+ * The key under which the inner engine stores the number of its last batch. It is lower than all keys of records. The
+ * value has a checksum.
+ */
+const APPLIED_KEY = '\0applied';
+const RECORDS = new CheckedRecords();
+
+/**
+ * A storage engine with a journal in front of it. One write and one sync make a batch durable, where LMDB needs two
+ * syncs and writes pages in many places. The latest batches are kept in memory, and are moved to the inner engine
+ * many at a time. There are two journals. While the batches of one are moved, new batches go to the other. Then the
+ * first one is cleared.
+ */
+export class JournaledEngine implements Engine<Bytes> {
+  readonly #inner: Engine<Bytes>;
+  readonly #files: JournalFiles;
+  readonly #reads: Layered;
+  /** The path of the journal in use, and the bytes of its frames. */
+  #journal: string;
+  #journalBytes = 0;
+  /** The journal that is used next; null until it is cleared. */
+  #standby: string | null = null;
+  #top = new Layer();
+  /** The batches that are being moved to the inner engine. They are in the journal that is not in use. */
+  #folding: Layer | null = null;
+  /** The number of the last batch. */
+  #number: number;
+  #failure: DiskFailure | null = null;
+  /** The number of writes that have not ended. */
+  #writes = 0;
+  /** The callback of `stop`; null before that call. */
+  #onStopped: (() => void) | null = null;
+
+  private constructor(files: JournalFiles, inner: Engine<Bytes>, number: number) {
+    this.#inner = inner;
+    this.#files = files;
+    this.#number = number;
+    this.#journal = files.paths[0];
+    this.#reads = new Layered(() =>
+      [this.#top.records, this.#folding?.records ?? null, inner].filter((layer) => layer !== null),
+    );
+  }
+
+  /**
+   * Moves the batches in existing journals to the inner engine, and starts new journals.
+   * @param opened called with the engine, or with the failure of a write
+   * @throws StorageError when a batch is damaged or missing
+   */
+  static open(
+    files: JournalFiles,
+    inner: Engine<Bytes>,
+    opened: (result: JournaledEngine | DiskFailure) => void,
+  ): void {
+    const { layer, number } = replay(files, inner);
+    const then =
+      (next: () => void): Done =>
+      (failure) =>
+        failure === null ? next() : opened(failure);
+    const start = () => {
+      const engine = new JournaledEngine(files, inner, number);
+      engine.#prepare(files.paths[1]);
+      opened(engine);
+    };
+    const clear = () => files.clear(files.paths[0], then(start));
+    // Needed even without any batches: it makes the files of the inner engine durable before the first batch counts.
+    const move = () => fold(inner, layer, number, then(clear));
+    // Both journals must exist after the first commit to the inner engine. A missing one then means lost batches.
+    if (inner.get(APPLIED_KEY) === null) files.create(then(move));
+    else move();
+  }
+
+  /**
+   * Opens the same data for reading only, and writes nothing.
+   * @throws StorageError as `open` does
+   */
+  static view(files: JournalFiles, inner: Engine<Bytes>): Engine<Bytes> {
+    const { layer } = replay(files, inner);
+    const reads = new Layered(() => [layer.records, inner]);
+    return Object.assign(reads, {
+      commit: () => {
+        throw new Error('this engine was opened for reading only');
+      },
+    });
+  }
+
+  get(key: Key): Bytes | null {
+    return this.#reads.get(key);
+  }
+
+  last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
+    return this.#reads.last(from, to);
+  }
+
+  range(from: Key, to: Key): Iterable<readonly [key: Key, value: Bytes]> {
+    return this.#reads.range(from, to);
+  }
+
+  keys(from: Key, to: Key): Iterable<Key> {
+    return this.#reads.keys(from, to);
+  }
+
+  commit(batch: readonly Put<Bytes>[], done: Done): void {
+    // The node has synced everything that it has acknowledged before it closes the directory.
+    if (this.#onStopped !== null) return;
+    if (this.#failure !== null) return done(this.#failure);
+    this.#number += 1;
+    const frame = spellFrame({ number: this.#number, batch });
+    this.#journalBytes += frame.length;
+    const appended = () => {
+      this.#top.put(batch);
+      this.#foldIfDue();
+      done(null);
+    };
+    this.#files.append(this.#journal, frame, this.#afterWrite(appended, done));
+  }
+
+  /** Calls back after the current commit and all work in the background. Later commits are ignored. */
+  stop(stopped: () => void): void {
+    this.#onStopped = stopped;
+    if (this.#writes === 0) stopped();
+  }
+
+  /** The callback for a write that begins now. After one failure, every write counts as failed. */
+  #afterWrite(succeeded: () => void, failed: Done = () => {}): Done {
+    this.#writes += 1;
+    return (failure) => {
+      this.#failure ??= failure;
+      if (this.#failure === null) succeeded();
+      else failed(this.#failure);
+      this.#writes -= 1;
+      if (this.#writes === 0) this.#onStopped?.();
+    };
+  }
+
+  #foldIfDue(): void {
+    const isDue = this.#journalBytes >= this.#files.foldBytes || this.#top.size >= FOLD_RECORDS;
+    if (!isDue || this.#standby === null) return;
+    const full = this.#journal;
+    this.#folding = this.#top;
+    this.#top = new Layer();
+    this.#journal = this.#standby;
+    this.#journalBytes = 0;
+    this.#standby = null;
+    const folded = () => {
+      this.#folding = null;
+      this.#prepare(full);
+    };
+    fold(this.#inner, this.#folding, this.#number, this.#afterWrite(folded));
+  }
+
+  /** Clears the journal that is used next. Until then, the current one grows. */
+  #prepare(path: string): void {
+    const cleared = () => {
+      this.#standby = path;
+    };
+    this.#files.clear(path, this.#afterWrite(cleared));
+  }
+}
+
+const MISSING_ADVICE = `acknowledged data is lost; ${RESTORE}`;
+
+/** Reads the batches that are in the journals and not yet in the inner engine. */
+function replay(files: JournalFiles, inner: Engine<Bytes>) {
+  let number = appliedNumber(inner);
+  const layer = new Layer();
+  const journals = files.paths.map((path): readonly Frame[] => {
+    const bytes = files.read(path);
+    if (bytes !== null) return readFrames(bytes, path);
+    if (inner.get(APPLIED_KEY) === null) return [];
+    throw new StorageError('damaged', `${path} is missing, and with it the latest writes`, MISSING_ADVICE);
+  });
+  const frames = journals.sort((a, b) => (a[0]?.number ?? 0) - (b[0]?.number ?? 0)).flat();
+  for (const frame of frames) {
+    if (frame.number <= number) continue;
+    if (frame.number > number + 1) {
+      throw new StorageError(
+        'damaged',
+        `batch ${number + 1} is missing: the database ends at batch ${number}, and the journal begins at batch ${frame.number}`,
+        MISSING_ADVICE,
+      );
+    }
+    number = frame.number;
+    layer.put(frame.batch);
+  }
+  return { layer, number };
+}
+
+/** The number of the last batch in the inner engine. A wrong number would skip acknowledged batches. */
+function appliedNumber(inner: Engine<Bytes>): number {
+  const record = inner.get(APPLIED_KEY);
+  if (record === null) return 0;
+  const number = RECORDS.open(APPLIED_KEY, record);
+  if (typeof number !== 'number')
+    throw damaged('the record that says which batches the database contains is damaged');
+  return number;
+}
+
+function fold(inner: Engine<Bytes>, layer: Layer, number: number, done: Done): void {
+  const applied: Put<Bytes> = [APPLIED_KEY, RECORDS.seal(APPLIED_KEY, number)];
+  inner.commit([...layer.puts(), applied], done);
+}
