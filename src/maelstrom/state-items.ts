@@ -18,7 +18,8 @@ const actor = v.object({
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, v.array(v.tuple([count, v.tuple([count, typed, v.number()])]))])],
-  ['actor/', v.tuple([count, actor])],
+  // An actor is JSON text. Earlier data directories have objects.
+  ['actor/', v.tuple([count, v.union([v.pipe(v.string(), v.parseJson(), actor), actor])])],
   [
     'versions',
     v.object({

@@ -14,6 +14,7 @@ const MALFORMED = [
   ['versions', {}],
   ['key/"x"', null],
   ['actor/order/1', [1, null]],
+  ['actor/order/1', [1, '{"value":']],
   ['actor/order/1', [1, { value: 'a', context: {}, status: 'active', timers: { t: null } }]],
 ];
 
