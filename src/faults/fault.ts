@@ -43,9 +43,10 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   readonly needsOwnNodes?: true;
   /**
    * Strikes a cluster, simulated or of real processes.
+   * @param isFirst the first strike of this fault on real processes. A short run has no other, so it should not be mild
    * @returns null if it cannot strike now
    */
-  strike(cluster: FaultyCluster, parameter: P): Strike | null;
+  strike(cluster: FaultyCluster, parameter: P, isFirst?: boolean): Strike | null;
 };
 
 export type ParameterValue = string | number | null;

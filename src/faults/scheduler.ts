@@ -130,7 +130,9 @@ export class FaultScheduler {
 
   #strike(fault: Fault, cluster: FaultyCluster, parameter: Injection['parameter']): Strike | null {
     const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.dice.state };
-    const strike = fault.strike(cluster, parameter);
+    const isFirst =
+      this.#options.intervalMs !== undefined && !this.strikes.some((one) => one.fault === fault.name);
+    const strike = fault.strike(cluster, parameter, isFirst);
     if (strike !== null) this.strikes.push(fixed);
     return strike;
   }

@@ -10,23 +10,41 @@ export type Body = {
   readonly [field: string]: unknown;
 };
 
+/** Checkers and reports walk values recursively. */
+const MOST_LEVELS = 1000;
+
 /**
  * Reads a line that a node wrote, as strictly as Maelstrom.
  *
+ * @param takesAnyBody whether a receiver is a node or a service. Maelstrom does not check the bodies that these get
  * @returns the message, or a sentence that says what is wrong with it
  */
-export function readMessage(text: string): Message | { readonly problem: string } {
+export function readMessage(
+  text: string,
+  takesAnyBody = (_dest: string) => false,
+): Message | { readonly problem: string } {
   let message: unknown;
   try {
     message = JSON.parse(text);
   } catch {
     return { problem: `wrote a line that is not JSON: ${excerpt(text)}` };
   }
-  const problem = problemOf(message);
-  return problem === undefined ? (message as Message) : { problem: `${problem}: ${excerpt(text)}` };
+  const problem =
+    text.length > 2 * MOST_LEVELS && isDeeper(message, MOST_LEVELS)
+      ? `wrote JSON that is nested deeper than ${MOST_LEVELS} levels`
+      : problemOf(message, takesAnyBody);
+  if (problem !== undefined) return { problem: `${problem}: ${excerpt(text)}` };
+  const valid = message as Message;
+  // Counts and traces need a type. The receiver gets the line as it was written.
+  return typeof valid.body.type === 'string' ? valid : { ...valid, body: { ...valid.body, type: 'untyped' } };
 }
 
-function problemOf(message: unknown): string | undefined {
+function isDeeper(value: unknown, levels: number): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
+}
+
+function problemOf(message: unknown, takesAnyBody: (dest: string) => boolean): string | undefined {
   if (!isObject(message)) return 'wrote a line that is JSON but not a message';
   for (const field in message) {
     if (field === 'src' || field === 'dest' || field === 'body' || field === 'id') continue;
@@ -36,6 +54,7 @@ function problemOf(message: unknown): string | undefined {
   if (typeof message.src !== 'string') return 'wrote a message whose "src" is not a string';
   const { body } = message;
   if (!isObject(body)) return 'wrote a message whose "body" is not an object';
+  if (takesAnyBody(message.dest)) return undefined;
   if (typeof body.type !== 'string') return 'wrote a message whose "body.type" is not a string';
   // Some libraries write null for an absent id. Maelstrom delivers such messages.
   if (!Number.isInteger(body.msg_id ?? 0)) return 'wrote a message whose "msg_id" is not an integer';
@@ -55,7 +74,7 @@ export function exactBody({ body }: Message, line: string): Body {
   const wrapped = line.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
     /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `{"$integer":"${token}"}` : token,
   );
-  return (JSON.parse(wrapped) as Message).body;
+  return { ...(JSON.parse(wrapped) as Message).body, type: body.type };
 }
 
 /** The text of a message that may have parts of an {@link exactBody}. */

@@ -43,13 +43,13 @@ export class Findings {
     return true;
   }
 
-  /** Takes a malformed reply that counts only if no operation of its kind succeeds. */
+  /** Takes a malformed reply that becomes a note, unless `requireEachKind` makes it a finding. */
   tolerate(finding: Finding): void {
     const about = finding.text.split(' ', 2).join(' ');
     if (!this.#tolerated.has(about)) this.#tolerated.set(about, finding);
   }
 
-  /** Adds a finding for each kind of operation that never succeeded. Other malformed replies become notes. */
+  /** Adds a finding for each kind of operation that never succeeded, or whose final read was malformed. */
   requireEachKind(history: readonly HistoryEvent[]): void {
     const best = new Map<string, HistoryEvent>();
     for (const event of history) {
@@ -57,10 +57,13 @@ export class Findings {
       if (event.process !== 'nemesis' && event.type !== 'invoke' && best.get(kind)?.type !== 'ok')
         best.set(kind, event);
     }
+    // Without its final read, the state of a node would stay unchecked.
+    const isUnread = history.some(({ f, error }) => f === 'final_read' && error === 'malformed reply');
     for (const [kind, { type, node = '', timeMs, error }] of best) {
       const malformed = this.#tolerated.get(`answered ${kind}`);
       const text = `served no ${kind}, nor did any other node; the last one ended with: ${error}`;
-      if (type !== 'ok') this.add(malformed ?? { kind: 'no-success', node, timeMs, text });
+      if (type !== 'ok' || (kind === 'read' && isUnread))
+        this.add(malformed ?? { kind: 'no-success', node, timeMs, text });
       else if (malformed)
         this.notes.push(`counted as no answer, as in Maelstrom: ${malformed.node} ${malformed.text}`);
     }

@@ -124,7 +124,7 @@ export class Network {
   /** Routes a line that a node wrote. */
   route(sender: string, line: string): void {
     for (const deliver of this.#early.get(sender)?.splice(0) ?? []) deliver();
-    const message = readMessage(line);
+    const message = readMessage(line, (dest) => this.#nodes.has(dest) || this.#services.has(dest));
     if ('problem' in message) return this.onViolation(sender, message.problem);
     const { src } = message;
     if (src !== sender) {

@@ -47,7 +47,8 @@ export async function awaitAgreement(
 }
 
 /**
- * Repeats each final call of a node until the node answers it.
+ * Repeats each final call of a node until the node answers it. Only the time of failed attempts counts towards the limit,
+ * because a slow node may need many polls for its logs.
  * @returns whether the node has answered all of them
  */
 export async function awaitAnswers(
@@ -55,8 +56,9 @@ export async function awaitAnswers(
   node: string,
   perform: (call: Call) => Promise<Outcome>,
 ): Promise<boolean> {
-  const untilMs = nowMs() + limitMs;
+  let leftMs = limitMs;
   for (const call of clients.finalCalls(node)) {
+    const untilMs = nowMs() + leftMs;
     for (let outcome = await perform(call); !isServed(outcome); outcome = await perform(call)) {
       // A reply that Maelstrom would reject is already a finding, and a retry would not help.
       if (abandoned.aborted || outcome.error === 'malformed reply') return false;
@@ -70,6 +72,7 @@ export async function awaitAnswers(
         return false;
       }
       await sleep(RETRY_MS, abandoned);
+      leftMs = untilMs - nowMs();
     }
   }
   return true;

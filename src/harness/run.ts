@@ -229,7 +229,8 @@ export class Run {
       },
       dice: this.#dice.fork(),
       cluster: faulty.target,
-      intervalMs: this.options.nemesisIntervalMs,
+      // Otherwise a short run would end before its first fault.
+      intervalMs: Math.min(this.options.nemesisIntervalMs, this.options.timeMs / 2),
       record: (fault, nodes, text) => {
         this.recorder.nemesis(fault, nodes);
         this.#tell(text === '' ? fault.replace(/-end$/, ' ends') : `${fault}: ${text}`);

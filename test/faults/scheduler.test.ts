@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import type { FaultyCluster } from '../../src/faults/fault.ts';
 import { readNemesis } from '../../src/faults/grammar.ts';
+import { FaultScheduler } from '../../src/faults/scheduler.ts';
+import { Dice } from '../../src/kit/dice.ts';
 import { CALM, drawOptions } from '../../src/sim/options.ts';
 import { simulate } from '../../src/sim/simulation.ts';
 
@@ -42,4 +45,25 @@ describe('the faults of a simulation', () => {
     expect(alone.length).toBeGreaterThan(3);
     expect(clocks).toEqual(alone.filter((line) => line.includes('clock-skew')));
   });
+});
+
+it('the first partition of real processes always splits the cluster; later ones may cut a single link', () => {
+  const nodes = ['n1', 'n2', 'n3'].map((name) => ({ name, clockOffsetMs: 0 }));
+  const namedNodes = (turn: number) =>
+    Array.from({ length: 40 }, (_, seed) => {
+      const timers: (() => void)[] = [];
+      const scheduler = new FaultScheduler({
+        clock: { nowMs: 0, after: (_ms, run) => timers.push(run) },
+        dice: new Dice(seed),
+        cluster: { nodes, cut: () => () => {} } as unknown as FaultyCluster,
+        intervalMs: 10_000,
+        record: () => {},
+        tracer: null,
+      });
+      scheduler.begin(readNemesis('partition'));
+      while (scheduler.bands.length <= turn) timers.shift()?.();
+      return new Set(scheduler.bands[turn]?.text.match(/n\d/g)).size;
+    });
+  expect(new Set(namedNodes(0))).toEqual(new Set([3]));
+  expect(namedNodes(1)).toContain(2);
 });

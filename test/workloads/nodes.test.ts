@@ -40,6 +40,7 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
   echo: [
     ['echo.mjs right', 'valid'],
     ['echo.rb right', 'valid'],
+    ['echo.mjs own-format', 'valid'],
     ['echo.mjs constant', 'wrong-echo'],
     ['echo.mjs extra-field', 'protocol'],
     ['echo.rb busy', 'missing-echo'],
@@ -53,11 +54,15 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
     ['ids.mjs name-and-count', 'duplicate-id', `${KILL} --concurrency 30n`],
     ['ids.py lww-kv', 'duplicate-id'],
     ['ids.mjs refuses', 'no-success'],
+    ['ids.mjs too-deep', 'protocol'],
   ],
   // A restarted node needs the topology again, before any other request.
   broadcast: [['set.py cas', 'valid', `${KILL} --concurrency 30n`], ...sets('lost-message')],
-  'g-set': sets('lost-element'),
-  'g-counter': [...COUNTERS, ['counter.mjs one-total', 'wrong-count']],
+  'g-set': [
+    ...sets('lost-element'),
+    ['set.mjs send-once', 'lost-element', '--nemesis partition --nemesis-interval 60'],
+  ],
+  'g-counter': [...COUNTERS, ['counter.mjs one-total', 'wrong-count'], ['counter.mjs null', 'protocol']],
   'pn-counter': [...COUNTERS, ['counter.mjs one-entry-each', 'wrong-count']],
   kafka: [
     ['kafka.mjs primary', 'valid'],

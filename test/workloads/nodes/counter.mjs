@@ -1,5 +1,5 @@
 // Variants: crdt is right; one-total has one entry for all nodes; one-entry-each merges decrements away; deltas sends
-// each add to the others, and so counts a duplicated message twice.
+// each add to the others, and so counts a duplicated message twice; null reads a number only at the first node.
 import { node, send, serve, variant } from './node.mjs';
 
 const counts = {};
@@ -25,9 +25,9 @@ serve({
     for (const [entry, value] of Object.entries(theirs)) counts[entry] = Math.max(counts[entry] ?? 0, value);
   },
   read: () => ({
-    value: Object.entries(counts).reduce(
-      (sum, [entry, value]) => sum + Number.parseInt(entry, 10) * value,
-      0,
-    ),
+    value:
+      variant === 'null' && node.id !== node.first
+        ? null
+        : Object.entries(counts).reduce((sum, [entry, value]) => sum + Number.parseInt(entry, 10) * value, 0),
   }),
 });

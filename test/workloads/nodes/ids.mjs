@@ -7,6 +7,7 @@ const variants = {
   count: () => ({ id: count++ }),
   // As with Go's omitempty. Maelstrom counts such a reply as none.
   'omits-zero': () => (count++ === 0 ? {} : { id: [node.id, count] }),
+  'too-deep': () => ({ id: JSON.parse(`${'['.repeat(1000)}${']'.repeat(1000)}`) }),
   refuses: () => ({ type: 'error', code: 11 }),
 };
 serve({ generate: variants[variant] });

@@ -29,7 +29,7 @@ export function serve(handlers) {
   };
   createInterface({ input: process.stdin }).on('line', async (line) => {
     const { src, body } = JSON.parse(line);
-    if (body.in_reply_to) return waiting.get(body.in_reply_to)(body);
+    if (body.in_reply_to) return waiting.get(body.in_reply_to)?.(body);
     const fields = await { init, ...handlers }[body.type](body);
     if (body.msg_id) send(src, { type: `${body.type}_ok`, ...fields, in_reply_to: body.msg_id });
   });
