@@ -6,7 +6,7 @@ export const clockSkew: Fault<number> = {
   colour: '#c2277c',
   help: 'the wall clock of a node jumps by up to so much, either way',
   parameter: { unit: 'MS', min: 0, max: 1e9, usual: 1000 },
-  needsOwnNodes: true,
+  shiftsClocks: true,
   perSecond: 1,
   drawn: { share: 0.5, as: [':20@1', ':2000@1', ':3600000@0.2'] },
   strike({ dice, nodes }, mostMs) {

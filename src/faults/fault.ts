@@ -41,6 +41,8 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   readonly needsSimulator?: true;
   /** Real processes must inject it into themselves, so they must be Actorum's own nodes. */
   readonly needsOwnNodes?: true;
+  /** It sets wall clocks, so real processes must start with a clock that can be set. */
+  readonly shiftsClocks?: true;
   /**
    * Strikes a cluster, simulated or of real processes.
    * @param isFirst the first strike of this fault on real processes. A short run has no other, so it should not be mild

@@ -11,6 +11,8 @@ export type ClusterOptions = {
   readonly program: Program;
   /** Extra arguments for this node. */
   readonly argsOf?: (node: string) => readonly string[];
+  /** Extra environment variables for this node. */
+  readonly variablesOf?: (node: string) => Program['variables'];
   /** `n1`, `n2`, … */
   readonly nodes: readonly string[];
   /** Nodes that run, but are not members of the cluster until they are added (default: none). */
@@ -158,7 +160,8 @@ export class Member {
     this.#starts += 1;
     onStart?.(id);
     const args = [...program.args, ...(argsOf?.(id) ?? [])];
-    const node: NodeProcess = new NodeProcess(id, { ...program, args }, join(logDir, `${id}.log`), {
+    const own = { ...program, args, variables: this.#options.variablesOf?.(id) };
+    const node: NodeProcess = new NodeProcess(id, own, join(logDir, `${id}.log`), {
       onLine: (line) => network.route(id, line),
       onBadOutput: (problem) => network.onViolation(id, problem),
       onTraceLine: onTraceLine && ((line) => onTraceLine(id, line)),

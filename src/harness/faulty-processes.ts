@@ -12,6 +12,7 @@ import type { Reply, Request } from '../workloads/workload.ts';
 import { type Member, StartError } from './cluster.ts';
 import type { Network } from './network.ts';
 import { sleep } from './sleep.ts';
+import type { WallClocks } from './wall-clocks.ts';
 
 export type FaultyProcessesOptions = {
   readonly network: Network;
@@ -19,6 +20,8 @@ export type FaultyProcessesOptions = {
   readonly processes: readonly Member[];
   /** The first members of the cluster. */
   readonly founders: readonly string[];
+  /** The clocks of a program that cannot inject faults into itself. */
+  readonly clocks?: WallClocks | undefined;
   readonly leader: () => string | undefined;
   /** Sends a request to a node, from a new client. */
   readonly ask: (node: string, request: Request) => Promise<Reply>;
@@ -296,6 +299,7 @@ export class ProcessNode implements FaultyNode {
 
   /** Makes the process inject the current faults into itself. If it is down, `started` does that later. */
   #inject(): void {
+    if (this.#options.clocks) return this.#options.clocks.set(this.name, this.#clockOffsetMs);
     const [least, most] = this.#slowMs;
     this.#wanted = {
       clock_offset_ms: this.#clockOffsetMs === 0 ? null : this.#clockOffsetMs,

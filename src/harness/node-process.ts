@@ -59,6 +59,7 @@ export class NodeProcess {
     const stderr = onStderrLine === undefined ? log : 'pipe';
     this.#child = spawn(program.file, program.args, {
       stdio: events.onTraceLine === undefined ? ['pipe', 'pipe', stderr] : ['pipe', 'pipe', stderr, 'pipe'],
+      env: { ...process.env, ...program.variables },
       detached: true,
       windowsHide: true,
     });

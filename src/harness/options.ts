@@ -273,7 +273,7 @@ function readProgram(
       ...(actors === undefined ? [name] : ['ryw-kv', '--test-actors', resolve(actors)]),
       ...(isPlain ? ['--no-accelerate'] : []),
       ...(isTraced ? ['--trace', `fd:${TRACE_FD}`] : []),
-      ...(ours === undefined ? [] : ['--allow-faults']),
+      ...(ours !== undefined || struck.some(({ shiftsClocks }) => shiftsClocks) ? ['--allow-faults'] : []),
       ...args,
     ]);
   }

@@ -11,6 +11,8 @@ export type Program = {
   readonly name: string;
   readonly file: string;
   readonly args: readonly string[];
+  /** Environment variables, besides those of this process. */
+  readonly variables?: NodeJS.ProcessEnv | undefined;
   /** Actorum's own node. */
   readonly isOurs?: true;
 };

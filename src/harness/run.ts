@@ -1,6 +1,8 @@
 import { setMaxListeners } from 'node:events';
+import { join } from 'node:path';
 import type { Operators } from '../admin/operators.ts';
 import type { FaultBand } from '../faults/fault.ts';
+import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Address } from '../host/line-server.ts';
 import { Dice } from '../kit/dice.ts';
@@ -21,6 +23,7 @@ import { awaitAgreement, awaitAnswers, type RecoveryOptions } from './recovery.t
 import { argsOf, type RunOptions, timeoutMsOf } from './run-options.ts';
 import { RunTrace, type TraceHost } from './run-trace.ts';
 import { sleep } from './sleep.ts';
+import { WallClocks } from './wall-clocks.ts';
 
 export type RunHost = {
   readonly nowMs: () => number;
@@ -43,6 +46,8 @@ const ASK_TIMEOUT_MS = 1000;
 const SETTLE_TIMEOUT_MS = 10_000;
 /** The number of the run's own first client, above those of the load and those that send `init`. */
 const FIRST_CLIENT = 2_000_001;
+const UNHOOKED =
+  'has a correct clock, unless it reads $ACTORUM_CLOCK_FILE: clock-skew has hooks only for Node, Python and Ruby';
 
 /**
  * One run: a cluster under load and faults, from its start to its end. Failures of nodes never throw here; they become
@@ -69,6 +74,7 @@ export class Run {
   /** Null if nothing is recorded. */
   readonly trace: RunTrace | null;
   readonly #cluster: Cluster;
+  readonly #clocks: WallClocks | undefined;
   #faulty: FaultyProcesses | null = null;
   #faults: FaultScheduler | null = null;
   #door: Operators | null = null;
@@ -94,11 +100,14 @@ export class Run {
       onPeerMessage: (message) => this.leaders.watch(message),
       tracer: this.trace?.tracer ?? null,
     });
+    if (!options.program.isOurs && someFault(options.nemesis, ({ shiftsClocks }) => shiftsClocks))
+      this.#clocks = new WallClocks(join(logDir, 'clocks'), options.nodes);
     this.#cluster = new Cluster({
       ...options,
       logDir,
       network: this.network,
       argsOf: (node) => argsOf(node, options, host.dataDir ?? null),
+      variablesOf: (node) => this.#clocks?.variablesOf(node),
       setup: options.workload.setup?.(options.nodes, options.settings),
       onExit: (node, how) => this.#lose(node, how),
       onTraceLine: this.trace?.takeLine,
@@ -187,6 +196,8 @@ export class Run {
       return false;
     }
     this.#tell(`${counted(nodes.length, 'process', 'processes')} of ${program.name} answered init`);
+    for (const node of nodes)
+      if (this.#clocks?.isHooked(node) === false) this.findings.mention(node, UNHOOKED);
     return true;
   }
 
@@ -210,6 +221,7 @@ export class Run {
     const faulty = new FaultyProcesses({
       network: this.network,
       processes: this.#cluster.members,
+      clocks: this.#clocks,
       founders: this.options.nodes,
       leader: () => this.leaders.leader,
       ask: (node, request) => this.#ask(node, request),

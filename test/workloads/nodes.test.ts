@@ -50,6 +50,8 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
     ['ids.py 64-bits', 'valid'],
     ['ids.mjs omits-zero', 'valid'],
     ['ids.mjs omits-zero', 'availability', '--availability total'],
+    ['ids.mjs snowflake', 'valid'],
+    ['ids.mjs snowflake', 'duplicate-id', '--nemesis clock-skew@50'],
     ['ids.mjs count', 'duplicate-id'],
     ['ids.mjs name-and-count', 'duplicate-id', `${KILL} --concurrency 30n`],
     ['ids.py lww-kv', 'duplicate-id'],

@@ -1,9 +1,16 @@
 import { node, serve, variant } from './node.mjs';
 
 let count = 0;
+let second = 0;
 const variants = {
   // Right, until the node restarts.
   'name-and-count': () => ({ id: [node.id, count++] }),
+  // Right, until the clock goes back.
+  snowflake() {
+    const now = Math.floor(Date.now() / 1000);
+    if (now !== second) [second, count] = [now, 0];
+    return { id: [node.id, second, count++] };
+  },
   count: () => ({ id: count++ }),
   // As with Go's omitempty. Maelstrom counts such a reply as none.
   'omits-zero': () => (count++ === 0 ? {} : { id: [node.id, count] }),
