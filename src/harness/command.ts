@@ -9,7 +9,7 @@ import { openReport, writeReport } from '../report/file.ts';
 import type { RunSource } from '../report/source.ts';
 import { summaryOf } from '../report/summary.ts';
 import type { Workload } from '../workloads/workload.ts';
-import { TEST_HELP } from './help.ts';
+import { FULL_TEST_HELP, TEST_HELP } from './help.ts';
 import { Narrator, type Screen } from './narrator.ts';
 import { readOptions, type TestOptions } from './options.ts';
 import { type Reported, reportLines } from './report.ts';
@@ -48,7 +48,7 @@ export async function testCommand(
   const { stdout, variables, signals } = environment;
   const options = readOptions(argv, freshSeed, await actorsIn(argv));
   if (options === 'help') {
-    stdout.write(TEST_HELP);
+    stdout.write(argv.includes('--help-all') ? FULL_TEST_HELP : TEST_HELP);
     return 0;
   }
   for (const name of options.ignored) warn(`--${name} has no effect on ${options.runs[0]?.workload.name}`);

@@ -1,5 +1,6 @@
 import { nemesisHelp } from '../faults/grammar.ts';
 import { observerHelp } from '../inspect/observers.ts';
+import { briefHelp } from '../kit/brief-help.ts';
 import { SERVICE_NAMES } from '../trace/format.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { PROCESS_FAULTS } from './options.ts';
@@ -8,8 +9,8 @@ const COLUMN = 27;
 
 const workloads = new Map(WORKLOADS.map(({ name, help }) => [name, help]));
 
-/** What `actorum test --help` prints. */
-export const TEST_HELP = `Usage: actorum test [options] [-- arguments for the program]
+/** What `actorum test --help-all` prints. */
+export const FULL_TEST_HELP = `Usage: actorum test [options] [-- arguments for the program]
 
 Starts a cluster of processes, routes their messages, breaks them, and judges what clients saw. Takes the options of
 "maelstrom test" with the same meaning. Without --bin it tests Actorum's own node.
@@ -66,3 +67,23 @@ ${observerHelp(COLUMN)}
 
 Exit status: 0 valid, 1 not valid, 2 unknown or wrong usage.
 `;
+
+const RARE = [
+  'latency-dist',
+  'key-count',
+  'max-txn-length',
+  'max-writes-per-key',
+  'mix',
+  'mode',
+  'clock-offset-ms',
+  'recovery-timeout',
+  'data-dir',
+  'keep-data',
+  'check-budget',
+  'trace',
+  'listen',
+  'no-accelerate',
+];
+
+/** What `actorum test --help` prints. */
+export const TEST_HELP = briefHelp(FULL_TEST_HELP, RARE, COLUMN);

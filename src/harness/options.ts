@@ -73,8 +73,9 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     quiet: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
+    'help-all': { type: 'boolean', default: false },
   });
-  if (given.help) return 'help' as const;
+  if (given.help || given['help-all']) return 'help' as const;
   const secondsMs = (option: `--${string}`, text: string): number =>
     numberOption(option, text, { min: 0.1, max: MAX_SECONDS }) * 1000;
   const other = ['workload', 'mode', 'bin'].find((name) => Object.hasOwn(given, name));

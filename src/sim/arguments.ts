@@ -2,6 +2,7 @@ import { nemesisHelp } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
 import { parseOptions } from '../host/command-line.ts';
 import { OBSERVER_OPTIONS, observerHelp, readObservers, withInspectValue } from '../inspect/observers.ts';
+import { briefHelp } from '../kit/brief-help.ts';
 import { inWords, numberOption, UsageError } from '../kit/usage.ts';
 import { BUG_NAMES } from './bugs.ts';
 import { RUN_OPTIONS, readFixed } from './given.ts';
@@ -35,6 +36,7 @@ export function readArguments(args: readonly string[]) {
     json: FLAG,
     'no-accelerate': FLAG,
     help: { ...FLAG, short: 'h' },
+    'help-all': FLAG,
   });
   const whole = (option: string, text: string | undefined, min: number, max: number) =>
     text === undefined ? null : numberOption(option, text, { min, max, whole: true });
@@ -72,7 +74,8 @@ export function readArguments(args: readonly string[]) {
     watched,
     json: given.json,
     isStock: given['no-accelerate'],
-    help: given.help,
+    /** The help to print instead of a run; null for none. */
+    help: given['help-all'] ? FULL_HELP : given.help ? SIM_HELP : null,
   };
 }
 
@@ -84,8 +87,8 @@ function numbersHelp(): string {
     .join('\n');
 }
 
-/** What `actorum sim --help` prints. */
-export const SIM_HELP = `Usage: actorum sim [options]
+/** What `actorum sim --help-all` prints. */
+const FULL_HELP = `Usage: actorum sim [options]
 
 Simulates a cluster in virtual time, with random faults, and checks that it keeps its promises. The charts and the
 storage code are those of a real node. The same options repeat a run exactly.
@@ -98,38 +101,44 @@ Examples:
   npx actorum sim --workload lww-kv --mode lww --runs 100
   npx actorum sim --seed 250 --trace run.jsonl && npx actorum inspect run.jsonl
 
-  --actors FILE         run the XState machines of this module as durable actors (docs/test-your-actors.md)
-  --seed N              seed of the run (default: random, printed)
-  --runs N              simulate N seeds, and stop at the first failure. Later seeds are chosen by what earlier ones
-                        have seldom reached
-  --jobs N              processes that share the seeds (default: one per core)
-  --workers NATS-URL    let other machines simulate the seeds: see "actorum worker --help"
-  --verbose             print faults and leader changes as they happen
-  --tail                print the end of the event log even after a success
-  --explain             after a failure: find when it became inevitable, and the fewest faults that cause it
-  --report FILE         write the run as an HTML page
+  --actors FILE           run the XState machines of this module as durable actors (docs/test-your-actors.md)
+  --seed N                seed of the run (default: random, printed)
+  --runs N                simulate N seeds, and stop at the first failure. Later seeds are chosen by what earlier ones
+                          have seldom reached
+  --jobs N                processes that share the seeds (default: one per core)
+  --workers NATS-URL      let other machines simulate the seeds: see "actorum worker --help"
+  --verbose               print faults and leader changes as they happen
+  --tail                  print the end of the event log even after a success
+  --explain               after a failure: find when it became inevitable, and the fewest faults that cause it
+  --report FILE           write the run as an HTML page
 ${observerHelp(COLUMN)}
-  --json                print the result as JSON only
-  --no-accelerate       let XState execute the charts: the same run, more slowly
+  --json                  print the result as JSON only
+  --no-accelerate         let XState execute the charts: the same run, more slowly
 
 The seed chooses each of these that is not given:
-  --workload NAME       lin-kv: reads, writes and compare-and-sets must be linearizable
-                        ryw-kv: clients also read from followers; the four session guarantees must hold, too
-                        lww-kv: every node accepts every write; counts those that are lost (only if given)
-                        echo, unique-ids, broadcast, g-set, g-counter, pn-counter, kafka, txn-list-append,
-                        txn-rw-register: Maelstrom's workloads, judged as by "actorum test" (only if given)
-  --mode MODE           lww or vv (lww-kv)
+  --workload NAME         lin-kv: reads, writes and compare-and-sets must be linearizable
+                          ryw-kv: clients also read from followers; the four session guarantees must hold, too
+                          lww-kv: every node accepts every write; counts those that are lost (only if given)
+                          echo, unique-ids, broadcast, g-set, g-counter, pn-counter, kafka, txn-list-append,
+                          txn-rw-register: Maelstrom's workloads, judged as by "actorum test" (only if given)
+  --mode MODE             lww or vv (lww-kv)
 ${numbersHelp()}
   --crash-at NODE:COMMIT:KEPT[:MS]
-                        one more crash, of NODE at its COMMITth commit to disk. KEPT is "all" or "none" of that
-                        commit. It restarts after MS milliseconds (default 150). Example: --crash-at n2:17:none
-  --crash-rate N        crashes per second, beside the other faults: short for kill@N
-  --bug NAME            plant a bug in Raft: ${inWords(BUG_NAMES)}
-  --moves LIST          what a player did, such as 900:kill:n1,1500:start:n1 (docs/play.md)
-  --strikes LIST        faults strike only at these times, as --explain prints them
-  --nemesis LIST        faults, such as kill@0.5,partition:one-way@0.2,loss:0.05; or none, or all. A number after @
-                        says how many times per second a fault strikes
+                          one more crash, of NODE at its COMMITth commit to disk. KEPT is "all" or "none" of that
+                          commit. It restarts after MS milliseconds (default 150). Example: --crash-at n2:17:none
+  --crash-rate N          crashes per second, beside the other faults: short for kill@N
+  --bug NAME              plant a bug in Raft: ${inWords(BUG_NAMES)}
+  --moves LIST            what a player did, such as 900:kill:n1,1500:start:n1 (docs/play.md)
+  --strikes LIST          faults strike only at these times, as --explain prints them
+  --nemesis LIST          faults, such as kill@0.5,partition:one-way@0.2,loss:0.05; or none, or all. A number after @
+                          says how many times per second a fault strikes
 ${nemesisHelp(FAULTS, COLUMN)}
 
 Exit status: 0 all properties hold, 1 one does not, 2 wrong usage.
 `;
+
+const TUNING = Object.keys(NUMBERS).filter((name) => !['nodes', 'seconds', 'ops'].includes(name));
+const RARE = [...TUNING, 'crash-at', 'crash-rate', 'moves', 'strikes', 'workers', 'tail', 'no-accelerate'];
+
+/** What `actorum sim --help` prints. */
+export const SIM_HELP = briefHelp(FULL_HELP, RARE, COLUMN);

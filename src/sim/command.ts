@@ -12,7 +12,7 @@ import { openReport, writeReport } from '../report/file.ts';
 import { guessNote, loadScenario } from '../scenario/load.ts';
 import type { Scenario } from '../scenario/scenario.ts';
 import { ActorRun } from './actor-run.ts';
-import { readArguments, SIM_HELP, type SimArguments } from './arguments.ts';
+import { readArguments, type SimArguments } from './arguments.ts';
 import { Seeds } from './coverage.ts';
 import { type Ending, inOrder, mostAhead, type Work } from './crew.ts';
 import { checkNames, linkOf, optionsFor } from './given.ts';
@@ -65,7 +65,7 @@ export async function simCommand(args: readonly string[], hire?: Hire): Promise<
   }
   const given = readArguments(args);
   if (given.help) {
-    process.stdout.write(SIM_HELP);
+    process.stdout.write(given.help);
     return 0;
   }
   const { actors } = given.fixed;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { TEST_HELP } from '../../src/harness/help.ts';
+import { FULL_TEST_HELP, TEST_HELP } from '../../src/harness/help.ts';
 import { PROCESS_FAULTS, readOptions, type TestOptions } from '../../src/harness/options.ts';
 import { UsageError } from '../../src/host/command-line.ts';
 
@@ -92,8 +92,9 @@ describe('what nodes need for the faults', () => {
 });
 
 test('the help names every fault, and fits on two screens', () => {
-  for (const { name } of PROCESS_FAULTS) expect(TEST_HELP).toMatch(new RegExp(`^ {4}${name}(:| )`, 'm'));
+  for (const { name } of PROCESS_FAULTS) expect(FULL_TEST_HELP).toMatch(new RegExp(`^ {4}${name}(:| )`, 'm'));
+  for (const name of FULL_TEST_HELP.match(/(?<=^ {2,4})[\w-]+/gm) ?? []) expect(TEST_HELP).toContain(name);
   const lines = TEST_HELP.split('\n');
   expect(lines.filter((line) => line.length > 130)).toEqual([]);
-  expect(lines.length).toBeLessThan(90);
+  expect(lines.length).toBeLessThan(55);
 });

@@ -155,6 +155,8 @@ describe('actorum sim', () => {
   it('lists every option in its help', async () => {
     const { printed } = await run('--help');
     expect(printed).toBe(SIM_HELP);
+    expect(printed.split('\n').length).toBeLessThan(55);
+    expect((await run('--help-all')).printed).toMatch(/^ {4}bit-flip +a bit/m);
     for (const option of [
       '--workload',
       '--ryw-wait-ms',
