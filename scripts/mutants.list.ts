@@ -1034,7 +1034,7 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'keeps every acknowledged write',
   },
   {
-    name: 'sim by default: the journals are replayed in the order of their names',
+    name: 'disk: the journals are replayed in the order of their names',
     file: 'src/storage/journaled-engine.ts',
     search: 'journals.sort((a, b) => (a[0]?.number ?? 0) - (b[0]?.number ?? 0))',
     replace: 'journals',
