@@ -1,12 +1,30 @@
-// A request to remove a node arrived five seconds late, after the final reads. The simulator still required the removed
-// node to apply all entries, and reported a failure of a correct cluster.
 import { expect, it } from 'vitest';
-import { drawOptions } from '../../src/sim/options.ts';
-import { simulate } from '../../src/sim/simulation.ts';
+import { readNemesis } from '../../src/faults/grammar.ts';
+import { CALM, drawOptions, replayCommand } from '../../src/sim/options.ts';
+import { LogRun } from '../../src/sim/simulation.ts';
 
-it('a node that is removed during the recovery need not apply later entries', () => {
-  const { failure, stats } = simulate(drawOptions(6211, 'kafka'));
-  expect(failure).toBeNull();
-  // The first one, and two for each removal.
-  expect(stats.memberships).toBe(5);
+/**
+ * Found by the simulator (seed 5040503). It reported that a node had not applied the last entry after recovery.
+ *
+ * Cause: the network delayed a forwarded request to remove that node by 4.6 s. The simulator had listed the members
+ * 3 s after the end of all faults. So it expected a removed node to follow the log.
+ * Seed 50016058 failed in the same way: a leader that was elected after those 3 s completed a removal.
+ */
+const nemesis = readNemesis('late:0.3,membership@2');
+
+it.each([
+  ['request', { ...drawOptions(72), ...CALM, nodes: 3, seconds: 2, opsPerSecond: 0, valueBytes: 0, nemesis }],
+  ['election', drawOptions(50016058, 'ryw-kv')],
+  ['request under kafka', drawOptions(6211, 'kafka')],
+])('the simulator lists the members after a late %s has changed them', (_, options) => {
+  const run = new LogRun(options, () => {}, null);
+  run.advance(options.seconds * 1000 + 3000);
+  const members = () =>
+    run.cluster.hosts.map(
+      ({ raft }) =>
+        raft?.context.memberships.findLast(({ index }) => index <= raft.context.commitIndex)?.membership,
+    );
+  const before = members();
+  expect(run.run().failure, replayCommand(options)).toBeNull();
+  expect(members(), 'the members change late in this run').not.toEqual(before);
 });
