@@ -27,7 +27,10 @@ them runs one XState actor that syncs its snapshot to a file after each event. T
 `;
 
 type Options = Exclude<ReturnType<typeof readOptions>, 'help'>;
-type Row = { readonly what: string } & (Speed | { readonly bytesEach: number; readonly residentMb: number });
+type Row = { readonly what: string } & (
+  | Speed
+  | { readonly bytesEach: number; readonly residentMb: number; readonly mappedMb: number }
+);
 
 function readOptions(argv: readonly string[]) {
   const given = parseOptions('bench:actors', argv, {
@@ -125,8 +128,13 @@ async function measureMemory(
   for (const [name, kind] of Object.entries(phases)) {
     const what = `${formatNumber(count)} ${name}`;
     progress(what);
-    const [{ heapUsed, rss }] = (await node.run({ kind, clients: 256, count })) as [PhaseResult];
-    rows.push({ what, bytesEach: (heapUsed - empty.heapUsed) / count, residentMb: rss / 1e6 });
+    const [{ heapUsed, rss, mapped }] = (await node.run({ kind, clients: 256, count })) as [PhaseResult];
+    rows.push({
+      what,
+      bytesEach: (heapUsed - empty.heapUsed) / count,
+      residentMb: (rss - mapped) / 1e6,
+      mappedMb: mapped / 1e6,
+    });
   }
   await node.stop();
   return rows;
@@ -168,7 +176,8 @@ function tableOf(rows: readonly Row[]): string {
     [
       ['idle', ({ what }) => what],
       ['heap, bytes each', ({ bytesEach }) => whole(bytesEach)],
-      ['whole process, MB', ({ residentMb }) => whole(residentMb)],
+      ['process, MB', ({ residentMb }) => whole(residentMb)],
+      ['and cached files, MB', ({ mappedMb }) => whole(mappedMb)],
     ],
   );
   return `${speed}\n\n${memory}`;

@@ -1,13 +1,17 @@
 // One node of npm run bench:actors, with clients in its own process. The parent sends it phases.
+
+import { existsSync, readFileSync } from 'node:fs';
 import { order } from '../../examples/order/order.ts';
 import type { ClientOperation, JsonEvent } from '../../machines/operations.ts';
 import { typesOf } from '../../src/actors/machine-versions.ts';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
+import { tuneHeapForActors } from '../../src/host/heap.ts';
 import { createLogger } from '../../src/host/log.ts';
 import { readServeOptions, type ServeOptions } from '../../src/serve/options.ts';
 import { type Serving, serve } from '../../src/serve/serving.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
 
+tuneHeapForActors();
 const types = typesOf([counter, order].map((machine) => ({ name: machine.id, machine })));
 const options = readServeOptions(process.argv.slice(2), {}) as ServeOptions;
 const { node, url } = (await serve(options, types, createLogger('warn'))) as Serving;
@@ -50,7 +54,8 @@ async function run({ kind, clients, forMs = 1e9, count = 1e9 }: Phase): Promise<
     await sleep(1000);
   }
   const { heapUsed, rss } = process.memoryUsage();
-  return { latencies, heapUsed, rss };
+  const status = existsSync('/proc/self/status') ? readFileSync('/proc/self/status', 'utf8') : '';
+  return { latencies, heapUsed, rss, mapped: 1024 * Number(/RssFile:\s*(\d+)/.exec(status)?.[1] ?? 0) };
 }
 
 await node.ready();

@@ -28,4 +28,6 @@ export type PhaseResult = {
   readonly latencies: readonly number[];
   readonly heapUsed: number;
   readonly rss: number;
+  /** The part of `rss` that is the cache of files, which the system takes back when it needs it; 0 if unknown. */
+  readonly mapped: number;
 };

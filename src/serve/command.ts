@@ -1,4 +1,5 @@
 import { typesOf } from '../actors/machine-versions.ts';
+import { tuneHeapForActors } from '../host/heap.ts';
 import { createLogger } from '../host/log.ts';
 import { loadMachines } from '../scenario/load.ts';
 import { readServeOptions, SERVE_HELP, type ServeOptions } from './options.ts';
@@ -13,6 +14,7 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
     process.stdout.write(SERVE_HELP);
     return 0;
   }
+  if (options.actors.length > 0) tuneHeapForActors();
   const log = createLogger(options.logLevel, undefined, options.logFormat);
   const serving = await serve(
     options,
