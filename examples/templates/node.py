@@ -7,7 +7,9 @@ Log to stderr only: any other line on stdout breaks the protocol.
 import asyncio
 import itertools
 import json
+import os
 import sys
+import traceback
 
 # The name of this node, and the names of all nodes. `init` sets them.
 node_id = ""
@@ -57,6 +59,15 @@ async def rpc(dest, body, timeout_s=1.0):
         del waiting[msg_id]
 
 
+async def handle(request):
+    """Runs a handler. An exception ends the node, so that the test stops and shows it."""
+    try:
+        await handlers[request["body"]["type"]](request)
+    except Exception:
+        traceback.print_exc()
+        os._exit(1)  # sys.exit would wait for the thread that reads stdin.
+
+
 async def main():
     tasks = set()  # asyncio may drop a task that has no reference.
     while line := await asyncio.to_thread(sys.stdin.readline):
@@ -66,7 +77,7 @@ async def main():
             if body["in_reply_to"] in waiting:
                 waiting[body["in_reply_to"]].put_nowait(body)
         elif body["type"] in handlers:
-            task = asyncio.create_task(handlers[body["type"]](message))
+            task = asyncio.create_task(handle(message))
             tasks.add(task)
             task.add_done_callback(tasks.discard)
         else:

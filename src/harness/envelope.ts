@@ -27,7 +27,7 @@ export function readMessage(
   try {
     message = JSON.parse(text);
   } catch {
-    return { problem: `wrote a line that is not JSON: ${excerpt(text)}` };
+    return { problem: `wrote a line that is not JSON: ${excerpt(text)} (write logs to stderr)` };
   }
   const problem =
     text.length > 2 * MOST_LEVELS && isDeeper(message, MOST_LEVELS)

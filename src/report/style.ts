@@ -97,6 +97,7 @@ tbody th { font-weight: 400; }
 .opening { gap: 2.5rem; } .opening h2 { margin-top: 0; } .opening .scroll { max-height: none; }
 .evidence .note { max-width: 70rem; }
 .evidence .groups { margin: 0.5rem 0; }
+.evidence .groups > :has([data-size=wide]) { grid-column: 1 / -1; }
 .evidence pre { font-size: 0.85rem; }
 .evidence > pre:not(.table) { white-space: pre-wrap; }
 @media (max-width: 600px) { figure, .over-time figure { padding: 0.6rem; } .tiles { grid-template-columns: 1fr 1fr; } }

@@ -138,7 +138,7 @@ describe.concurrent('a cluster that does not', () => {
   });
 
   test.each([
-    ['garbage', 'wrote a line that is not JSON: Hello!'],
+    ['garbage', 'wrote a line that is not JSON: Hello! (write logs to stderr)'],
     ['extra', 'answered read with the field "commit_index", which read_ok does not have'],
     ['mistyped', 'answered write with type "ok" instead of "write_ok" or "error"'],
     ['nobody', 'wrote to "c999", which does not exist'],

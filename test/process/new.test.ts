@@ -32,7 +32,7 @@ it.for([
     edit: ['"echo": request.Body["echo"]', '"id": rpc("lin-tso", Body{"type": "ts"})["ts"]'],
   },
 ] as const)(
-  'a new node in $lang passes the printed command, and can call a service',
+  'a new node in $lang passes the printed command, can call a service, and shows a mistake',
   ({ lang, file, tool, edit }, { skip }) => {
     skip(shell(`command -v ${tool}`).status !== 0, `${tool} is not installed`);
     const { stdout } = shell(`npx actorum new "my ${lang}" --lang ${lang}`);
@@ -43,6 +43,10 @@ it.for([
     const edited = readFileSync(source, 'utf8').replace(edit[0], edit[1]).replace('  echo(', '  async echo(');
     writeFileSync(source, edited.replaceAll('echo', 'generate'));
     expect(shell(commands.replace('-w echo', '-w unique-ids'))).toMatchObject({ status: 0 });
+
+    writeFileSync(source, edited.replace(edit[1], edit[1].replace('rpc', 'misspelled')));
+    const mistaken = shell(commands);
+    expect(mistaken.stdout + mistaken.stderr).toContain('misspelled');
   },
 );
 

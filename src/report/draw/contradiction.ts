@@ -16,6 +16,8 @@ const GAP = 22;
 const BORDER = 2;
 const END = 46;
 const FOOT = 30;
+/** A wider picture, in pixels, is not legible in half of the page, and gets a whole row. */
+const WIDE = 700;
 /** The most operations in a picture. The text below it contains all. */
 const MOST = 40;
 const MOST_LABEL_LETTERS = 100;
@@ -61,6 +63,7 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
     'svg',
     {
       class: 'contradiction',
+      'data-size': width > WIDE ? 'wide' : 'narrow',
       viewBox: `0 0 ${width} ${height}`,
       width,
       height,

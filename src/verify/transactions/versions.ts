@@ -157,7 +157,7 @@ function orderList(key: Key, report: Report): void {
     const place = list.findIndex((element, i) => !isSame(element, order[i] as Json));
     const last = checkElements(key, read, report);
     if (place >= 0) {
-      const title = `Two reads of ${key.name} disagree: element ${place + 1} is ${show(order[place])} in one, and ${show(list[place])} in the other`;
+      const title = `Two reads of ${key.name} disagree: one list has ${show(order[place])} where the other has ${show(list[place])}, at position ${place + 1}`;
       report('incompatible-order', title, [longest.reader], read.reader);
     } else if (last !== undefined) addReader(key, read, last, updaters, report);
   }
