@@ -48,7 +48,7 @@ export type Progress = {
   readonly paused: boolean;
   /** Sent and unacknowledged messages, oldest first: the last index of each, and its bytes. */
   readonly inflight: readonly { readonly last: number; readonly bytes: number }[];
-  /** The congestion window: fewer unacknowledged bytes than this allow another message. Null before the first rejection. */
+  /** The congestion window: fewer unacknowledged bytes than this allow another message. Null until a rejection sets it. */
   readonly windowBytes: number | null;
   /** The follower has answered since the last check of the quorum. */
   readonly active: boolean;

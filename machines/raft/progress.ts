@@ -266,7 +266,7 @@ function learnMismatch(log: Log, before: Progress, answer: AppendResponse, acked
     isOutdated || conflict === null
       ? copyOf(before)
       : enter('probing', before, Math.max(verified + 1, Math.min(rejected, nextToTry(log, conflict))));
-  if (!isOutdated) progress.windowBytes = LEAST_WINDOW_BYTES;
+  if (!isOutdated && hasLargeBacklog(log, progress.next)) progress.windowBytes = LEAST_WINDOW_BYTES;
   progress.match = Math.min(match, progress.next - 1);
   progress.active = true;
   progress.ackedRound = ackedRound;
@@ -299,4 +299,14 @@ export function describeConflict(
 ): { readonly term: number; readonly index: number } {
   if (prevIndex > lastIndex(log)) return { term: 0, index: lastIndex(log) + 1 };
   return { term: termAtPrev, index: firstIndexOfTerm(log, termAtPrev) };
+}
+
+/** Whether the entries from `next` on are too large to be sent again freely. */
+function hasLargeBacklog(log: Log, next: number): boolean {
+  let bytes = 0;
+  for (let index = Math.max(next, log.base.index + 1); index <= lastIndex(log); index += 1) {
+    bytes += bytesOf(log, index, index);
+    if (bytes > REPEATED_BYTES) return true;
+  }
+  return false;
 }

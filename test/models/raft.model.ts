@@ -177,7 +177,7 @@ const subject: Subject<Machine> = {
     { model: raftDomain({ maxTerm: 2, maxIndex: 2, maxRound: 1, speakers: [] }, [cluster(1)]), states: 96 },
     {
       model: raftDomain({ maxTerm: 1, maxIndex: 1, maxRound: 0, speakers: ['n2'] }, [cluster(2)]),
-      states: 243,
+      states: 147,
     },
   ],
   walks: [
