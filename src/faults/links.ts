@@ -82,7 +82,7 @@ export class Links {
 export function describeCut(cut: readonly Link[]) {
   return cut.length === 0
     ? ({ fault: 'heal', text: 'all links carry messages again' } as const)
-    : ({ fault: 'partition', cut, text: `partition: ${cut.length} links are cut` } as const);
+    : ({ fault: 'partition', cut, text: `partition: ${cut.length} one-way links are cut` } as const);
 }
 
 /** The longest extra delay of a message's second copy, and of a message that later ones overtake. */

@@ -49,6 +49,7 @@ it.each<[string, readonly TraceRecord[]]>([
   ['n2 leads term 3; n1 is cut off from the others.', [...led, cut(['n1'], ['n2', 'n3', 'n4', 'n5'])]],
   ['n5 leads term 4, and n2 does not know it yet.', [...led, raft('n5', { leader: 'serving' }, 4)]],
   ['n2 leads term 3; n1 and n3 cannot reach each other.', [...led, cut(['n1'], ['n3'])]],
+  ['n2 leads term 3; 3 links between nodes are cut.', [...led, cut(['n1'], ['n3', 'n4', 'n5'])]],
   ['n2 leads term 3; messages from n1 to n3 are lost.', [...led, cut(['n1'], ['n3'], false)]],
   [
     'n2 leads term 3; the network is split: n1 n2 | n3 n4 n5.',

@@ -207,9 +207,9 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   });
 
   /** Records a simulation as one self-contained page. @returns the files of its trace and its page */
-  function recorded(): { readonly trace: string; readonly url: string } {
+  function recorded(options = SIMULATED): { readonly trace: string; readonly url: string } {
     const [trace, html] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
-    const run = [...SIMULATED, '--seconds', '3', '--trace', trace];
+    const run = [...options, '--seconds', '3', '--trace', trace];
     spawnSync(process.execPath, [ACTORUM, 'sim', ...run]);
     spawnSync(process.execPath, [ACTORUM, 'inspect', trace, '--out', html]);
     return { trace, url: pathToFileURL(html).href };
@@ -281,6 +281,28 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     const openedMs = await shownMs(page);
     await page.locator('.timeline').tap({ position: { x: 300, y: 10 } });
     await expect.poll(() => shownMs(page), SOON).toBeGreaterThan(openedMs);
+    await page.close();
+  });
+
+  it('shows the chart of a durable actor at once, hides routine, and follows a window that shrinks', async () => {
+    const order = fileURLToPath(new URL('../../examples/order/order.ts', import.meta.url));
+    const page = await browser.newPage({ viewport: WHOLE_PAGE });
+    await page.addInitScript(`new MutationObserver(() => {
+      window.deniedChart ||= document.querySelector('.drawing .empty')?.textContent.includes('no chart');
+    }).observe(document, { subtree: true, childList: true, characterData: true })`);
+    await page.goto(recorded(['--actors', order, '--seed', '3', '--nodes', '3', '--nemesis', 'none']).url);
+    await page.waitForSelector('.stage .drawing [data-state^="order actor."].active', { timeout: 60_000 });
+    expect(await page.evaluate('window.deniedChart')).toBeFalsy();
+    await page.keyboard.press('End');
+    await page.getByRole('searchbox').fill('quorum.timeout');
+    await page.getByLabel('routine').check();
+    await page.waitForSelector('.events-panel li button');
+    await page.getByLabel('routine').uncheck();
+    await page.waitForSelector('.events-panel .empty');
+    await page.setViewportSize({ width: 400, height: 850 });
+    await expect
+      .poll(async () => (await page.locator('.timeline svg').boundingBox())?.width, SOON)
+      .toBeLessThan(400);
     await page.close();
   });
 

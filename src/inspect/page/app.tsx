@@ -9,7 +9,7 @@ import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
 import { readFile } from './source.ts';
 import { Stage } from './stage.tsx';
-import { chosenActor, FIRST_VIEW, hasDetails, type Props, type View } from './view.ts';
+import { chosenActor, FIRST_VIEW, hasDetails, hasUserCharts, type Props, type View } from './view.ts';
 
 type AppProps = {
   readonly recording: Recording;
@@ -61,7 +61,7 @@ function Details(props: Props) {
   const isOwn = record?.kind === 'step' && record.node === chosen.node && record.actor === chosen.name;
   return (
     <>
-      {recording.isOfActors ? null : <Chart {...chosen} setView={setView} />}
+      {hasUserCharts(recording) ? null : <Chart {...chosen} setView={setView} />}
       <div class="side">
         <Context actor={chosen.actor} changed={isOwn ? Object.keys(record.changed ?? {}) : []} />
         <RecordText record={record} />

@@ -1,6 +1,6 @@
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { type ActorView, activeIds, type World } from '../../trace/world.ts';
-import { drawingOf } from './charts.ts';
+import { drawingOf, isBeingDrawn } from './charts.ts';
 import { useSize } from './frames.tsx';
 import type { SetView } from './view.ts';
 import { stateText } from './words.ts';
@@ -70,9 +70,7 @@ export function Chart({ world, node, name, actor, setView }: ChartProps) {
       </header>
       <div class="drawing scroller" ref={scroller} style={{ '--zoom': String(scale) }}>
         {drawing === null ? (
-          <p class="empty">
-            {actor === undefined ? 'This actor is not there at this moment.' : 'This actor has no chart.'}
-          </p>
+          <p class="empty">{absenceText(world, actor)}</p>
         ) : (
           // The drawing is safe to embed: it was made from the chart, with all texts escaped.
           <div key={drawing.svg} dangerouslySetInnerHTML={{ __html: drawing.svg }} />
@@ -80,6 +78,11 @@ export function Chart({ world, node, name, actor, setView }: ChartProps) {
       </div>
     </section>
   );
+}
+
+function absenceText({ charts }: World, actor: ActorView | undefined): string {
+  if (actor === undefined) return 'This actor is not there at this moment.';
+  return isBeingDrawn(charts[actor.chart]) ? 'Drawing the chart …' : 'This actor has no chart.';
 }
 
 /** Every actor. Those of a node are sorted by their names. */

@@ -23,6 +23,12 @@ export function whenDrawn(listener: () => void): void {
 }
 
 const drawings = new Map<string, Drawing | null>();
+const unfinished = new Set<string | undefined>();
+
+/** Whether `drawingOf` is still at work on this definition. */
+export function isBeingDrawn(definition: string | undefined): boolean {
+  return unfinished.has(definition);
+}
 
 /**
  * The drawing of a chart, and its states as a tree; null if there is none yet.
@@ -45,14 +51,18 @@ export function drawingOf(chart: string, definition: string | undefined): Drawin
     return keep(CHART_DRAWINGS[chart] as string);
   drawings.set(key, null);
   if (definition !== undefined) {
+    unfinished.add(definition);
     // A definition that XState refuses has no drawing. The page still lists the states of its actors.
     Promise.resolve()
       .then(() => globalThis.drawDefinition?.(chart, definition))
       .then((svg) => {
         if (svg !== undefined) keep(svg);
-        tell();
       })
-      .catch(() => {});
+      .catch(() => {})
+      .finally(() => {
+        unfinished.delete(definition);
+        tell();
+      });
   }
   return null;
 }

@@ -74,8 +74,9 @@ function partitionOf(world: World, standings: readonly Standing[]): string | nul
     world,
     standings.map(({ name }) => name).filter((name) => !alone.has(name)),
   );
+  const pairs = new Set(links.map((ends) => [...ends].sort().join()));
   return groups.length === 1
-    ? `${links.length} links between nodes are cut`
+    ? `${pairs.size} links between nodes are cut`
     : `the network is split: ${groups.map((names) => names.join(' ')).join(' | ')}`;
 }
 

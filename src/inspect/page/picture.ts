@@ -2,7 +2,7 @@ import { bisector } from 'd3-array';
 import { messageText } from '../../page/messages.ts';
 import { SERVICE_NAMES, type TraceRecord } from '../../trace/format.ts';
 import type { World } from '../../trace/world.ts';
-import { type Role, roleOf, termOf } from './standing.ts';
+import { isDurable, type Role, roleOf, termOf } from './standing.ts';
 import { eventText, stateText } from './words.ts';
 
 /** A message, as the pictures of a run need it. */
@@ -55,6 +55,8 @@ export class Picture {
   marks: Mark[] = [];
   /** In the order of their times. */
   news: News[] = [];
+  /** The time of the first step of a durable actor; null if the run has none. */
+  firstDurableMs: number | null = null;
   readonly #byId = new Map<number, Arrow>();
 
   constructor(nodes: readonly string[], isOfActors = false) {
@@ -70,6 +72,7 @@ export class Picture {
   add(record: TraceRecord, t: number, world: World): void {
     switch (record.kind) {
       case 'step':
+        if (isDurable(record.chart)) this.firstDurableMs ??= t;
         return this.#see(record.node, t, world, record.event.type);
       case 'send':
         if (world.nodes.get(record.from)?.isOpaque) this.#see(record.from, t, world);
@@ -103,6 +106,7 @@ export class Picture {
 
   /** Begins after missing records, with the roles of the nodes in `world`. */
   begin(world: World, t: number): void {
+    if (Object.keys(world.charts).some(isDurable)) this.firstDurableMs ??= t;
     for (const node of world.nodes.keys()) this.#see(node, t, world);
   }
 

@@ -177,9 +177,10 @@ export class Player {
 
 /**
  * The time of the first message between nodes after the first election. Without elections, after all nodes have
- * started.
+ * started. With durable actors, the time of their first step.
  */
 function openingMs(picture: Picture): number {
+  if (picture.firstDurableMs !== null) return picture.firstDurableMs;
   const startedMs = Math.max(0, ...[...picture.phases.values()].map(([first]) => first?.t ?? 0));
   const readyMs = picture.news.find(({ isElection }) => isElection)?.t ?? startedMs;
   const isNode = (name: string) => picture.nodes.includes(name);

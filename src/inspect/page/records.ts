@@ -1,4 +1,5 @@
 import type { TraceRecord } from '../../trace/format.ts';
+import { activeIds } from '../../trace/world.ts';
 import { isHeartbeat, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
 import type { Filter } from './view.ts';
@@ -101,8 +102,9 @@ function passes(record: TraceRecord, picture: Picture, filter: Filter, words: re
   return words.every((word) => text.includes(word));
 }
 
-/** Steps that are repeated all the time and change no state: ends of turns, heartbeats, and batches. */
-function isRoutine({ event, effects }: Extract<TraceRecord, { kind: 'step' }>): boolean {
+/** Steps that are repeated all the time and change no state: ends of turns, heartbeats, batches, and passed checks of the majority. */
+function isRoutine({ event, effects, chart, state }: Extract<TraceRecord, { kind: 'step' }>): boolean {
+  if (event.type === 'quorum.timeout') return activeIds(chart, state).includes('raft.leader.serving');
   if (event.type === 'heartbeat.timeout' || event.type === 'append.response') return true;
   if (event.type === 'batch.timeout' || event.type === 'turn.ended' || event.type === 'peers.received')
     return true;

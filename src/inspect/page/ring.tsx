@@ -167,7 +167,7 @@ export function Member({ ring, standing, boxes, isChosen, choose, children }: Me
       transform={at(ring.placeOf(name))}
       {...asButton(`${name}: ${what}`, choose)}
     >
-      <circle class="glow" r={radius + 11} />
+      <circle class="glow" r={radius + 9} />
       <circle class="body" r={radius} />
       {children}
       {role.endsWith('leader') ? (

@@ -8,7 +8,7 @@ import { Throttled, useMoves } from './frames.tsx';
 import { headlineOf } from './headline.ts';
 import { familyOf, type Picture } from './picture.ts';
 import { Timeline } from './timeline.tsx';
-import { chosenActor, hasDetails, type Props } from './view.ts';
+import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
 
 /** A message is visible for at least this share of the period in the diagram, so that the viewer can follow it. */
 const LEAST_SIGHT = 0.15;
@@ -29,21 +29,17 @@ export function Stage(props: Props) {
         {recording.isOfActors ? null : (
           <button
             type="button"
-            aria-expanded={view.wantsDetails}
-            onClick={() => setView({ wantsDetails: !view.wantsDetails })}
+            aria-expanded={hasDetails(props)}
+            onClick={() => setView({ wantsDetails: !hasDetails(props) })}
           >
-            {view.wantsDetails ? 'Hide details' : 'Show details'}
+            {hasDetails(props) ? 'Hide details' : 'Show details'}
           </button>
         )}
         <h2>{headlineOf(world, recording.isOfActors ? chosenActor(props, world).node : undefined)}</h2>
         <p class="quiet">{latestNews(picture, player.ms)}</p>
       </div>
       <div class="pictures">
-        {recording.isOfActors ? (
-          <Throttled player={player} class="ring">
-            {() => <Chart {...chosenActor(props, recording.worldAt(player.moment))} setView={setView} />}
-          </Throttled>
-        ) : (
+        {recording.isOfActors ? null : (
           <Cluster
             world={world}
             nodes={picture.nodes}
@@ -52,6 +48,11 @@ export function Stage(props: Props) {
             choose={(node) => setView({ node, actor: null, wantsDetails: true })}
           />
         )}
+        {hasUserCharts(recording) ? (
+          <Throttled player={player} class="ring">
+            {() => <Chart {...chosenActor(props, recording.worldAt(player.moment))} setView={setView} />}
+          </Throttled>
+        ) : null}
         {hasDetails(props) ? <Diagram {...props} /> : null}
       </div>
       <Legend {...props} />

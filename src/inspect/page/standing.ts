@@ -1,3 +1,4 @@
+import { greatest } from 'd3-array';
 import { SERVICE_NAMES } from '../../trace/format.ts';
 import { type ActorView, activeIds, type NodeView, type World } from '../../trace/world.ts';
 import { stateText } from './words.ts';
@@ -77,6 +78,17 @@ function isCutOff(world: World, name: string): boolean {
 /** Whether a partition drops the messages from one node to another. */
 export function isCut({ cut }: World, from: string, to: string): boolean {
   return cut.some(([a, b]) => a === from && b === to);
+}
+
+/** Whether a chart is one of the user's machines, as `machine-actors.ts` names them. */
+export function isDurable(chart: string): boolean {
+  return chart.endsWith(' actor');
+}
+
+/** The name of the durable actor that has taken the latest step at this node. */
+export function latestDurableOf(node: NodeView | undefined): string | undefined {
+  const durable = [...(node?.actors ?? [])].filter(([, { chart }]) => isDurable(chart));
+  return greatest(durable, ([, { t }]) => t)?.[0];
 }
 
 /** The actor that exchanges messages with the other nodes. */

@@ -1,19 +1,19 @@
 import type { World } from '../../trace/world.ts';
 import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
-import { leaderIn, mainActorOf } from './standing.ts';
+import { latestDurableOf, leaderIn, mainActorOf } from './standing.ts';
 
 /** The user's selection. The player has the current time. */
 export type View = {
   /** The node whose actor is shown in detail; null for the leader. */
   readonly node: string | null;
-  /** The actor that is shown in detail; null for the main actor of the node. */
+  /** The actor that is shown in detail; null for the node's latest durable actor, or else its main actor. */
   readonly actor: string | null;
   /** A factor for the length of the period in the diagram. */
   readonly zoom: number;
   readonly filter: Filter;
-  /** Whether the user has asked for more than the picture of the cluster. */
-  readonly wantsDetails: boolean;
+  /** Whether the user has asked for more than the picture of the cluster; null before a choice. */
+  readonly wantsDetails: boolean | null;
 };
 
 export type Filter = {
@@ -30,7 +30,7 @@ export const FIRST_VIEW: View = {
   node: null,
   actor: null,
   zoom: 1,
-  wantsDetails: false,
+  wantsDetails: null,
   filter: { text: '', steps: true, messages: true, faults: true, all: false },
 };
 
@@ -43,15 +43,20 @@ export type Props = {
   readonly setView: SetView;
 };
 
+/** Whether the run has charts of the user. Then the chart is on the first screen. */
+export function hasUserCharts({ isOfActors, picture }: Recording): boolean {
+  return isOfActors || picture.firstDurableMs !== null;
+}
+
 /** Whether the diagram, the charts and the events are shown. Single actors have no other picture. */
 export function hasDetails({ recording, view }: Props): boolean {
-  return view.wantsDetails || recording.isOfActors;
+  return recording.isOfActors || (view.wantsDetails ?? hasUserCharts(recording));
 }
 
 /** The actor that is shown in detail, with its node; undefined when it does not live at this moment. */
 export function chosenActor({ recording, view }: Pick<Props, 'recording' | 'view'>, world: World) {
   const node = view.node ?? leaderIn(world) ?? recording.picture.nodes[0] ?? '';
   const own = world.nodes.get(node);
-  const name = view.actor ?? mainActorOf(own)?.[0] ?? '';
+  const name = view.actor ?? latestDurableOf(own) ?? mainActorOf(own)?.[0] ?? '';
   return { world, node, name, actor: own?.actors.get(name) };
 }
