@@ -10,6 +10,8 @@ const LEAST_SPEED = 0.01;
 const QUIET_SPEED = 0.14;
 /** The most events in one frame, so that the page answers while it plays or seeks. */
 const EVENTS_PER_FRAME = 1500;
+/** The events that are simulated ahead in one frame while the run plays. More would make it stutter. */
+const EVENTS_AHEAD = 150;
 /** The most events before the first frame. */
 const EVENTS_AT_OPENING = 200_000;
 /** A run of at most this many seconds is simulated ahead, so that the page can show how it ends. */
@@ -195,12 +197,12 @@ export class Game {
     const { options } = this.session;
     if (options.seconds > FORESEEN_SECONDS || this.furthest.run.isOver || this.soughtMs !== null) return;
     if (this.furthest === this.session) this.furthest = new Session(options);
-    this.#advance(this.furthest, NEVER, EVENTS_PER_FRAME);
+    this.#advance(this.furthest, NEVER, this.isPlaying ? EVENTS_AHEAD : EVENTS_PER_FRAME);
   }
 
   /** @returns whether so many events were enough */
   #advance(session: Session, toMs: number, events: number): boolean {
-    let left = events;
+    let left = Math.ceil(events / weightOf(session.options));
     session.advance(toMs, () => {
       left -= 1;
       return left === 0;
@@ -214,4 +216,9 @@ export class Game {
     this.version += 1;
     return left > 0;
   }
+}
+
+/** Estimates how many usual events cost as much as one of this run. A link can ask for 25 nodes and values of 10 MB. */
+function weightOf({ nodes, valueBytes, opsPerSecond }: SimulationOptions): number {
+  return Math.max(1, nodes / 5) * Math.max(1, valueBytes / 10_000) * Math.max(1, opsPerSecond / 500);
 }

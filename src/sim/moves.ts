@@ -24,6 +24,9 @@ const FORMS = {
 
 const PATTERNS = { NODE: /^n\d+$/, MS: /^\d{1,9}$/, '±MS': /^-?\d{1,9}$/, N: /^\d{1,9}$/ };
 
+/** A sync that has begun outlasts the repair of its disk. A longer one would look like a node that never recovers. */
+const SLOWEST_DISK_MS = 1000;
+
 /** What a player does at a virtual time. */
 export type Move = {
   readonly atMs: number;
@@ -57,6 +60,9 @@ function readMove(text: string): Move {
   const form: readonly (keyof typeof PATTERNS)[] = FORMS[verb];
   if (given.length !== form.length || form.some((kind, at) => !PATTERNS[kind].test(given[at] ?? ''))) {
     throw new UsageError(`--moves contains "${text}"`, `write ${[time, verb, ...form].join(':')}`);
+  }
+  if (verb === 'disk' && Number(given[1]) > SLOWEST_DISK_MS) {
+    throw new UsageError(`--moves contains "${text}"`, `a disk can be at most ${SLOWEST_DISK_MS} ms slower`);
   }
   const nodes = given.filter((_, at) => form[at] === 'NODE');
   return {

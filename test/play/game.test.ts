@@ -66,6 +66,18 @@ it('judges a session at any moment, and plays on from there', () => {
   expect(game.session.hosts[1]?.isDown).toBe(true);
 });
 
+it('opens the heaviest link after a few events, and goes on in frames', () => {
+  const game = new Game(readLink('seed=1&nodes=25&ops=10000&value-bytes=1000000&seconds=100000&run=1'));
+  const openedMs = game.session.nowMs;
+  expect(openedMs).toBeLessThan(100);
+  for (let frame = 0; frame < 100; frame += 1) game.tick(16);
+  expect(game.session.nowMs).toBeGreaterThan(openedMs);
+});
+
+it('the slowest disk is no failure', () => {
+  expect(resultOf('seconds=1&moves=900:disk:n1:1000,900:write:n1').failure).toBeNull();
+});
+
 it('a lost request is never written', () => {
   const outcome = (loses: boolean) => {
     const session = new Session(readLink('moves=700:write:n1').options, 710);
@@ -105,6 +117,7 @@ it.each([
   ['seed=x', '--seed is "x"'],
   ['moves=5:kill:n9', '--moves names the node "n9"'],
   ['moves=5:cut:n1', '--moves contains "5:cut:n1"'],
+  ['moves=5:disk:n1:1001', '--moves contains "5:disk:n1:1001"'],
   ['moves=5:constructor', '--moves contains "5:constructor"'],
   ['strikes=5:kill~1', '--strikes names the fault "kill"'],
   ['workload=lww-kv&bug=stale-read', '--bug has no effect'],

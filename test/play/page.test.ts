@@ -148,6 +148,24 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
   });
 
+  it('leads a newcomer on a phone to the tour, into a node, and out again', async () => {
+    await open('#t=1500', { hasTouch: true, viewport: { width: 360, height: 640 } });
+    expect((await placeOf('.pitch a')).y).toBeLessThan(200);
+    await page.locator('[data-member=n2] .name').tap();
+    await button(/^Inside/).tap();
+    await expect.poll(async () => (await placeOf('.facts')).y, SOON).toBeLessThan(300);
+    await button('Close n2').tap();
+    await button('Did I break it?').waitFor();
+  });
+
+  it('shows markup in a link as text', async () => {
+    await open('#t=0');
+    for (const name of ['', 'seed=', 'story=', 'nemesis=', 'moves=', 'bug=']) {
+      await follow(`${name}<img src onerror>`);
+      await says('[role=alert]', '<img src onerror>');
+    }
+  });
+
   it.each([
     ['mouse', false, 1900],
     ['touch', true, 360],
@@ -164,7 +182,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     const { x, y } = await placeOf('[aria-label="Cut the link between n3 and n4"] .reach');
     await drag({ x, y: y + 30 }, { x, y: y - 15 }, hasTouch);
     await says('.headline', 'n3 and n4 cannot reach each other');
-    expect(page.url()).toContain('1500:kill:n1,1500:cut:n3:n4');
+    await expect.poll(() => page.url(), SOON).toContain('1500:kill:n1,1500:cut:n3:n4');
     await drag(await placeOf('.strip', 0.5), await placeOf('.strip', 0.3), hasTouch);
     await says('.headline', /^n1 leads term 1\.$/);
     await follow(new URL(shared).hash);

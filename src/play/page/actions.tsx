@@ -35,7 +35,7 @@ export function Actions(props: Props) {
           aria-label={`Deselect ${title}`}
           onClick={() => setView({ chosen: null })}
         >
-          {title} ×
+          ‹ {title}
         </button>
       )}
       {actions.map(([label, moves, look], place) => (
@@ -49,6 +49,15 @@ export function Actions(props: Props) {
           {label}
         </button>
       ))}
+      {host === undefined ? null : (
+        <button
+          type="button"
+          class="narrow"
+          onClick={() => document.querySelector('.inside')?.scrollIntoView()}
+        >
+          Inside ↓
+        </button>
+      )}
     </section>
   );
 }

@@ -49,6 +49,12 @@ export function App({ game }: { readonly game: Game }) {
           Share
         </button>
       </header>
+      {current ? null : (
+        <p class="narrow pitch">
+          These computers must agree on every write. Try to break that, or{' '}
+          <a href={`#story=${STORIES[0]?.id}`}>take the tour of six stories</a>.
+        </p>
+      )}
       <Stage {...props} />
       <Side {...props} />
       {view.dialog === null ? null : <Dialog {...props} />}
@@ -65,7 +71,7 @@ function Home({ isCurrent }: { readonly isCurrent: boolean }) {
   );
 }
 
-/** The least time between two updates of the texts and buttons around the picture. */
+/** The least time between two updates of the nodes, texts and buttons. Messages and timers move in every frame. */
 const STAGE_INTERVAL_MS = 80;
 
 function Stage(props: Props) {

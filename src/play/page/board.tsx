@@ -30,7 +30,6 @@ const LEAST_STROKE = 12;
 /** The picture of the cluster. A click selects a node or a message, and a stroke cuts the links that it crosses. */
 export function Board(props: Props) {
   const { game, view, setView } = props;
-  useMoves(game);
   const { ref, size } = useSize<HTMLDivElement>();
   const { session } = game;
   const world = worldOf(session);
@@ -80,13 +79,14 @@ export function Board(props: Props) {
               isChosen={view.chosen === host.name}
               choose={() => setView({ chosen: view.chosen === host.name ? null : host.name })}
             >
-              <Gauges session={session} host={host} ring={ring} />
+              <Remarks isFirst={at === 0} host={host} ring={ring} />
             </Member>
           );
         })}
       </svg>
-      {/* A layer of its own, so that the browser need not paint the nodes again below each message. */}
+      {/* Only this layer is rendered and painted in every frame. */}
       <svg class="cluster moving" width={size.width} height={size.height} aria-label="messages">
+        <Timers {...props} ring={ring} />
         <Messages {...props} ring={ring} world={world} />
         {stroke.length > 1 ? <path class="stroke" d={pathOf(...stroke)} /> : null}
       </svg>
@@ -103,19 +103,32 @@ function clientOf({ run, options }: Session): { text: string; colour?: string } 
   return { text: outcomeText(latest), colour: latest.type === 'ok' ? 'good' : 'fault' };
 }
 
-/** The election timer of a node as a ring, its vote, and what is wrong with its disk or its clock. */
-function Gauges({
-  session,
-  host,
-  ring,
-}: {
-  readonly session: Session;
-  readonly host: SimulatedHost;
-  readonly ring: Ring;
-}) {
-  const { raft, clockOffsetMs, isDiskSound, slowMs } = host;
-  const timer = raft === null || host.leads ? undefined : session.seen.get(host.name)?.timers.get('election');
-  const left = timer ? (timer.dueMs - session.nowMs) / (timer.dueMs - timer.setMs) : 0;
+/** The election timer of each node, as a ring that runs out. */
+function Timers({ game, ring }: Props & { readonly ring: Ring }) {
+  useMoves(game);
+  const { hosts, seen, nowMs } = game.session;
+  return hosts.map(({ name, raft, leads }) => {
+    const timer = raft === null || leads ? undefined : seen.get(name)?.timers.get('election');
+    if (timer === undefined || timer.dueMs <= nowMs) return null;
+    const { x, y } = ring.placeOf(name);
+    return (
+      <circle
+        key={name}
+        class={`timer ${raft?.context.leader === null ? 'urgent' : ''}`}
+        r={ring.radius + 2}
+        pathLength={1}
+        stroke-dasharray={`${((timer.dueMs - nowMs) / (timer.dueMs - timer.setMs)).toFixed(3)} 1`}
+        transform={`translate(${x} ${y}) rotate(-90)`}
+      />
+    );
+  });
+}
+
+type RemarksProps = { readonly host: SimulatedHost; readonly ring: Ring; readonly isFirst: boolean };
+
+/** The vote of a node, and what is wrong with its disk or its clock. */
+function Remarks({ host, ring, isFirst }: RemarksProps) {
+  const { clockOffsetMs, isDiskSound, slowMs } = host;
   const seconds = Math.round(clockOffsetMs / 100) / 10;
   const remarks = [
     ...voteOf(host),
@@ -123,31 +136,17 @@ function Gauges({
     ...(seconds === 0 ? [] : [`clock ${seconds > 0 ? '+' : ''}${seconds} s`]),
   ];
   // There is no room above the first node.
-  const isFirst = host === session.hosts[0];
   const y = isFirst ? 4 : -ring.radius - (host.leads ? 34 : 14);
-  return (
-    <>
-      {left > 0 ? (
-        <circle
-          class={`timer ${raft?.context.leader === null ? 'urgent' : ''}`}
-          r={ring.radius + 2}
-          pathLength={1}
-          stroke-dasharray={`${left.toFixed(3)} 1`}
-          transform="rotate(-90)"
-        />
-      ) : null}
-      {remarks.map((text, line) => (
-        <text
-          key={text}
-          class={text.startsWith('voted') ? 'remark' : 'remark trouble'}
-          x={isFirst ? ring.radius + 60 : 0}
-          y={y - 14 * line}
-        >
-          {text}
-        </text>
-      ))}
-    </>
-  );
+  return remarks.map((text, line) => (
+    <text
+      key={text}
+      class={text.startsWith('voted') ? 'remark' : 'remark trouble'}
+      x={isFirst ? ring.radius + 60 : 0}
+      y={y - 14 * line}
+    >
+      {text}
+    </text>
+  ));
 }
 
 /** The vote of a follower in an election that it has not seen end. The lower line comes first. */
@@ -166,6 +165,7 @@ function Messages({
   ring,
   world,
 }: Props & { readonly ring: Ring; readonly world: World }) {
+  useMoves(game);
   const { transits, nowMs, run } = game.session;
   const shown = transits.slice(-MOST_MESSAGES);
   const showsText = shown.filter(({ text }) => text !== '').length <= MOST_LABELS;

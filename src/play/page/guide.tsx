@@ -42,6 +42,13 @@ export function Guide(props: Props) {
         </ul>
       )}
       {isPlayground ? (
+        <p class="quiet key">
+          Small dots are heartbeats. The ring of a node is its timer: when it runs out, the node asks for
+          votes. Each election begins a new <b>term</b>. Red bars on the timeline are faults. The cluster is
+          broken if a client gets a wrong answer, or if it does not recover after repairs.
+        </p>
+      ) : null}
+      {isPlayground ? (
         <div class="row">
           <a class="main" href={`#story=${STORIES[0]?.id}`}>
             Start the tour

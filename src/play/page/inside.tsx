@@ -23,10 +23,22 @@ export function Inside(props: Props & { readonly host: SimulatedHost }) {
   return (
     <>
       <section class="card inside">
-        <h3>Inside {host.name}</h3>
+        <div class="row">
+          <h3 class="grow">Inside {host.name}</h3>
+          <button
+            type="button"
+            aria-label={`Close ${host.name}`}
+            onClick={() => props.setView({ chosen: null })}
+          >
+            Close
+          </button>
+        </div>
         <p class="facts">{[...votesOf(host), ...timersOf(host, seen, session.nowMs)].join(' ')}</p>
         {seen?.change.note ? (
-          <Notes {...props} notes={[seen.change.note]} marked={[seen.change.note]} />
+          <>
+            <h3>Why it is in this state</h3>
+            <Notes {...props} notes={[seen.change.note]} marked={[seen.change.note]} />
+          </>
         ) : null}
         {seen === undefined ? null : <Overview seen={seen} state={host.raft?.value as StateValue} />}
         {seen?.latest ? (

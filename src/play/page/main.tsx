@@ -53,8 +53,8 @@ open();
 addEventListener('hashchange', open);
 let lastMs = 0;
 requestAnimationFrame(function next(nowMs) {
+  requestAnimationFrame(next);
   game?.tick(Math.min(LONGEST_FRAME_MS, nowMs - lastMs));
   lastMs = nowMs;
   publish();
-  requestAnimationFrame(next);
 });
