@@ -70,11 +70,17 @@ function problemOf(message: unknown, takesAnyBody: (dest: string) => boolean): s
  * @param line the text of the message
  */
 export function exactBody({ body }: Message, line: string): Body {
-  if (!/\d{16}/.test(line)) return body;
+  if (!hasHugeNumber(body)) return body;
   const wrapped = line.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
     /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `{"$integer":"${token}"}` : token,
   );
   return { ...(JSON.parse(wrapped) as Message).body, type: body.type };
+}
+
+/** Looks at the values, because searching the text of a long string would take longer than parsing it. */
+function hasHugeNumber(value: unknown): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return typeof value === 'object' && value !== null && Object.values(value).some(hasHugeNumber);
 }
 
 /** The text of a message that may have parts of an {@link exactBody}. */
