@@ -46,6 +46,8 @@ describe('.ci/run', () => {
     'install -y --no-install-recommends chromium',
     'install -y --no-install-recommends nats-server',
     'install -y --no-install-recommends openssl',
+    'install -y --no-install-recommends python3',
+    'install -y --no-install-recommends ruby',
   ];
 
   it('installs what the tests need and the machine lacks', () => {
@@ -59,8 +61,7 @@ describe('.ci/run', () => {
   });
 
   it('installs nothing if all is there, and CHROMIUM names a browser', () => {
-    standIn('nats-server', '');
-    standIn('openssl', '');
+    for (const program of ['nats-server', 'openssl', 'python3', 'ruby']) standIn(program, '');
     expect(run(WELL, { ...bareMachine(), CHROMIUM: '/somewhere/chrome' })).toEqual([
       '12 passed, 0 failed',
       0,

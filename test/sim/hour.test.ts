@@ -15,6 +15,8 @@ it('an hour of writes leaves a short log, and who was absent for all of it catch
     opsPerSecond: 1,
     concurrency: 2,
     keys: 5,
+    // With a journal, the second commit comes before the node has started.
+    journalBytes: 0,
     crashAt: { node: 'n3', commit: 2, kept: 'all' as const, downMs: 3_600_000 },
   };
   const { failure, stats } = simulate(options);
