@@ -9,12 +9,20 @@ export type Json = null | boolean | number | string | readonly Json[] | { readon
  * @param value nested no deeper than the codec accepts
  */
 export function canonical(value: Json): string {
+  return hasObject(value) ? sortedText(value) : JSON.stringify(value);
+}
+
+function hasObject(value: Json): boolean {
+  return typeof value === 'object' && value !== null && (!Array.isArray(value) || value.some(hasObject));
+}
+
+function sortedText(value: Json): string {
   if (value === null || typeof value !== 'object') return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map(canonical).join(',')}]`;
+  if (Array.isArray(value)) return `[${value.map(sortedText).join(',')}]`;
   const object = value as { readonly [name: string]: Json };
   const members = Object.keys(object)
     .sort()
-    .map((name) => `${JSON.stringify(name)}:${canonical(object[name] as Json)}`);
+    .map((name) => `${JSON.stringify(name)}:${sortedText(object[name] as Json)}`);
   return `{${members.join(',')}}`;
 }
 

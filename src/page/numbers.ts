@@ -4,7 +4,9 @@
 export function formatNumber(value: number): string {
   if (value !== 0 && Math.abs(value) < 0.1) return value.toFixed(2);
   if (!Number.isInteger(value) && Math.abs(value) < 10) return value.toFixed(1);
-  return Math.round(value).toLocaleString('en-US');
+  const whole = Math.round(value);
+  // `toLocaleString` is slow, and small numbers need no separator.
+  return Math.abs(whole) < 1000 ? String(whole) : whole.toLocaleString('en-US');
 }
 
 /**

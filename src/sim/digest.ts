@@ -122,19 +122,21 @@ const DOUBLE = new Float64Array(1);
 const HALVES = new Int32Array(DOUBLE.buffer);
 
 /**
- * A cache of the words of short texts, because names of nodes, fields and events are frequent. Each text has one place.
+ * A cache of the words of texts, because names and large values occur in many messages. Each text has one place.
  * If several texts share a place, the latest one is stored. A lookup takes a third of the time of a map.
  */
 const PLACES = 1024;
 const TEXTS: (string | null)[] = new Array(PLACES).fill(null);
 const FIRST = new Int32Array(PLACES);
 const SECOND = new Int32Array(PLACES);
-const KNOWN_LENGTH = 32;
+const KNOWN_LENGTH = 32 * 1024;
 
 function placeOf(text: string): number {
   const { length } = text;
   if (length === 0) return 0;
-  const hash = (length * 31 + text.charCodeAt(0)) * 31 + text.charCodeAt(length >> 1);
+  // The large values of simulated clients differ only in their first characters.
+  const inner = length > 64 ? text.charCodeAt(1) * 11 + text.charCodeAt(2) : text.charCodeAt(length >> 1);
+  const hash = (length * 31 + text.charCodeAt(0)) * 31 + inner;
   return (Math.imul(hash, 31) + text.charCodeAt(length - 1)) & (PLACES - 1);
 }
 

@@ -3,6 +3,7 @@ import { canonical, type Json } from '../../machines/json.ts';
 import type { Entry, Origin } from '../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../machines/raft/types.ts';
 import { type Solution, solutionActors } from '../actors/solution.ts';
+import { Digest } from './digest.ts';
 
 /**
  * A second implementation of the state machine, independent of the node's own. It applies the committed log of a run,
@@ -160,14 +161,11 @@ class ReferenceState {
   }
 }
 
-/** The hash of a pair, for the digest: FNV-1a with 64 bits, in two halves. */
+/** The hash of a pair, with 64 bits. Nodes keep the order of an object's members, so it counts, too. */
 function hashOf(key: string, value: Json): bigint {
-  const text = `${key}\n${canonical(value)}`;
-  let low = 0x811c9dc5;
-  let high = 0xcbf29ce4;
-  for (let i = 0; i < text.length; i += 1) {
-    low = Math.imul(low ^ text.charCodeAt(i), 0x01000193);
-    high = Math.imul(high ^ text.charCodeAt(i), 0x85ebca6b);
-  }
-  return (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0);
+  const digest = new Digest();
+  digest.text(key);
+  digest.json(value);
+  const { a, b } = digest.words;
+  return (BigInt(a >>> 0) << 32n) | BigInt(b >>> 0);
 }

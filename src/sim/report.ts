@@ -83,14 +83,14 @@ export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): re
   if (failure === null) {
     const headlines = judgement.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
     return [
-      ...(wanted.tail ? run.traceTail : []),
+      ...(wanted.tail ? run.traceTail() : []),
       ...(wanted.result ? [describeResult(run), ...headlines] : []),
     ];
   }
   const details = [describeResult(run), ...judgement.anomalies.map(({ text }) => text)];
   // For the user's machines, the anomaly lists the events that matter.
   const isTold = options.actors !== undefined && judgement.anomalies.length > 0;
-  const tail = wanted.tail ? run.traceTail : isTold ? [] : run.traceTail.slice(-TAIL_LINES);
+  const tail = wanted.tail ? run.traceTail() : isTold ? [] : run.traceTail().slice(-TAIL_LINES);
   return [...tail, ...linesAboutFailure(options, failure, isStock, details)];
 }
 

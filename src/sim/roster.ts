@@ -15,6 +15,7 @@ const REQUEST_LIFE_MS = 5000;
  */
 export class Roster {
   readonly #known = new Map<string, readonly MembershipAt[]>();
+  #latest: readonly Membership[] | null = null;
   #asked: { readonly membership: Membership; readonly untilMs: number }[] = [];
   /** Nodes whose disks are damaged, or may be, so that their promises may be lost. */
   readonly damaged = new Set<string>();
@@ -27,15 +28,16 @@ export class Roster {
     const before = this.#known.get(node);
     if (before === memberships) return false;
     this.#known.set(node, memberships);
+    this.#latest = null;
     return before?.at(-1)?.index !== memberships.at(-1)?.index;
   }
 
   /** The latest membership in the log of each node, except for nodes that belong to no cluster yet. */
   get latest(): readonly Membership[] {
-    const latest = [...this.#known].flatMap(([node, memberships]) =>
-      node === '' ? [] : (memberships.at(-1)?.membership ?? []),
-    );
-    return latest.filter(({ voters }) => voters.length > 0);
+    this.#latest ??= [...this.#known]
+      .flatMap(([node, memberships]) => (node === '' ? [] : (memberships.at(-1)?.membership ?? [])))
+      .filter(({ voters }) => voters.length > 0);
+    return this.#latest;
   }
 
   /** Records a membership that an operator has requested. */

@@ -216,9 +216,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       reached: this.#coverage.points,
       traceHash: this.#trace.hash,
       /** Built on demand, because most runs never show it. */
-      get traceTail() {
-        return trace.tail;
-      },
+      traceTail: () => trace.tail,
       stats: {
         virtualSeconds: this.schedule.nowMs / 1000,
         events: this.#events,

@@ -1,5 +1,5 @@
 import { invariant } from '../../machines/assert.ts';
-import { canonical } from '../../machines/json.ts';
+import { canonical, type Json, sameJson } from '../../machines/json.ts';
 import type { LwwEntry } from '../../machines/register/lww-entry.ts';
 import { read, type Slot, type Versions } from '../../machines/register/versions.ts';
 import type { Item } from '../../machines/store/items.ts';
@@ -150,7 +150,7 @@ export type Acknowledged = {
  */
 export class StoreInvariants {
   /** What each event wrote, and the nodes that have it, by register, actor and number. */
-  readonly #events = new Map<string, { readonly wrote: string; readonly nodes: Set<string> }>();
+  readonly #events = new Map<string, { readonly wrote: Json; readonly nodes: Set<string> }>();
   /** The number of checked steps. Zero would mean that nothing was checked. */
   checks = 0;
   /** The most values that one key had at one time. */
@@ -198,12 +198,12 @@ export class StoreInvariants {
   #meet(node: string, cell: string, versions: Versions): void {
     for (const { actor, count, version } of versions) {
       if (version === null) continue;
-      const name = canonical([cell, actor, count]);
-      const wrote = canonical([version.value, version.vc]);
+      const name = `${cell}\n${actor}\n${count}`;
+      const wrote = [version.value, version.vc];
       const known = this.#events.get(name);
       if (known === undefined) this.#events.set(name, { wrote, nodes: new Set([node]) });
       else known.nodes.add(node);
-      invariant(known === undefined || known.wrote === wrote, 'no two writes share an event', () => ({
+      invariant(known === undefined || sameJson(known.wrote, wrote), 'no two writes share an event', () => ({
         node,
         event: [actor, count],
         writes: [known?.wrote, wrote],

@@ -41,7 +41,7 @@ describe('messages between simulated nodes', () => {
       expect(handed.stats.committed).toBeGreaterThan(0);
       expect(handed.traceHash).toBe(lines.traceHash);
       expect(handed.history).toEqual(lines.history);
-      expect(handed.traceTail).toEqual(lines.traceTail);
+      expect(handed.traceTail()).toEqual(lines.traceTail());
     }
   });
 

@@ -48,8 +48,11 @@ export function spellLanes([high, low]: Lanes): string {
   return spellLane(high) + spellLane(low);
 }
 
+/** The two digits of each byte. `toString(16)` is slow for numbers of 32 bits. */
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+
 function spellLane(lane: number): string {
-  return (lane >>> 0).toString(16).padStart(8, '0');
+  return `${HEX[lane >>> 24]}${HEX[(lane >>> 16) & 255]}${HEX[(lane >>> 8) & 255]}${HEX[lane & 255]}`;
 }
 
 /**
