@@ -11,7 +11,10 @@ it(
   async () => {
     cluster = new ProcessCluster(
       ['n1', 'n2', 'n3'],
-      ['--election-timeout-ms', '200', '--checkpoint-entries', '10', '--trailing-entries', '5'],
+      [
+        ...['--workload', 'ryw-kv', '--election-timeout-ms', '200'],
+        ...['--checkpoint-entries', '10', '--trailing-entries', '5'],
+      ],
     );
     await cluster.startAll();
     const write = (key: number) =>
@@ -19,12 +22,12 @@ it(
     await write(0);
     cluster.cut('n3', 'n1');
     cluster.cut('n3', 'n2');
-    for (let key = 1; key <= 60; key += 1) await write(key);
+    for (let key = 1; key < 60; key += 1) await write(key);
+    const { commit_index } = await write(60);
     cluster.heal();
-    await cluster.until('c1', 'n3', { type: 'read', key: 60 }, ({ value }) => value === 60);
-    // n2 and n3 are a majority, which can answer only when n3 has caught up.
-    await cluster.kill('n1');
-    const read = await cluster.until('c1', 'n3', { type: 'read', key: 1 }, ({ type }) => type === 'read_ok');
+    // Only this kind of read shows the state of n3. A follower confirms the leader's reads without having its log.
+    const request = { type: 'ryw_read', key: 1, last_write_index: commit_index, prefer_follower: true };
+    const read = await cluster.until('c1', 'n3', request, ({ served_by }) => served_by === 'n3');
     expect(read.value).toBe(1);
     expect([...cluster.sent]).toContain('snapshot.request');
   },
