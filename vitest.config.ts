@@ -8,6 +8,12 @@ const SLOW = [
   'test/{play/explain,play/page,inspect/page,inspect/panel,report/browser,readme,serve/serve,serve/namespaces,serve/orders,scenario/commands,workloads/nodes}.test.ts',
 ];
 
+/** These slow tests replace modules, so each needs a process of its own. */
+const MOCKING = [
+  'test/accelerate/catalogue.test.ts',
+  'test/regressions/two-processes-lock-one-directory.test.ts',
+];
+
 // `npm test` alone leaves them out. `npm cit`, `npm run check` and `npx vitest run` run everything.
 const isQuick = process.env.npm_command === 'test' && process.argv.slice(2).join(' ') === 'run';
 
@@ -21,19 +27,19 @@ const COMMON = {
   maxConcurrency: 3,
 };
 
-const quick = {
+const shared = {
   ...COMMON,
-  name: 'quick',
-  include: ['test/**/*.test.ts'],
-  exclude: [...configDefaults.exclude, ...SLOW],
-  // Half the time of quick tests would go into loading the same modules again.
+  name: 'shared',
+  include: ['{test,examples}/**/*.test.ts'],
+  exclude: [...configDefaults.exclude, ...(isQuick ? SLOW : MOCKING)],
+  // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
 };
-const slow = { ...COMMON, name: 'slow', include: SLOW };
+const isolated = { ...COMMON, name: 'isolated', include: MOCKING };
 
 export default defineConfig({
   test: {
-    projects: (isQuick ? [quick] : [quick, slow]).map((test) => ({ test })),
+    projects: (isQuick ? [shared] : [shared, isolated]).map((test) => ({ test })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/build-once.ts'],
     reporters: ['default', './test/closing-line.ts'],
