@@ -35,6 +35,7 @@ it('no order is paid twice, no timer is lost, and subscribers see every state in
     : ServedCluster.start(IDS, ...OPTIONS));
   const cluster = connect(nodes.urls, { deadlineMs: 120_000 });
   onTestFinished(async () => {
+    vi.unstubAllEnvs();
     await cluster.close();
     await nodes.end();
     network?.close();
