@@ -71,16 +71,23 @@ export function lengthen({ text, strings }: Shortened): string {
 }
 
 /**
- * Whether a list has a long string, or an entry of that size. This is a quick look: it costs short messages little, and
- * may overlook a string that is nested deeper.
+ * Whether a list has a long string, or an entry with one. To cost short messages little, it looks only into entries
+ * whose `bytes` allow that.
  */
 export function hasLong(list: readonly Json[]): boolean {
   for (const one of list) {
     if (typeof one === 'string' && one.length >= LONG) return true;
-    if (typeof one === 'object' && one !== null && 'bytes' in one && (one.bytes as number) >= LONG)
-      return true;
+    const isLarge =
+      typeof one === 'object' && one !== null && 'bytes' in one && (one.bytes as number) >= LONG;
+    if (isLarge && containsLong(one)) return true;
   }
   return false;
+}
+
+function containsLong(value: Json): boolean {
+  if (typeof value === 'string') return value.length >= LONG;
+  if (value === null || typeof value !== 'object') return false;
+  return (Array.isArray(value) ? value : Object.values(value)).some(containsLong);
 }
 
 /**

@@ -1,17 +1,26 @@
 import type { Json } from '../../machines/json.ts';
-import type { JsonEvent, LoggedOperation, Outcome, UnloggedOperation } from '../../machines/operations.ts';
+import type {
+  ActorView,
+  JsonEvent,
+  LoggedOperation,
+  Outcome,
+  UnloggedOperation,
+} from '../../machines/operations.ts';
 
 /** An actor between its events: the index of its latest change in the log, and its state. */
 export type Stored = readonly [written: number, value: Json];
+
+/** What subscribers get: an actor after a change, and what it has emitted since its last state. */
+export type Published = { readonly actor: ActorView; readonly emitted: readonly JsonEvent[] };
 
 /** The states of all actors, by their names. Checkpoints, snapshots and streams of changes are made from them. */
 export type ActorStore = {
   get(name: string): Stored | undefined;
   /**
    * @param stored undefined deletes the actor
-   * @param emitted what the actor has emitted since its last state
+   * @param published only for the user's machines
    */
-  set(name: string, stored: Stored | undefined, emitted?: readonly JsonEvent[]): void;
+  set(name: string, stored: Stored | undefined, published?: Published): void;
 };
 
 /**

@@ -187,7 +187,7 @@ export class MachineActors implements ActorType<SendOperation | SettleOperation 
     text = JSON.stringify(state),
   ): ActorChange {
     const name = `${type.name}/${id}`;
-    this.#store.set(ACTOR + name, [index, text], emitted);
+    this.#store.set(ACTOR + name, [index, text], { actor: viewOf(state), emitted });
     this.onActed?.({ type, id, state, actions });
     if (this.#steps?.observed) {
       const chart = { cell: `${type.name} ${id}`, chart: `${type.name} actor`, machine: type.machine };

@@ -2,7 +2,6 @@ import type { Subject } from 'rxjs';
 import { invariant } from '../../machines/assert.ts';
 import type { Json } from '../../machines/json.ts';
 import type {
-  JsonEvent,
   LoggedOperation,
   LookOperation,
   Outcome,
@@ -15,7 +14,7 @@ import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Checkpoint, Membership, StateItem } from '../../machines/raft/types.ts';
 import type { Result } from '../../machines/requests/events.ts';
 import { type ActorState, storedState } from './actor-state.ts';
-import type { ActorStore, ActorType, Stored } from './actor-type.ts';
+import type { ActorStore, ActorType, Published, Stored } from './actor-type.ts';
 import { Audit } from './audit.ts';
 import type { CellStep } from './cell.ts';
 import { KeyRegisters } from './key-registers.ts';
@@ -39,8 +38,8 @@ export type RegisterChange = {
   readonly name: string;
   readonly index: number;
   readonly stored: Stored | undefined;
-  /** What an actor has emitted. */
-  readonly emitted?: readonly JsonEvent[];
+  /** Undefined for keys. */
+  readonly published?: Published | undefined;
 };
 
 /**
@@ -86,7 +85,7 @@ export class Registers {
     this.versions = new MachineVersions(types);
     const store: ActorStore = {
       get: (name) => this.#stored.get(name),
-      set: (name, stored, emitted) => this.#set(name, stored, emitted),
+      set: (name, stored, published) => this.#set(name, stored, published),
     };
     this.actors = new MachineActors(this.versions, store, steps);
     this.audit = new Audit(this.actors);
@@ -284,12 +283,10 @@ export class Registers {
   }
 
   /** @param stored undefined deletes it */
-  #set(name: string, stored: Stored | undefined, emitted?: readonly JsonEvent[]): void {
+  #set(name: string, stored: Stored | undefined, published?: Published): void {
     if (stored !== undefined) this.#stored.set(name, stored);
     else if (!this.#stored.delete(name)) return;
     this.#changed.add(name);
-    if (this.onChange === null) return;
-    const change = { name, index: this.#appliedIndex, stored };
-    this.onChange(emitted === undefined ? change : { ...change, emitted });
+    this.onChange?.({ name, index: this.#appliedIndex, stored, published });
   }
 }

@@ -3,7 +3,7 @@ import type { Json } from '../../machines/json.ts';
 import type { ClientOutcome, JsonEvent } from '../../machines/operations.ts';
 import { storedState, storedValue } from '../actors/actor-state.ts';
 import { DeterminismCheck } from '../actors/determinism.ts';
-import { ACTOR, viewOf } from '../actors/machine-actors.ts';
+import { ACTOR } from '../actors/machine-actors.ts';
 import type { RegisterChange, Registers } from '../actors/registers.ts';
 import { atAnotherTime, pause } from '../host/clock.ts';
 import { KeyIndex } from './key-index.ts';
@@ -77,9 +77,9 @@ export class NodeActors implements ServedActors {
 }
 
 /** A change as a client sees it: the actor after the event, and what it has emitted. */
-function changeOf({ name, index, stored, emitted = [] }: RegisterChange): Change {
-  const view = stored === undefined ? {} : viewOf(storedState(stored[1]));
-  return { key: name.slice(ACTOR.length), index, value: { index, ...view, emitted } as unknown as Json };
+function changeOf({ name, index, published }: RegisterChange): Change {
+  const { actor, emitted = [] } = published ?? {};
+  return { key: name.slice(ACTOR.length), index, value: { index, ...actor, emitted } as unknown as Json };
 }
 
 /** Whether a state value is in the state `paid`, or `shipping.packed` for a state within another. */

@@ -86,11 +86,10 @@ describe('JSON with long strings', () => {
     expect(shorten(utf8.encode(JSON.stringify(message)))?.strings).toEqual([value, value]);
     expect(read(JSON.stringify(message))).toEqual(message);
     expect(spellInPieces(message)).toHaveLength(5);
-    expect([hasLong([value]), hasLong([{ bytes: 9000 }]), hasLong(['short', 7, null])]).toEqual([
-      true,
-      true,
-      false,
-    ]);
+    expect(hasLong([value])).toBe(true);
+    expect(hasLong([{ bytes: 9000, op: { value } }])).toBe(true);
+    expect(hasLong([{ bytes: 9000, op: { value: [...value] } }])).toBe(false);
+    expect(hasLong(['short', 7, null])).toBe(false);
   });
 
   it.each([
