@@ -1,5 +1,6 @@
 import { invariant } from '../../machines/assert.ts';
-import type { Entry } from '../../machines/raft/events.ts';
+import { lengthOf } from '../../machines/json.ts';
+import type { Entry, SnapshotRequest } from '../../machines/raft/events.ts';
 import { REPEATED_BYTES } from '../../machines/raft/settings.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 import type { Result } from '../../machines/requests/events.ts';
@@ -21,7 +22,12 @@ type AppliedStateHost = {
   onFailure(failure: DiskFailure): void;
 };
 
-type Chunk = ReturnType<SnapshotReader['read']>;
+type Chunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
+
+/** A chunk that adds nothing to a snapshot and does not end it. The follower answers with the last key that it has. */
+const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
+/** The most empty chunks between two copies of a large item: 2 s of heartbeats. */
+const MAX_EMPTY_CHUNKS = 25;
 
 /** The registers and their checkpoints: writes checkpoints, restores them, and reads chunks of them for followers. */
 export class AppliedState {
@@ -33,8 +39,11 @@ export class AppliedState {
    * chunk to the last. So all chunks show the same checkpoint, even if the leader takes a later one meanwhile.
    */
   readonly #readers = new Map<string, SnapshotReader>();
-  /** The key after which each reader has read its latest chunk. */
-  readonly #readAfter = new WeakMap<SnapshotReader, string | null>();
+  /** The latest new chunk for each follower, and the number of empty chunks since its last copy. */
+  readonly #sent = new Map<
+    string,
+    { readonly index: number; readonly after: string | null; empty: number }
+  >();
   /** The index of the checkpoint that the registers were last restored from; 0 for none. */
   #restoredIndex = 0;
 
@@ -95,15 +104,24 @@ export class AppliedState {
   /**
    * Reads the chunk of a checkpoint that follows the key `after`, for one follower. A repeated chunk has only its first
    * items: see `REPEATED_BYTES`. The follower's answer says where to continue, whichever copy it has received.
+   * A larger item is repeated less often, with empty chunks in between.
    * @returns null if the disk has replaced this checkpoint by a later one, or has failed (`onFailure`)
    */
   chunk(to: string, checkpoint: Checkpoint, after: string | null, maxBytes: number): Chunk | null {
     return this.#reading(() => {
       const reader = this.#readerOf(to, checkpoint);
       if (reader === null) return null;
-      const isRepeated = this.#readAfter.get(reader) === after;
-      this.#readAfter.set(reader, after);
-      return reader.read(after, isRepeated ? Math.min(maxBytes, REPEATED_BYTES) : maxBytes);
+      const sent = this.#sent.get(to);
+      // The leader returns to the first chunk after a silence. The follower may only have been receiving a large item.
+      if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
+        this.#sent.set(to, { index: checkpoint.index, after, empty: 0 });
+        return { after, ...reader.read(after, maxBytes) };
+      }
+      const copy = reader.read(after, Math.min(maxBytes, REPEATED_BYTES));
+      const heartbeats = Math.floor(lengthOf(copy.items[0]?.[1] ?? null) / REPEATED_BYTES);
+      const isDue = sent.empty >= Math.min(heartbeats, MAX_EMPTY_CHUNKS);
+      sent.empty = isDue ? 0 : sent.empty + 1;
+      return isDue ? { after, ...copy } : EMPTY_CHUNK;
     });
   }
 
@@ -130,6 +148,7 @@ export class AppliedState {
   /** No follower needs any more chunks. */
   endAllChunks(): void {
     for (const to of [...this.#readers.keys()]) this.endChunks(to);
+    this.#sent.clear();
   }
 
   /** Damaged data on the disk stops this node, as a failed write does. So does a log for machines that it does not have. */

@@ -320,7 +320,7 @@ export class RaftReplica {
     const { maxMessageBytes } = this.raft.snapshot.context.settings;
     const chunk = this.#state.chunk(to, checkpoint, after, maxMessageBytes);
     if (chunk === null) return this.#core.tell({ type: 'snapshot.unavailable', to });
-    this.#send(to, { type: 'snapshot.request', term, round, checkpoint, after, ...chunk });
+    this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
   }
 
   #send(to: string, body: Parameters<Ports['wire']['send']>[2]): void {

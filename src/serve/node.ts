@@ -107,7 +107,8 @@ export class ClusterNode implements ServedNode {
       send: (src: string, to: string, body: Parameters<typeof encodeForPipe>[2]) => {
         for (const tracer of this.#tracers) tracer.sent(src, to, body as { readonly type: string });
         const message = encodeForPipe(src, to, body);
-        transport.send(to, message, body.type === 'append.request');
+        // A heartbeat must not overtake entries, and a short copy must not overtake its chunk.
+        transport.send(to, message, body.type === 'append.request' || body.type === 'snapshot.request');
       },
     };
     this.#member = new Member(

@@ -182,6 +182,22 @@ describe('the applied state', () => {
     expect([disk.open, state.openReaders]).toEqual([0, 0]);
   });
 
+  it('repeats a large item rarely, also when the leader returns to the first chunk', () => {
+    const { state } = stateOn(new CheckpointDisk());
+    const op = { type: 'write', key: 1, value: 'x'.repeat(20_000) } as const;
+    state.apply(1, [
+      { term: 1, op, origin: { node: 'n1', incarnation: 1, floor: 1 }, number: 1, bytes: 20_000 },
+    ]);
+    state.checkpoint(at(1));
+    const chunks = Array.from({ length: 7 }, () => {
+      state.endChunks('n2');
+      return state.chunk('n2', at(1), null, 1000);
+    });
+    expect(chunks.map((chunk) => chunk?.items.length)).toEqual([2, 0, 0, 2, 0, 0, 2]);
+    // A null would start or end the snapshot.
+    expect(chunks[1]).toEqual({ after: '', items: [], next: '' });
+  });
+
   it('reads the latest snapshot from the disk, if it was installed before an earlier one was read', () => {
     const disk = new CheckpointDisk();
     const write = (number: number): Entry => ({

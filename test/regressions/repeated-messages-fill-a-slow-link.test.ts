@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/faults/grammar.ts';
 import { readMoves } from '../../src/sim/moves.ts';
-import { CALM, drawOptions, replayCommand } from '../../src/sim/options.ts';
+import { CALM, drawOptions, replayCommand, type SimulationOptions } from '../../src/sim/options.ts';
 import { LogRun, simulate } from '../../src/sim/simulation.ts';
 
 /**
@@ -30,13 +30,35 @@ it.each([
     nemesis: readNemesis('bandwidth:1'),
     moves: readMoves('1000:kill:n3,6000:start:n3'),
   };
+  const longestMs = longestTransitMs(options, type);
+  // A full message takes 262 ms.
+  expect(longestMs).toBeGreaterThan(200);
+  expect(longestMs, replayCommand(options)).toBeLessThan(400);
+});
+
+/** Cause: a repeated chunk had at least one item, however large. */
+it('a snapshot with values of 150 KB does not fill a link with their copies', () => {
+  const options = {
+    ...drawOptions(1, 'ryw-kv'),
+    ...CALM,
+    ...{ nodes: 3, seconds: 25, opsPerSecond: 4, concurrency: 3, keys: 10, valueBytes: 150_000 },
+    checkpointEntries: 3,
+    trailingEntries: 0,
+    nemesis: readNemesis('bandwidth:1'),
+    moves: readMoves('1000:kill:n3,20000:start:n3'),
+  };
+  const longestMs = longestTransitMs(options, 'snapshot.request');
+  expect(longestMs).toBeGreaterThan(150);
+  expect(longestMs, replayCommand(options)).toBeLessThan(400);
+});
+
+/** Simulates a run that must pass. @returns the longest time that a message of this type was on its link */
+function longestTransitMs(options: SimulationOptions, type: string): number {
   const run = new LogRun(options, () => {}, null);
   let longestMs = 0;
   run.network.onTransit = ({ body, sentMs, dueMs }) => {
     if (body.type === type) longestMs = Math.max(longestMs, dueMs - sentMs);
   };
   expect(run.run().failure, replayCommand(options)).toBeNull();
-  // A full message takes 262 ms.
-  expect(longestMs).toBeGreaterThan(200);
-  expect(longestMs, replayCommand(options)).toBeLessThan(400);
-});
+  return longestMs;
+}

@@ -1,0 +1,59 @@
+import { expect, it, onTestFinished } from 'vitest';
+import type { Memory } from '../../src/actors/replica.ts';
+import { passingMemory } from '../../src/node/memory.ts';
+import { ClusterNode } from '../../src/serve/node.ts';
+import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transport.ts';
+
+/**
+ * Found by a review. On a slow link, `actorum serve` sent 256 KiB for every 8 KiB of a snapshot.
+ *
+ * Cause: a chunk took the connection for large messages, and its short copy overtook it on the main one. The follower
+ * accepted the copy. The leader sent the next chunk, which waited behind the useless one and was overtaken, too.
+ */
+
+it('a snapshot takes few large chunks when the connection for large messages is slow', async () => {
+  const voters = ['n1', 'n2', 'n3'];
+  const nodes = new Map<string, ClusterNode>();
+  let largeChunks = 0;
+
+  async function start(id: string): Promise<ClusterNode> {
+    const transport: PeerTransport = {
+      address: '',
+      isTransferring: false,
+      send(to, message, inOrder) {
+        const text = typeof message === 'string' ? message : message.join('');
+        const isLargeChunk = text.length > LARGE_BYTES && text.includes('"snapshot.request"');
+        if (isLargeChunk && nodes.has(to)) largeChunks += 1;
+        const deliver = () => nodes.get(to)?.receive([{ text, bytes: text.length }], id);
+        setTimeout(deliver, isLargeChunk && !inOrder ? 250 : 0);
+      },
+      peers: () => [],
+      learn() {},
+      close: async () => void nodes.delete(id),
+    };
+    const memory = await new Promise<Memory>((resolve) => {
+      passingMemory().open(id, voters, (opened) => resolve(opened as Memory));
+    });
+    const settings = { checkpointEntries: 10, trailingEntries: 0 };
+    const node = new ClusterNode({
+      id,
+      voters,
+      joins: false,
+      memory,
+      transport,
+      clusterName: 'test',
+      settings,
+    });
+    nodes.set(id, node);
+    onTestFinished(() => node.close());
+    return node;
+  }
+
+  const [first] = await Promise.all([start('n1'), start('n2')]);
+  await first.ready();
+  for (let key = 0; key < 100; key += 1)
+    await first.request({ type: 'write', key, value: 'x'.repeat(3000) }, 3000);
+  expect(await (await start('n3')).reaches(100, 60_000)).toBe(true);
+  expect(largeChunks).toBeGreaterThan(0);
+  expect(largeChunks).toBeLessThan(10);
+});
