@@ -100,8 +100,7 @@ export class ChangeStreams {
     streams.add(stream);
     this.#size += 1;
     response.on('close', () => {
-      this.#size -= 1;
-      streams.delete(stream);
+      if (streams.delete(stream)) this.#size -= 1;
       if ('key' in watched && streams.size === 0 && this.#byKey.get(watched.key) === streams) {
         this.#byKey.delete(watched.key);
       }

@@ -17,6 +17,7 @@ import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
 import { addKeyRoutes } from './key-routes.ts';
 import { createMetrics } from './metrics.ts';
+import { countOpenResponses } from './open-responses.ts';
 import { addOperatorRoutes } from './operator-routes.ts';
 import { RequestLog } from './request-log.ts';
 import type { ServedNode } from './served-node.ts';
@@ -98,18 +99,13 @@ export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
 
   const app = createApp(limits, tls);
   app.server.maxConnections = limits.connections;
-  let openResponses = 0;
-  // Counts a request before it is handled.
-  app.server.prependListener('request', (_request, response) => {
-    openResponses += 1;
-    response.once('close', () => {
-      openResponses -= 1;
-    });
-  });
+  const openResponses = countOpenResponses(app.server);
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(HEADERS);
     checkOrigin(request);
-    if (openResponses - streams.size - actorStreams.size > limits.openRequests)
+    // Node still parses the requests that it has read from a closed connection.
+    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
+    if (openResponses() - streams.size - actorStreams.size > limits.openRequests)
       throw unavailable('too many requests are open', 429);
     if (!isWithinRate(request.ip)) {
       throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
@@ -172,7 +168,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
       // A connection may be so new that its request is still on its way.
       await until(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
       // Then only connections without a request are left, and clients that do not read their answer.
-      await until(() => openResponses === 0, limits.requestMs);
+      await until(() => openResponses() === 0, limits.requestMs);
       app.server.closeAllConnections();
       await closed;
       timers.clearAll();

@@ -1,0 +1,39 @@
+import { connect } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { openDoor } from '../serve/open-door.ts';
+
+/**
+ * Found by a review. A client pipelined requests and disconnected. The node then answered 429 to all clients, until it
+ * was restarted. And one connection with 500 unread answers of 1 MB took 500 MB of memory.
+ *
+ * Cause: Node emits no `close` for a response that waits behind another one, so it counted as open for ever.
+ * The number of such responses had no limit for a connection.
+ */
+
+const PATIENCE = { timeout: 30_000 };
+
+/** Sends requests on one connection, to a node that answers none of them. */
+async function pipeline(count: number, openRequests: number) {
+  const door = await openDoor({ limits: { openRequests, requestMs: 10_000 } });
+  onTestFinished(() => door.close());
+  door.node.gate = new Promise(() => {});
+  const socket = connect(Number(new URL(door.url).port), '127.0.0.1').on('error', () => {});
+  socket.resume().write('GET /kv/a HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(count));
+  const health = async () => (await fetch(`${door.url}/health`)).status;
+  return { requests: door.node.requests, socket, health };
+}
+
+it('the requests of a closed connection do not count as open', async () => {
+  const { requests, socket, health } = await pipeline(10, 5);
+  await expect.poll(() => requests.length, PATIENCE).toBe(5);
+  expect(await health()).toBe(429);
+  socket.destroy();
+  await expect.poll(health, PATIENCE).toBe(200);
+});
+
+it('a node closes a connection with more than 32 open requests', async () => {
+  const { requests, socket, health } = await pipeline(500, 100);
+  await expect.poll(() => socket.closed, PATIENCE).toBe(true);
+  expect(requests.length).toBeLessThanOrEqual(32);
+  await expect.poll(health, PATIENCE).toBe(200);
+});
