@@ -53,7 +53,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   try {
     const answer = await openRequest(`${address.url}/backup`, address);
     if (answer.statusCode !== 200) throw new Error(await reasonIn(answer));
-    await pipeline(answer, createWriteStream(unfinished, { flush: true })).catch((error) => {
+    await pipeline(answer, createWriteStream(unfinished, { flush: true, mode: 0o600 })).catch((error) => {
       throw 'syscall' in error && error.path === unfinished ? unwritable('FILE', file, error) : error;
     });
     const keys = await countKeys(unfinished);

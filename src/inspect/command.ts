@@ -7,7 +7,6 @@ import {
   UsageError,
   unwritable,
 } from '../host/command-line.ts';
-import { freshLife } from '../host/entropy.ts';
 import { HTTP_ADDRESS_OPTIONS, type HttpAddress, isHttpUrl, readHttpAddress } from '../host/http-address.ts';
 import { parseHeader, parseRecord } from '../trace/reader.ts';
 import { ActorRecorder, actorsHeader } from './actors.ts';
@@ -83,7 +82,6 @@ export async function inspectCommand(args: readonly string[]): Promise<number> {
   if (file === undefined) {
     const recorder = new ActorRecorder((record) => view.feed.push(record));
     view = await openView('--port', port, actorsHeader(), {
-      secret: freshLife() + freshLife(),
       prepare: (server) => takeMessages(server, (message) => recorder.takeStately(message)),
     });
     const socket = `ws://localhost:${new URL(view.url).port}`;

@@ -1,4 +1,5 @@
 import { pause } from '../host/clock.ts';
+import { freshLife } from '../host/entropy.ts';
 import type { TraceHeader } from '../trace/format.ts';
 import { Feed } from './feed.ts';
 import { readPage, type ServerOptions, startServer } from './server.ts';
@@ -13,7 +14,10 @@ export type LiveView = {
   close(): Promise<void>;
 };
 
-export type ViewOptions = Pick<ServerOptions, 'secret' | 'prepare'>;
+export type ViewOptions = Pick<ServerOptions, 'prepare'>;
+
+/** Runs that contain the data of users. The address of their page has a secret. */
+const PRIVATE_RUNS: readonly TraceHeader['ran'][] = ['actors', 'node', 'serve'];
 
 /** How long viewers have to receive the last records. */
 const LAST_WORDS_MS = 300;
@@ -29,7 +33,14 @@ export async function openLiveView(
   more: ViewOptions = {},
 ): Promise<LiveView> {
   const feed = new Feed(header);
-  const server = await startServer({ feed, page: () => readPage(hasOwnCharts(header)), port, ...more });
+  const access = PRIVATE_RUNS.includes(header.ran) ? { secret: freshLife() + freshLife() } : {};
+  const server = await startServer({
+    feed,
+    page: () => readPage(hasOwnCharts(header)),
+    port,
+    ...access,
+    ...more,
+  });
   return {
     url: server.url,
     feed,

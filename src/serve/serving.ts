@@ -134,7 +134,7 @@ async function openTransport(
   }
   const file = join(dataDir, FILE);
   const onAddresses = (addresses: Addresses) => {
-    writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }));
+    writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });
     renameSync(`${file}.new`, file);
   };
   const known = { ...invitationIn(dataDir)?.addresses, ...peers };

@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -41,6 +41,11 @@ describe('backup and restore of a running cluster', () => {
     target.node.failures = Array.from({ length: 10 }, () => ({ code: 11, text: 'there is no leader' }));
     expect(await restoreCommand([target.url, file])).toBe(0);
     expect(contentOf(target)).toEqual(contentOf(source));
+  });
+
+  it('writes a file that only its owner can read', async () => {
+    expect(await backupCommand([source.url, file])).toBe(0);
+    expect(statSync(file).mode & 0o777).toBe(0o600);
   });
 
   it('replaces existing keys only if it may', async () => {

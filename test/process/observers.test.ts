@@ -107,10 +107,10 @@ describe('a node with a trace or a live view', () => {
     const node = new NodeProcess(['node', '--inspect']);
     await expect
       .poll(() => node.log, { timeout: 10_000 })
-      .toMatch(/live view: http:\/\/127\.0\.0\.1:\d+\/\n/);
-    const port = Number(/:(\d+)\/\n/.exec(node.log)?.[1]);
-    const viewer = connect({ host: '127.0.0.1', port }, () => {
-      viewer.write(`GET /events HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\n\r\n`);
+      .toMatch(/live view: http:\/\/127\.0\.0\.1:\d+\/\w{20}\/\n/);
+    const { port, pathname } = new URL(/http\S+/.exec(node.log)?.[0] ?? '');
+    const viewer = connect({ host: '127.0.0.1', port: Number(port) }, () => {
+      viewer.write(`GET ${pathname}events HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\n\r\n`);
     });
     viewer.pause();
     viewer.on('error', () => {});
