@@ -10,7 +10,7 @@ import {
 } from '../host/http-address.ts';
 import { openRequest, requestJson } from '../host/request-json.ts';
 import { isFields } from '../maelstrom/values.ts';
-import { itemsIn } from './format.ts';
+import { itemsIn, OMITS_HEADER } from './format.ts';
 import { replaceKeys, send } from './restore.ts';
 
 export const BACKUP_HELP = `Usage: actorum backup URL FILE [options]
@@ -59,6 +59,10 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
     const keys = await countKeys(unfinished);
     renameSync(unfinished, file);
     process.stdout.write(`${file} has ${keys} keys\n`);
+    if (OMITS_HEADER in answer.headers)
+      process.stderr.write(
+        'actorum backup: this cluster also runs actors, which the backup does not contain\n',
+      );
     return 0;
   } catch (error) {
     rmSync(unfinished, { force: true });

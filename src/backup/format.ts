@@ -7,6 +7,8 @@ import type { ServedNode, StoredItem } from '../serve/served-node.ts';
  */
 
 const FORMAT = { format: 'actorum-backup', version: 1 } as const;
+/** A node with the user's machines sends this header with a backup. */
+export const OMITS_HEADER = 'actorum-omits';
 /** Lines are sent in pieces of about this length. */
 const PIECE_LENGTH = 64 * 1024;
 

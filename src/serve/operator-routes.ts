@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../machines/operations.ts';
-import { backupOf } from '../backup/format.ts';
+import { backupOf, OMITS_HEADER } from '../backup/format.ts';
 import { pause } from '../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../maelstrom/messages.ts';
 import { isFields } from '../maelstrom/values.ts';
@@ -74,6 +74,7 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
     GET: async (_request, reply) => {
       // So the backup has everything that was acknowledged before the request.
       await catchUp(node, await latestIndex(node));
+      if (node.actors.types.length > 0) reply.header(OMITS_HEADER, 'actors');
       return reply.type('application/jsonl').send(Readable.from(backupOf(node)));
     },
   });

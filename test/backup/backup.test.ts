@@ -48,6 +48,14 @@ describe('backup and restore of a running cluster', () => {
     expect(statSync(file).mode & 0o777).toBe(0o600);
   });
 
+  it('warns that it leaves out actors, if the cluster has any', async () => {
+    await backupCommand([source.url, file]);
+    expect(errors).toBe('');
+    Object.assign(source.node.actors, { types: ['order'] });
+    await backupCommand([source.url, file]);
+    expect(errors).toContain('actors, which the backup does not contain');
+  });
+
   it('replaces existing keys only if it may', async () => {
     source.node.write('a', 1);
     target.node.write('a', 2);
