@@ -1,9 +1,10 @@
-import { rmSync } from 'node:fs';
+import { cpSync, renameSync, rmSync, statSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
 import { DurableCluster } from './durable-cluster.ts';
+import type { Body } from './node-process.ts';
 
 /**
- * Real nodes that restart without their data directory. `restarted-without-its-log.test.ts` explains the bug.
+ * Real nodes that restart without their data directory, or with an old copy of it. `restarted-without-its-log.test.ts` explains the bug.
  */
 
 let cluster: DurableCluster;
@@ -26,4 +27,37 @@ it('each node of a cluster can lose its directory in turn, and no write is lost'
   for (const [value, name] of cluster.names.entries()) {
     expect((await cluster.until({ type: 'read', key: name })).value).toBe(value);
   }
+}, 120_000);
+
+it('a follower that returns with an old copy of its directory is reported and repaired', async () => {
+  // Only the leader that got the acknowledgements can notice the loss, so it must stay on a busy machine.
+  cluster = new DurableCluster(['n1', 'n2', 'n3'], ['--log-level', 'info', '--election-timeout-ms', '2000']);
+  await cluster.startAll();
+  const patience = { timeout: 60_000 };
+  const members = () => cluster.until({ type: 'members' });
+  const writeEverywhere = async (value: number) => {
+    await cluster.until({ type: 'write', key: 'a', value });
+    const isLevel = ({ match, recovering }: Body) =>
+      !recovering && new Set(Object.values(match as object)).size === 1;
+    await expect.poll(async () => isLevel(await members()), patience).toBe(true);
+  };
+  await writeEverywhere(1);
+  const { leader } = await members();
+  const [name, other] = cluster.names.filter((one) => one !== leader) as [string, string];
+  const directory = cluster.directory(name);
+  await cluster.kill(name);
+  cpSync(directory, `${directory}.old`, { recursive: true, filter: (file) => !statSync(file).isSocket() });
+  await cluster.start(name);
+  await writeEverywhere(2);
+
+  await cluster.kill(name);
+  rmSync(directory, { recursive: true });
+  renameSync(`${directory}.old`, directory);
+  await cluster.start(name);
+  await expect.poll(() => cluster.log(name), patience).toContain(`${name} has lost log entries`);
+  await expect.poll(() => cluster.log(name), patience).toContain(`${name} has all log entries again`);
+  // The repaired node counts for the majority again.
+  await cluster.kill(other);
+  await cluster.until({ type: 'write', key: 'b', value: 3 });
+  expect((await cluster.until({ type: 'read', key: 'a' })).value).toBe(2);
 }, 120_000);
