@@ -17,7 +17,7 @@ import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
 import { addKeyRoutes } from './key-routes.ts';
 import { createMetrics } from './metrics.ts';
-import { countOpenResponses } from './open-responses.ts';
+import { OpenResponses } from './open-responses.ts';
 import { addOperatorRoutes } from './operator-routes.ts';
 import { RequestLog } from './request-log.ts';
 import type { ServedNode } from './served-node.ts';
@@ -45,6 +45,8 @@ export type Limits = {
   readonly bodyBytes: number;
   /** Requests that have no answer yet. Further ones get 429. */
   readonly openRequests: number;
+  /** The memory for answers that clients have not read. Beyond it, the connection with the oldest one is closed. */
+  readonly unreadBytes: number;
   /** Requests from one address. Further ones get 429. */
   readonly requestsPerSecond: number;
   readonly connections: number;
@@ -63,6 +65,7 @@ export type Limits = {
 const LIMITS: Limits = {
   bodyBytes: 1024 * 1024,
   openRequests: 10_000,
+  unreadBytes: 128 * 1024 * 1024,
   requestsPerSecond: Number.POSITIVE_INFINITY,
   connections: 10_000,
   headersMs: 10_000,
@@ -99,20 +102,21 @@ export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
 
   const app = createApp(limits, tls);
   app.server.maxConnections = limits.connections;
-  const openResponses = countOpenResponses(app.server);
+  const openResponses = new OpenResponses(app.server, limits.unreadBytes);
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(HEADERS);
     checkOrigin(request);
     // Node still parses the requests that it has read from a closed connection.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
-    if (openResponses() - streams.size - actorStreams.size > limits.openRequests)
+    if (openResponses.count - streams.size - actorStreams.size > limits.openRequests)
       throw unavailable('too many requests are open', 429);
     if (!isWithinRate(request.ip)) {
       throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
     }
     done();
   });
-  app.addHook('onSend', (_request, reply, _payload, done) => {
+  app.addHook('onSend', (_request, reply, payload, done) => {
+    if (typeof payload === 'string') openResponses.reserve(reply.raw, payload.length);
     if (closing.signal.aborted) reply.header('connection', 'close');
     done();
   });
@@ -168,7 +172,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
       // A connection may be so new that its request is still on its way.
       await until(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
       // Then only connections without a request are left, and clients that do not read their answer.
-      await until(() => openResponses() === 0, limits.requestMs);
+      await until(() => openResponses.count === 0, limits.requestMs);
       app.server.closeAllConnections();
       await closed;
       timers.clearAll();

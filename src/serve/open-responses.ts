@@ -1,37 +1,60 @@
 import type { Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
-/** The most open requests of one connection. Their answers stay in memory until the client reads them. */
-const MAX_PIPELINED = 32;
+/** The most open requests of one connection, so that it leaves room for other clients. */
+const MAX_PIPELINED = 1000;
 
-/**
- * Counts each request before it is handled, until its answer is sent or its connection is closed.
- * Closes a connection with too many open requests.
- * @returns a function that returns the count
- */
-export function countOpenResponses(server: Server): () => number {
-  const connections = new WeakMap<Socket, Set<ServerResponse>>();
-  let count = 0;
+/** Follows each request until its answer is sent or its connection is closed, and bounds what waits in memory. */
+export class OpenResponses {
+  /** The number of open requests, including the one that is being handled. */
+  count = 0;
+  readonly #connections = new WeakMap<Socket, Set<ServerResponse>>();
+  /** The sizes of the answers that the operating system has not accepted yet, oldest first. */
+  readonly #unread = new Map<ServerResponse, number>();
+  #freeBytes: number;
 
-  function follow(socket: Socket): Set<ServerResponse> {
+  /** @param unreadBytes the memory for the unread answers of all connections */
+  constructor(server: Server, unreadBytes: number) {
+    this.#freeBytes = unreadBytes;
+    server.prependListener('request', ({ socket }, response) => {
+      const open = this.#connections.get(socket) ?? this.#follow(socket);
+      open.add(response);
+      this.count += 1;
+      response.once('close', () => {
+        open.delete(response);
+        this.count -= 1;
+        this.#release(response);
+      });
+      if (open.size > MAX_PIPELINED) socket.destroy();
+    });
+  }
+
+  /** Makes room for an answer: closes the connections with the oldest unread answers, as far as that is needed. */
+  reserve(response: ServerResponse, bytes: number): void {
+    if (response.req.socket.destroyed) return;
+    this.#release(response);
+    for (const oldest of this.#unread.keys()) {
+      if (bytes <= this.#freeBytes) break;
+      const { socket } = oldest.req;
+      for (const lost of this.#connections.get(socket) ?? []) this.#release(lost);
+      socket.destroy();
+    }
+    this.#unread.set(response, bytes);
+    this.#freeBytes -= bytes;
+  }
+
+  #release(response: ServerResponse): void {
+    this.#freeBytes += this.#unread.get(response) ?? 0;
+    this.#unread.delete(response);
+  }
+
+  #follow(socket: Socket): Set<ServerResponse> {
     const open = new Set<ServerResponse>();
-    connections.set(socket, open);
+    this.#connections.set(socket, open);
     socket.once('close', () => {
       // Node does not close a response that waits behind another one. Streams need this event, too.
       for (const response of open) if (response.socket === null) response.destroy().emit('close');
     });
     return open;
   }
-
-  server.prependListener('request', ({ socket }, response) => {
-    const open = connections.get(socket) ?? follow(socket);
-    open.add(response);
-    count += 1;
-    response.once('close', () => {
-      open.delete(response);
-      count -= 1;
-    });
-    if (open.size > MAX_PIPELINED) socket.destroy();
-  });
-  return () => count;
 }

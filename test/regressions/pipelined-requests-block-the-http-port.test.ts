@@ -7,7 +7,7 @@ import { openDoor } from '../serve/open-door.ts';
  * was restarted. And one connection with 500 unread answers of 1 MB took 500 MB of memory.
  *
  * Cause: Node emits no `close` for a response that waits behind another one, so it counted as open for ever.
- * The number of such responses had no limit for a connection.
+ * Neither the number of such responses nor their size had a limit.
  */
 
 const PATIENCE = { timeout: 30_000 };
@@ -31,9 +31,24 @@ it('the requests of a closed connection do not count as open', async () => {
   await expect.poll(health, PATIENCE).toBe(200);
 });
 
-it('a node closes a connection with more than 32 open requests', async () => {
-  const { requests, socket, health } = await pipeline(500, 100);
+it('a node closes a connection with more than 1,000 open requests', async () => {
+  const { requests, socket, health } = await pipeline(1500, 1200);
   await expect.poll(() => socket.closed, PATIENCE).toBe(true);
-  expect(requests.length).toBeLessThanOrEqual(32);
+  expect(requests.length).toBeLessThanOrEqual(1000);
   await expect.poll(health, PATIENCE).toBe(200);
+});
+
+it('a node closes the connection with the oldest unread answer, and keeps serving clients that read', async () => {
+  // One answer is larger than the buffers of the operating system, and two fit into the limit.
+  const value = 'x'.repeat(16e6);
+  const door = await openDoor({ limits: { unreadBytes: 2.5 * value.length } });
+  onTestFinished(() => door.close());
+  door.node.write('a', value);
+  const ask = () => fetch(`${door.url}/kv/a`);
+  const [oldest, ...later] = [await ask(), await ask(), await ask()];
+  for (const answer of later) expect((await answer.text()).length).toBeGreaterThan(value.length);
+  await expect(oldest.text().then(({ length }) => length)).rejects.toThrow();
+  // The room is free again.
+  for (const answer of [await ask(), await ask()])
+    expect((await answer.text()).length).toBeGreaterThan(value.length);
 });
