@@ -8,10 +8,12 @@ const SLOW = [
   'test/{play/explain,play/page,inspect/page,inspect/panel,report/browser,readme,serve/serve,serve/namespaces,serve/orders,scenario/commands,workloads/nodes}.test.ts',
 ];
 
-/** These slow tests replace modules, so each needs a process of its own. */
-const MOCKING = [
-  'test/accelerate/catalogue.test.ts',
-  'test/regressions/two-processes-lock-one-directory.test.ts',
+/** These slow tests run first, each in a process of its own. */
+const ISOLATED = [
+  // They replace modules.
+  'test/{accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts',
+  // They take longest. At the end of a run, they would leave the other core idle.
+  'test/{accelerate/properties,models/models,play/explain,serve/namespaces,readme}.test.ts',
 ];
 
 // `npm test` alone leaves them out. `npm cit`, `npm run check` and `npx vitest run` run everything.
@@ -31,11 +33,11 @@ const shared = {
   ...COMMON,
   name: 'shared',
   include: ['{test,examples}/**/*.test.ts'],
-  exclude: [...configDefaults.exclude, ...(isQuick ? SLOW : MOCKING)],
+  exclude: [...configDefaults.exclude, ...(isQuick ? SLOW : ISOLATED)],
   // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
 };
-const isolated = { ...COMMON, name: 'isolated', include: MOCKING };
+const isolated = { ...COMMON, name: 'isolated', include: ISOLATED };
 
 export default defineConfig({
   test: {
