@@ -17,7 +17,7 @@ import type { Schedule } from './schedule.ts';
 
 /** Is told what happens in a cluster. */
 export type ClusterWatcher = HostWatcher & {
-  /** Called before a machine crashes and loses its memory. */
+  /** Called before a machine crashes and loses its memory, and after an unusable disk has ended its node. */
   onCrash?(host: SimulatedHost): void;
   /** Called when a node stays down because its disk is damaged. */
   onLoss?(host: SimulatedHost): void;
@@ -176,6 +176,7 @@ export class Cluster {
   #refuse(host: SimulatedHost, { refused, text }: Refusal): void {
     const { record, watcher, tracer } = this.#options;
     const { name } = host;
+    watcher.onCrash?.(host);
     record('refused', [name], text);
     const { nowMs } = this.#options.schedule;
     this.faults.bands.push({

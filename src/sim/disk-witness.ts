@@ -145,6 +145,11 @@ export class DiskWitness {
     for (const [name, value] of Object.entries(store?.counters ?? {})) this.#counters.set(name, value);
   }
 
+  /** The latest term whose write the disk has acknowledged. */
+  get durableTerm(): number {
+    return this.#durable.term;
+  }
+
   /** Checks a message before it is sent. @throws InvariantViolation if it promises something that is not durable */
   sends(dest: string, body: Body): void {
     const { term, votedFor, log } = this.#durable;

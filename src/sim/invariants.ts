@@ -30,6 +30,8 @@ export class Invariants {
   readonly #before = new Map<string, RaftView>();
   /** The leader of each term. */
   readonly #leaders = new Map<number, string>();
+  /** The terms that each node has led since its latest start. */
+  readonly #led = new Map<string, readonly number[]>();
   /** The committed log, and its result in the registers. */
   readonly #reference: Reference;
   /** For each index, the node that applied it first. */
@@ -64,8 +66,13 @@ export class Invariants {
   /**
    * Called when a node has crashed. Entries that were only in its log may not have been durable, so they do not count
    * any more: a sole voter may forget a term that it has led. Durable entries are checked again after the restart.
+   *
+   * @param durableTerm the term on its disk. The node has sent nothing as the leader of a later term (`DiskWitness`
+   *   checks that), so another node may still win such a term.
    */
-  forget(name: string): void {
+  forget(name: string, durableTerm = Number.POSITIVE_INFINITY): void {
+    for (const term of this.#led.get(name) ?? []) if (term > durableTerm) this.#leaders.delete(term);
+    this.#led.delete(name);
     const log = this.#before.get(name)?.context.log;
     this.#before.delete(name);
     if (log === undefined) return;
@@ -121,6 +128,7 @@ export class Invariants {
       leaders: [other, name],
     }));
     this.#leaders.set(term, name);
+    this.#led.set(name, [...(this.#led.get(name) ?? []), term]);
     // Entries below the base were committed when they were compacted; that is checked where the base changes.
     for (let index = Math.max(log.base.index, 1); index <= this.committedCount; index += 1) {
       const committed = this.#reference.entryAt(index) as Entry;

@@ -33,8 +33,13 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
    */
   protected *awaitAgreement(): Course {
     const untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
+    // A late message of a node with a damaged disk may have the only copy of a write.
+    const isSilent = ({ name, isDown }: SimulatedHost) =>
+      !isDown || this.network.arrivedMs(name) + PROBE_MS <= this.schedule.nowMs;
     const agree = () =>
-      this.survivors.every(({ isRunning }) => isRunning) && new Set(this.snapshots()).size === 1;
+      this.cluster.hosts.every(isSilent) &&
+      this.survivors.every(({ isRunning }) => isRunning) &&
+      new Set(this.snapshots()).size === 1;
     while (!agree()) {
       invariant(
         this.schedule.nowMs < untilMs,

@@ -61,6 +61,8 @@ export class Network {
   #delayMs: readonly [number, number];
   /** For links with a limited bandwidth: when each link has transmitted everything that was sent. */
   readonly #idleMs = new Map<string, number>();
+  /** For each sender, when all its messages so far have arrived. */
+  readonly #arrivedMs = new Map<string, number>();
   #untilLine = 0;
   #handed = 0;
   #transits = 0;
@@ -132,6 +134,11 @@ export class Network {
   /** Whether both directions work, and no fault disturbs this link in particular. */
   isLinked(a: string, b: string): boolean {
     return this.#links.isSound(a, b);
+  }
+
+  /** The virtual time at which all messages that this sender has sent so far have arrived. */
+  arrivedMs(src: string): number {
+    return this.#arrivedMs.get(src) ?? 0;
   }
 
   /** The links that are cut now. */
@@ -210,6 +217,7 @@ export class Network {
     const line = asLine ? carried.text : null;
     const { src, dest } = carried;
     const sentMs = this.#schedule.nowMs;
+    if (sentMs + delayMs > this.arrivedMs(src)) this.#arrivedMs.set(src, sentMs + delayMs);
     this.#transits += 1;
     const number = this.#transits;
     this.onTransit?.({ number, src, dest, body, sentMs, dueMs: sentMs + delayMs });

@@ -199,7 +199,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   onCrash(host: SimulatedHost): void {
     const { raft } = host;
     if (raft !== null) this.#invariants.check(host.name, viewOf(host, raft));
-    this.#invariants.forget(host.name);
+    this.#invariants.forget(host.name, host.witness.durableTerm);
   }
 
   override onStep(host: SimulatedHost, step: CellStep): void {

@@ -168,3 +168,12 @@ describe('the invariants of a simulation', () => {
     expect(disjointQuorums(old as Membership, joint as Membership)).toBeNull();
   });
 });
+
+it('remembers a crashed leader whose term was durable, also after the loss of its disk', () => {
+  const invariants = new Invariants();
+  invariants.check('n1', leader(3, []));
+  invariants.forget('n1', 3);
+  invariants.check('n1', follower(0, []));
+  invariants.forget('n1', 0);
+  expect(() => invariants.check('n2', leader(3, []))).toThrow('Election Safety');
+});

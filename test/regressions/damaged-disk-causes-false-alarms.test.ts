@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import { drawOptions } from '../../src/sim/options.ts';
+import { createRun } from '../../src/sim/task.ts';
+
+/**
+ * Found by the simulator, after a flipped bit had stopped a node. It reported two failures that were none.
+ *
+ * Causes:
+ * - "The applied index never goes back": the node found the damage while it ran, and later restarted from a checkpoint.
+ *   The invariants were not told of this kind of crash, and compared the two lives.
+ * - "Without writes no value changes": a late message of the stopped node had the only copy of a write. It arrived after
+ *   the other nodes had agreed.
+ */
+it.each([
+  ['ryw-kv', 106117111],
+  ['kafka', 104111517],
+  ['txn-rw-register', 101912929],
+  ['lww-kv', 100911255],
+  ['lww-kv', 105709046],
+  ['lww-kv', 106906129],
+] as const)('a run of %s with seed %i passes, although a damaged disk stops a node', (workload, seed) => {
+  const { failure, stats } = createRun(drawOptions(seed, workload)).run();
+  expect(failure).toBeNull();
+  expect(stats.refused).not.toEqual([]);
+});

@@ -1,0 +1,16 @@
+import { expect, it } from 'vitest';
+import { drawOptions } from '../../src/sim/options.ts';
+import { simulate } from '../../src/sim/simulation.ts';
+
+/**
+ * Found by the simulator. It reported two leaders in term 3.
+ *
+ * Cause: n2 was the only voter, so it won its election at once. Its disk was stuck, and it crashed before the term was
+ * durable. Then n1 won that term. This is safe, because messages and results of a leader wait until its vote is durable.
+ * The simulator counted the first election all the same.
+ */
+it('an election does not count if its winner crashes before the term is durable', () => {
+  const { failure, leaderships } = simulate(drawOptions(104813805, 'lin-kv'));
+  expect(failure).toBeNull();
+  expect(leaderships.filter(({ term }) => term === 3).map(({ node }) => node)).toEqual(['n2', 'n1']);
+});
