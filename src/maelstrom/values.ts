@@ -104,9 +104,7 @@ const UTF8 = new TextEncoder();
 
 /** The length of a value as JSON, in bytes. */
 export function bytesOfJson(value: unknown): number {
-  const text = JSON.stringify(value);
-  // Most texts are ASCII, and encoding one allocates a buffer.
-  return /[^ -~]/.test(text) ? UTF8.encode(text).length : text.length;
+  return UTF8.encode(JSON.stringify(value)).length;
 }
 
 /** Deeper lines are not parsed. */

@@ -116,7 +116,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
     done();
   });
   app.addHook('onSend', (_request, reply, payload, done) => {
-    if (typeof payload === 'string') openResponses.reserve(reply.raw, payload.length);
+    if (typeof payload === 'string') openResponses.reserve(reply.raw, Buffer.byteLength(payload));
     if (closing.signal.aborted) reply.header('connection', 'close');
     done();
   });
