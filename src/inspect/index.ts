@@ -1,5 +1,4 @@
 import { pause } from '../host/clock.ts';
-import { freshLife } from '../host/entropy.ts';
 import type { TraceHeader } from '../trace/format.ts';
 import { Feed } from './feed.ts';
 import { readPage, type ServerOptions, startServer } from './server.ts';
@@ -16,9 +15,6 @@ export type LiveView = {
 
 export type ViewOptions = Pick<ServerOptions, 'prepare'>;
 
-/** Runs that contain the data of users. The address of their page has a secret. */
-const PRIVATE_RUNS: readonly TraceHeader['ran'][] = ['actors', 'node', 'serve'];
-
 /** How long viewers have to receive the last records. */
 const LAST_WORDS_MS = 300;
 
@@ -33,12 +29,10 @@ export async function openLiveView(
   more: ViewOptions = {},
 ): Promise<LiveView> {
   const feed = new Feed(header);
-  const access = PRIVATE_RUNS.includes(header.ran) ? { secret: freshLife() + freshLife() } : {};
   const server = await startServer({
     feed,
     page: () => readPage(hasOwnCharts(header)),
     port,
-    ...access,
     ...more,
   });
   return {

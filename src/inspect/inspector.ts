@@ -1,5 +1,4 @@
 import { openBrowser } from '../host/browser.ts';
-import { freshLife } from '../host/entropy.ts';
 import { type Inspector, type InspectorOptions, recordActors } from './actors.ts';
 import { readPage, startServer } from './server.ts';
 
@@ -22,7 +21,6 @@ export function inspector({ port = 0, open = false }: InspectorOptions = {}): In
     feed,
     page: () => readPage(true),
     port,
-    secret: freshLife() + freshLife(),
     isBackground: true,
   }).then(
     ({ url }) => {

@@ -2,12 +2,13 @@ import { readFileSync } from 'node:fs';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { freshLife } from '../host/entropy.ts';
 import { packageRoot } from '../host/package.ts';
 import type { Feed } from './feed.ts';
 
 /** Serves the page and the events, only to browsers on this machine. */
 export type InspectServer = {
-  /** The address of the page: `http://127.0.0.1:PORT/`, followed by the secret. */
+  /** The address of the page: `http://127.0.0.1:PORT/`, followed by a secret if the page has events. */
   readonly url: string;
   /** Closes all connections. */
   close(): Promise<void>;
@@ -22,8 +23,6 @@ export type ServerOptions = {
   readonly page: () => string;
   /** 0 for any free port. */
   readonly port: number;
-  /** A part of the address that others cannot guess. Without it, every user of this machine can read the run. */
-  readonly secret?: string;
   /** Whether the process may end while the server runs. */
   readonly isBackground?: boolean;
   /** Prepares the server before it listens. */
@@ -45,8 +44,8 @@ const HEADERS = {
  * @throws Error when the port is in use
  */
 export async function startServer(options: ServerOptions): Promise<InspectServer> {
-  const { feed, page, port, secret, prepare, isBackground } = options;
-  const home = secret === undefined ? '/' : `/${secret}/`;
+  const { feed, page, port, prepare, isBackground } = options;
+  const home = feed === undefined ? '/' : `/${freshLife()}${freshLife()}/`;
   // Loaded only when it is needed, so that nodes start faster.
   const { createServer } = await import('node:http');
   const server = createServer((request, response) => {

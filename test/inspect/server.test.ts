@@ -11,11 +11,14 @@ describe('the server of the live view', () => {
   let feed: Feed;
   let server: InspectServer;
   let port = 0;
+  /** The secret part of the address. */
+  let home = '';
   const sockets: Socket[] = [];
   beforeEach(async () => {
     feed = new Feed(HEADER, { records: 1000, characters: 4 * 1024 * 1024 });
     server = await startServer({ feed, page: () => '<!doctype html>page', port: 0 });
     port = Number(new URL(server.url).port);
+    home = new URL(server.url).pathname.slice(0, -1);
   });
   afterEach(async () => {
     for (const socket of sockets.splice(0)) socket.destroy();
@@ -33,7 +36,7 @@ describe('the server of the live view', () => {
     more: { method?: string; headers?: { [name: string]: string } } = {},
   ): Promise<Answer> {
     return new Promise((resolve, reject) => {
-      const asked = request({ host: '127.0.0.1', port, path, ...more }, (response) => {
+      const asked = request({ host: '127.0.0.1', port, path: home + path, ...more }, (response) => {
         let text = '';
         response.on('data', (chunk) => {
           text += String(chunk);
@@ -85,6 +88,14 @@ describe('the server of the live view', () => {
     for (const path of ['/', '/events']) expect((await ask(path, { headers })).status).toBe(status);
   });
 
+  it('shows nothing without the secret', async () => {
+    for (const path of ['/', '/events', '/guess/events']) {
+      const answer = await fetch(new URL(path, server.url));
+      expect(answer.status).toBe(404);
+      expect(await answer.text()).not.toContain(home);
+    }
+  });
+
   it('accepts both of its host names', async () => {
     expect((await ask('/', { headers: { host: `localhost:${port}` } })).status).toBe(200);
     expect((await ask('/', { headers: { origin: `http://127.0.0.1:${port}` } })).status).toBe(200);
@@ -109,7 +120,7 @@ describe('the server of the live view', () => {
       });
       expect(outcome).toBe('ECONNREFUSED');
     }
-    expect(server.url).toBe(`http://127.0.0.1:${port}/`);
+    expect(server.url).toBe(`http://127.0.0.1:${port}${home}/`);
   });
 
   it('is not blocked by a viewer that never reads, and limits its buffer', async () => {
@@ -131,7 +142,7 @@ describe('the server of the live view', () => {
   /** Sends a request without reading the response. */
   function open(path: string): Socket {
     const socket = connect({ host: '127.0.0.1', port }, () => {
-      socket.write(`GET ${path} HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\n\r\n`);
+      socket.write(`GET ${home}${path} HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\n\r\n`);
     });
     socket.on('error', () => {});
     sockets.push(socket);
