@@ -113,6 +113,7 @@ describe('only one process can use a directory', () => {
   });
 });
 
+// Every user could read the data. Cause: the directory and its files were created with the default modes.
 describe('a directory is private', () => {
   const modes = () =>
     Object.fromEntries(
