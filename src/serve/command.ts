@@ -62,9 +62,8 @@ Try:${actors}
 
 Ctrl-C stops it.
 `);
-  if (isOpen && tokens === null) {
-    process.stdout.write(
-      '\nEverybody who reaches this address can read and write: --token-file restricts that.\n',
-    );
+  if (tokens === null) {
+    const who = isOpen ? 'Everybody who reaches this address' : 'Every user of this machine';
+    process.stdout.write(`\n${who} can read and write: --token-file restricts that.\n`);
   }
 }

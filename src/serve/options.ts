@@ -35,7 +35,8 @@ Options:
 Security; without it, only addresses of this machine are allowed:
   --tls-cert FILE, --tls-key FILE, --tls-ca FILE
                               certificate and key of this node, and the CA that has signed the certificates of all nodes
-  --token-file FILE           tokens for clients, one a line, each followed by read, write or admin
+  --token-file FILE           tokens for clients, one a line, each followed by read, write or admin. Without TLS,
+                              other nodes must have one of the admin tokens, too
   --insecure                  allow other machines without TLS
   --rate-limit N              requests a second that one address may send; others get 429 (default: no limit)
 
@@ -130,6 +131,18 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
       'add --tls-cert, --tls-key and --tls-ca (docs/deploy.md), or --insecure in a network that you trust',
     );
   }
+  const tokens = tokensIn(given['token-file']);
+  // With TLS the certificates identify the nodes, and with NATS its server does.
+  const secrets =
+    tokens === null || tls !== null || isNats
+      ? null
+      : tokens.filter(({ rights }) => rights === 'admin').map(({ text }) => text);
+  if (secrets?.length === 0 && (joinUrl !== undefined || Object.keys(members).length > 1)) {
+    throw new UsageError(
+      `--token-file ${given['token-file']} has no admin token, which nodes without TLS need to connect`,
+      'add the same line "TOKEN admin" on all nodes',
+    );
+  }
   return {
     id,
     members,
@@ -143,7 +156,9 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
     isAnyPort: listen === usual && isLoopback(http.host),
     clusterName: given['cluster-name'],
     tls,
-    tokens: tokensIn(given['token-file']),
+    tokens,
+    /** Other nodes must know one of these; null if they need none. */
+    secrets,
     isOpen: open !== undefined,
     rateLimit:
       given['rate-limit'] === undefined

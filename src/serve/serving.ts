@@ -124,7 +124,7 @@ function isMember(node: ClusterNode): boolean {
 
 /** @throws UsageError when the address cannot be used */
 async function openTransport(
-  { dataDir, listen, isAnyPort, members, tls, nats }: ServeOptions,
+  { dataDir, listen, isAnyPort, members, tls, secrets, nats }: ServeOptions,
   peers: Addresses,
   options: TransportOptions,
 ): Promise<PeerTransport> {
@@ -140,7 +140,7 @@ async function openTransport(
   const known = { ...invitationIn(dataDir)?.addresses, ...peers };
   const address = members[options.id];
   const open = (place: string) =>
-    openTcp({ ...options, listen: place, address, tls, peers: known, onAddresses });
+    openTcp({ ...options, listen: place, address, tls, secrets, peers: known, onAddresses });
   try {
     return await open(listen).catch((error: Error) => {
       if (!isAnyPort) throw error;

@@ -1,7 +1,8 @@
 import type { NamedTimers } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { Connection, TICK_MS } from './connection.ts';
-import type { Lane } from './greeting.ts';
+import type { Greeting, Lane } from './greeting.ts';
+import { Handshake } from './handshake.ts';
 import { lengthOf, type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
 import { explain, isLasting, openSocket, readHostAndPort, type Tls } from './sockets.ts';
 
@@ -9,11 +10,12 @@ import { explain, isLasting, openSocket, readHostAndPort, type Tls } from './soc
 export type LinkHost = {
   readonly timers: NamedTimers;
   readonly tls: Tls | null;
+  readonly secrets: readonly string[] | null;
   /** The address of the other node; null if it is unknown. */
   addressOf(node: string): string | null;
-  greet(connection: Connection, to: string, lane: Lane): void;
+  greetingTo(node: string, lane: Lane): Greeting;
   /** Takes the answer to the greeting. Returns why the connection cannot be used, or null. */
-  accept(value: unknown, from: string): string | null;
+  accept(answer: Greeting, from: string): string | null;
   onWord(word: string, value: unknown): void;
   /** Messages were dropped. */
   onDropped(count: number): void;
@@ -111,15 +113,16 @@ export class Link {
     this.#reason = null;
     const socket = openSocket(place, this.#host.tls, () => {
       this.#state = 'greeting';
-      this.#host.greet(connection, this.#to, this.#lane);
+      handshake.open(this.#host.greetingTo(this.#to, this.#lane));
     });
     const connection: Connection = new Connection(socket, {
       onMessages: () => connection.drop('it sent messages in the wrong direction'),
-      onWord: (word, value) => this.#hear(connection, word, value),
+      onWord: (word, value) => this.#hear(connection, handshake, word, value),
       onClose: (reason) => {
         if (this.#connection === connection) this.#closed(reason);
       },
     });
+    const handshake = new Handshake(connection, this.#host.secrets);
     this.#connection = connection;
   }
 
@@ -163,14 +166,16 @@ export class Link {
     return `it closes the connection at once: perhaps ${difference}`;
   }
 
-  #hear(connection: Connection, word: string, value: unknown): void {
+  #hear(connection: Connection, handshake: Handshake, word: string, value: unknown): void {
     if (connection !== this.#connection) return;
     if (word === 'refused') {
       this.#reason = `it refused: ${String(value)}`;
-    } else if (this.#state !== 'greeting') {
+    } else if (this.#state === 'open') {
       this.#host.onWord(word, value);
-    } else {
-      this.#reason = word === 'greeting' ? this.#host.accept(value, this.#to) : `it answered with ${word}`;
+    } else if (this.#state === 'greeting') {
+      const answer = handshake.hear(word, value);
+      if (answer === null) return;
+      this.#reason = typeof answer === 'string' ? answer : this.#host.accept(answer, this.#to);
       if (this.#reason === null) this.#opened(connection);
       else connection.drop(this.#reason);
     }
