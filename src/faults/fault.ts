@@ -129,6 +129,8 @@ export type LinkTrouble = {
   readonly reorder?: number;
   /** The share of messages that arrive 1 to 10 seconds late. */
   readonly late?: number;
+  /** The share of messages that arrive 1 to 3 minutes late. */
+  readonly veryLate?: number;
   /** Megabytes a second that a link carries in each direction; unlimited if absent. */
   readonly bandwidthMb?: number;
   /** The share of messages between clients and nodes that are lost. */

@@ -19,6 +19,7 @@ import { reorder } from './reorder.ts';
 import { slowDisk } from './slow-disk.ts';
 import { stuckDisk } from './stuck-disk.ts';
 import { transfer } from './transfer.ts';
+import { veryLate } from './very-late.ts';
 
 /** All faults. Each has its own dice, by its position here, so new ones belong at the end. */
 export const FAULTS: readonly Fault[] = [
@@ -42,4 +43,5 @@ export const FAULTS: readonly Fault[] = [
   transfer,
   membership,
   stuckDisk,
+  veryLate,
 ];

@@ -6,6 +6,7 @@ const NO_TROUBLE: Required<LinkTrouble> = {
   duplicate: 0,
   reorder: 0,
   late: 0,
+  veryLate: 0,
   bandwidthMb: Number.POSITIVE_INFINITY,
   clientLoss: 0,
   delayMs: 0,
@@ -89,18 +90,20 @@ export function describeCut(cut: readonly Link[]) {
 const DUPLICATE_DELAY_MS = 500;
 const REORDER_DELAY_MS = 500;
 const LATE_MS = [1000, 10_000] as const;
+const VERY_LATE_MS = [60_000, 180_000] as const;
 
 /**
  * Draws what happens to one message.
  * @returns for each copy that arrives, its extra delay in milliseconds; empty when the message is lost
  */
 export function fateOf(trouble: Required<LinkTrouble>, dice: Dice): readonly number[] {
-  const { loss, duplicate, reorder, late, delayMs } = trouble;
+  const { loss, duplicate, reorder, late, veryLate, delayMs } = trouble;
   // A share of 0 uses no random number, so an absent fault does not change the draws for the others.
   if (loss > 0 && dice.chance(loss)) return [];
   const reorderMs = reorder > 0 && dice.chance(reorder) ? dice.between(0, REORDER_DELAY_MS) : 0;
   const lateMs = late > 0 && dice.chance(late) ? dice.between(...LATE_MS) : 0;
-  const firstMs = delayMs + reorderMs + lateMs;
+  const veryLateMs = veryLate > 0 && dice.chance(veryLate) ? dice.between(...VERY_LATE_MS) : 0;
+  const firstMs = delayMs + reorderMs + lateMs + veryLateMs;
   if (duplicate === 0 || !dice.chance(duplicate)) return [firstMs];
   return [firstMs, delayMs + dice.between(0, DUPLICATE_DELAY_MS)];
 }

@@ -204,6 +204,43 @@ export class Availability {
   }
 }
 
+/** How long a node without a leader may need to start, or to finish a slow sync that began during a fault. */
+const SETTLING_MS = 1000;
+
+/**
+ * Checks the availability of a cluster without a leader. A node that runs with a working disk must serve every request,
+ * even if it reaches no other node.
+ */
+export class NodeAvailability {
+  readonly #options: Pick<AvailabilityOptions, 'schedule' | 'hosts'>;
+  readonly #healthy = new Map<string, { readonly life: number; readonly sinceMs: number }>();
+
+  constructor(options: Pick<AvailabilityOptions, 'schedule' | 'hosts'>) {
+    this.#options = options;
+  }
+
+  /** Called when a fault has begun or ended. */
+  update(): void {
+    const { hosts, schedule } = this.#options;
+    for (const { name, life, isRunning, isDiskSound } of hosts) {
+      if (!isRunning || !isDiskSound) this.#healthy.delete(name);
+      else if (this.#healthy.get(name)?.life !== life)
+        this.#healthy.set(name, { life, sinceMs: schedule.nowMs });
+    }
+  }
+
+  /** @throws Unavailable if a healthy node did not serve this operation */
+  ended({ f, node, startedMs, isServed }: EndedOperation): void {
+    if (isServed && this.#healthy.has(node)) return;
+    this.update();
+    const sinceMs = this.#healthy.get(node)?.sinceMs;
+    if (isServed || sinceMs === undefined || startedMs < sinceMs + SETTLING_MS) return;
+    throw new Unavailable(
+      `${node} ran and its disk worked since ${seconds(sinceMs)}, but it did not serve the ${f} of ${seconds(startedMs)}`,
+    );
+  }
+}
+
 function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
 }

@@ -3,6 +3,7 @@ import { canonical, type Json } from '../../machines/json.ts';
 import type { RaftContext } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import { entryAt, type Log, lastIndex, termAt } from '../../machines/raft/log.ts';
+import { isSoleVoter } from '../../machines/raft/membership.ts';
 import type { Membership, MembershipAt } from '../../machines/raft/types.ts';
 import type { Solution } from '../actors/solution.ts';
 import { Reference } from './reference.ts';
@@ -30,7 +31,7 @@ export class Invariants {
   readonly #before = new Map<string, RaftView>();
   /** The leader of each term. */
   readonly #leaders = new Map<number, string>();
-  /** The terms that each node has led since its latest start. */
+  /** The terms that each node has led as the sole voter since its latest start. */
   readonly #led = new Map<string, readonly number[]>();
   /** The committed log, and its result in the registers. */
   readonly #reference: Reference;
@@ -120,7 +121,7 @@ export class Invariants {
     this.#reference.checkState(name, view.appliedIndex, view.values);
   }
 
-  #checkLeader(name: string, { term, log }: RaftContext): void {
+  #checkLeader(name: string, { term, log, membership }: RaftContext): void {
     this.checks += 1;
     const other = this.#leaders.get(term);
     invariant(other === undefined || other === name, 'Election Safety: at most one leader a term', () => ({
@@ -128,7 +129,7 @@ export class Invariants {
       leaders: [other, name],
     }));
     this.#leaders.set(term, name);
-    this.#led.set(name, [...(this.#led.get(name) ?? []), term]);
+    if (isSoleVoter(membership, name)) this.#led.set(name, [...(this.#led.get(name) ?? []), term]);
     // Entries below the base were committed when they were compacted; that is checked where the base changes.
     for (let index = Math.max(log.base.index, 1); index <= this.committedCount; index += 1) {
       const committed = this.#reference.entryAt(index) as Entry;

@@ -2,7 +2,9 @@ import { invariant } from '../../machines/assert.ts';
 import { canonical } from '../../machines/json.ts';
 import type { Item } from '../../machines/store/items.ts';
 import { LeaderlessReplica } from '../actors/leaderless-replica.ts';
-import { CLIENT_TIMEOUT_MS } from './clients.ts';
+import { isServed } from '../verify/history.ts';
+import { NodeAvailability } from './availability.ts';
+import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
 import type { SimulatedHost } from './host.ts';
 import { type Course, SimulatedRun, until } from './run.ts';
 
@@ -13,6 +15,22 @@ const PROBE_MS = 50;
 
 /** A cluster without a leader. It has recovered when all nodes hold the same data. */
 export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<Stats> {
+  readonly #availability = new NodeAvailability({ schedule: this.schedule, hosts: this.cluster.hosts });
+
+  protected override onEnd({ call, startedMs, outcome, isLost }: EndedCall): void {
+    if (isLost) return;
+    this.#availability.ended({
+      f: call.operation.f,
+      node: call.node,
+      startedMs,
+      isServed: isServed(outcome),
+    });
+  }
+
+  protected override onFault(): void {
+    this.#availability.update();
+  }
+
   /** The machines without damaged disks: all of them run after the end of the faults. */
   protected get survivors(): readonly SimulatedHost[] {
     return this.cluster.hosts.filter(({ isDown }) => !isDown);
@@ -32,7 +50,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
    * restart first. It then lacks its unsynced writes until another node sends them.
    */
   protected *awaitAgreement(): Course {
-    const untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
+    let untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
     // A late message of a node with a damaged disk may have the only copy of a write.
     const isSilent = ({ name, isDown }: SimulatedHost) =>
       !isDown || this.network.arrivedMs(name) + PROBE_MS <= this.schedule.nowMs;
@@ -41,6 +59,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
       this.survivors.every(({ isRunning }) => isRunning) &&
       new Set(this.snapshots()).size === 1;
     while (!agree()) {
+      if (!this.cluster.hosts.every(isSilent)) untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
       invariant(
         this.schedule.nowMs < untilMs,
         `all nodes hold the same within ${CONVERGENCE_LIMIT_MS} ms after healing`,

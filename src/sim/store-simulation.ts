@@ -94,7 +94,9 @@ export class StoreRun extends LeaderlessRun<StoreStats> implements ClusterWatche
     this.#invariants.crashed(name);
   }
 
-  protected override onEnd({ call, outcome, reply }: EndedCall): void {
+  protected override onEnd(ended: EndedCall): void {
+    super.onEnd(ended);
+    const { call, outcome, reply } = ended;
     const { operation, node } = call;
     if (outcome.type !== 'ok' || operation.saw === undefined || typeof reply === 'string') return;
     const vc = new Map(Object.entries((reply.vc ?? {}) as { readonly [actor: string]: number }));

@@ -37,6 +37,6 @@ describe('--nemesis', () => {
       expect(readNemesis(spellNemesis(drawn))).toEqual(drawn);
       for (const { fault } of drawn) met.add(fault);
     }
-    expect(met.size).toBe(FAULTS.length);
+    expect(met.size).toBe(FAULTS.filter(({ drawn }) => drawn.share > 0).length);
   });
 });

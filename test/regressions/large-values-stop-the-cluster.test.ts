@@ -157,6 +157,7 @@ describe('a cluster whose clients write large values', () => {
     const { large, small, after } = load(10_000, 90, 200_000);
     expect(large.served).toBeGreaterThan(20);
     expect(shareOf(small)).toBeGreaterThan(0.9);
+    expect(after.served).toBeGreaterThan(0);
     expect(after.failed).toBe(0);
   });
 });

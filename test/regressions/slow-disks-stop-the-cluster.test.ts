@@ -52,6 +52,15 @@ describe.each(SEEDS)('seed %i', (seed) => {
     },
   );
 
+  it('every write succeeds while syncs of the leader take 350 ms', () => {
+    const cluster = new SlowDiskCluster(seed, [1, 1, 1]);
+    cluster.runUntilServing(5000);
+    cluster.slowDown(cluster.leader as string, 350);
+    const writes = cluster.load(5000, 20);
+    cluster.run(1000);
+    expect(servedShare(writes)).toBe(1);
+  });
+
   it('a leader stays if the disks of a majority are as slow as its own', () => {
     const cluster = new SlowDiskCluster(seed, [1, 1, 1]);
     cluster.runUntilServing(5000);

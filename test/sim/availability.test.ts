@@ -1,9 +1,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import { readNemesis } from '../../src/faults/grammar.ts';
-import { Availability, Unavailable } from '../../src/sim/availability.ts';
+import { Availability, NodeAvailability, Unavailable } from '../../src/sim/availability.ts';
+import { SolutionRun } from '../../src/sim/leaderless-run.ts';
 import { CALM, drawOptions } from '../../src/sim/options.ts';
-import { simulate } from '../../src/sim/simulation.ts';
+import { LogRun, simulate } from '../../src/sim/simulation.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const LIMIT_MS = 2000;
@@ -155,4 +156,49 @@ describe('a simulated cluster serves its clients', () => {
     });
     expect(failure).toBeNull();
   }, 600_000);
+});
+
+describe('a node without a leader that does not serve a request', () => {
+  function failWith(change: object, startedMs = 1500): void {
+    const schedule = { nowMs: 0 };
+    const host = { name: 'n1', life: 0, isRunning: true, isDiskSound: true };
+    const judge = new NodeAvailability({ schedule, hosts: [host] });
+    judge.update();
+    schedule.nowMs = startedMs + 1000;
+    Object.assign(host, change);
+    judge.ended({ f: 'add', node: 'n1', startedMs, isServed: false });
+  }
+
+  it('fails the run if it was healthy', () => {
+    expect(() => failWith({})).toThrow(
+      'n1 ran and its disk worked since 0.0 s, but it did not serve the add of 1.5 s',
+    );
+  });
+
+  it('is excused by a stop, a restart, a bad disk, or its first second', () => {
+    for (const change of [{ isRunning: false }, { life: 1 }, { isDiskSound: false }])
+      expect(() => failWith(change)).not.toThrow();
+    expect(() => failWith({}, 900)).not.toThrow();
+  });
+
+  it('is noticed in a simulation', () => {
+    const options = { ...drawOptions(1, 'g-counter'), ...CALM, seconds: 5 };
+    expect(new SolutionRun(options, () => {}, null).run().failure).toBeNull();
+    const run = new SolutionRun(options, () => {}, null);
+    run.advance(2000);
+    run.network.attach('n1', () => {});
+    expect(run.run().failure).toMatch(/^n1 ran and its disk worked/);
+  });
+});
+
+it('a cluster serves its clients while messages arrive minutes late', () => {
+  const nemesis = readNemesis('very-late:0.05,kill@0.1');
+  const options = { ...drawOptions(1, 'lin-kv'), nodes: 3, seconds: 150, opsPerSecond: 2, nemesis };
+  const run = new LogRun(options, () => {}, null);
+  let late = 0;
+  run.network.onTransit = ({ sentMs, dueMs }) => {
+    if (dueMs - sentMs > 120_000 && dueMs < 150_000) late += 1;
+  };
+  expect(run.run().failure).toBeNull();
+  expect(late).toBeGreaterThan(0);
 });
