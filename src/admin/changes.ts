@@ -42,6 +42,8 @@ export type Members = {
   readonly match: { readonly [node: string]: number };
   /** Members that have lost log entries, and do not count until they have them again. */
   readonly recovering?: readonly string[];
+  /** Members to which the asked node has no connection. Only `actorum serve` knows that. */
+  readonly unreachable?: readonly string[];
   /**
    * True if the leader has reported this, and a majority has confirmed that it leads. Otherwise it is the view of one
    * node.
@@ -80,9 +82,10 @@ export function everyone({ voters, outgoing, learners }: Members): string[] {
 }
 
 function membersIn(reply: Body, isConfirmed: boolean): Members {
-  const { voters, outgoing, learners, leader, index, match, recovering } = reply as unknown as Members;
+  const { voters, outgoing, learners, leader, index, match, recovering, unreachable } =
+    reply as unknown as Members;
   const members = { voters, outgoing, learners, leader, index, match, isConfirmed };
-  return recovering === undefined ? members : { ...members, recovering };
+  return { ...members, ...(recovering && { recovering }), ...(unreachable?.length ? { unreachable } : {}) };
 }
 
 /**

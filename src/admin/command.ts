@@ -276,7 +276,8 @@ function table(members: Members): string {
           : '';
     const held = Object.hasOwn(match, name) ? `log up to ${match[name]}` : '';
     const loss = recovering.includes(name) ? ', does not count until it has the log that it lost' : '';
-    return `${name.padEnd(width)}  ${`${role}${note}`.padEnd(15)}  ${held}${loss}`.trimEnd();
+    const absence = members.unreachable?.includes(name) ? ', unreachable' : '';
+    return `${name.padEnd(width)}  ${`${role}${note}`.padEnd(15)}  ${held}${loss}${absence}`.trimEnd();
   });
   const doubt = isConfirmed ? '' : '; this is the view of one node, which no leader has confirmed';
   return `${rows.join('\n')}\nmembers since index ${index} of the log${doubt}\n`;

@@ -30,9 +30,14 @@ export function checkToken({ tokens }: AccessOptions, request: FastifyRequest, n
   for (const token of tokens) if (isToken(given, token.text)) rights = token.rights;
   if (rights === null) {
     const text = given === undefined ? 'a token is missing' : 'the token is unknown';
-    throw new HttpError(401, ERROR.abort, `${text}; send "Authorization: Bearer TOKEN"`, {
-      'www-authenticate': 'Bearer',
-    });
+    throw new HttpError(
+      401,
+      ERROR.abort,
+      `${text}; send "Authorization: Bearer TOKEN", or give commands of actorum --token-file`,
+      {
+        'www-authenticate': 'Bearer',
+      },
+    );
   }
   if (RANKS[rights] >= RANKS[needed]) return;
   throw new HttpError(403, ERROR.abort, `this token allows "${rights}", and the request needs "${needed}"`);

@@ -18,7 +18,7 @@ export function addActorRoutes(door: Door, streams: ChangeStreams): void {
   addResource(door, `${PREFIX}:type/*`, {
     GET: (request, reply) => {
       const { type, id } = actorIn(node, request);
-      if (wantsEvents(request)) return watch({ node, streams }, request, reply, { key: `${type}/${id}` });
+      if (wantsEvents(request)) return watch({ ...door, streams }, request, reply, { key: `${type}/${id}` });
       return look(node, type, id, request, reply);
     },
     POST: (request, reply) => send(node, request, reply),

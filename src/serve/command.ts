@@ -3,7 +3,7 @@ import { tuneHeapForActors } from '../host/heap.ts';
 import { createLogger } from '../host/log.ts';
 import { loadMachines } from '../scenario/load.ts';
 import { readServeOptions, SERVE_HELP, type ServeOptions } from './options.ts';
-import { namesOf, type Serving, serve } from './serving.ts';
+import { type Serving, serve } from './serving.ts';
 
 export { SERVE_HELP };
 
@@ -44,7 +44,7 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
 /** Prints what to try next, as soon as the node can serve requests. */
 async function greet(options: ServeOptions, { node, url }: Serving): Promise<void> {
   const { id, dataDir, tokens, isOpen, tls } = options;
-  const others = namesOf(options.members, id).filter((name) => name !== id);
+  const others = node.status().membership.voters.filter((name) => name !== id);
   if (others.length > 0) process.stdout.write(`${id} waits for a majority of ${id}, ${others.join(', ')}\n`);
   await node.ready();
   if (node.failure !== null) return;

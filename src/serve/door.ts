@@ -3,6 +3,7 @@ import { ERROR } from '../../machines/operations.ts';
 import type { Rights } from '../host/token.ts';
 import type { ChangeStreams } from './change-streams.ts';
 import { HttpError } from './errors.ts';
+import type { OpenResponses } from './open-responses.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** What the routes of a resource need. */
@@ -10,6 +11,7 @@ export type Door = {
   readonly app: FastifyInstance;
   readonly node: ServedNode;
   readonly streams: ChangeStreams;
+  readonly openResponses: OpenResponses;
   /** @throws HttpError 401 or 403 unless the client has these rights */
   readonly authorize: (request: FastifyRequest, rights: Rights) => void;
 };

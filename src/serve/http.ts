@@ -145,6 +145,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
     app,
     node,
     streams,
+    openResponses,
     authorize: (request, rights) => checkToken(access, request, rights),
   };
   addKeyRoutes(door);

@@ -1,4 +1,4 @@
-import { type Change, changeMembers } from '../admin/changes.ts';
+import { type Change, changeMembers, everyone, fetchMembers } from '../admin/changes.ts';
 import { httpTransport } from '../admin/http-transport.ts';
 import { type JsonRequest, requestJson } from '../host/request-json.ts';
 import { UsageError } from '../kit/usage.ts';
@@ -21,17 +21,38 @@ export async function fetchInvitation(url: string, access: Access): Promise<Invi
   if (status === 200 && isFields(body) && isFields(body.addresses) && typeof body.cluster === 'string') {
     return { cluster: body.cluster, addresses: body.addresses as Addresses };
   }
+  if (status === 401 || status === 403) {
+    throw new UsageError(
+      `--join ${url} needs an admin token`,
+      'the first admin token in --token-file must be one of the cluster',
+    );
+  }
   const text = isFields(body) ? String(body.text) : 'no node of actorum answers there';
   throw new UsageError(`--join ${url}: ${text}`, 'name the HTTP address of a running member');
 }
 
-/** Makes a node a learner, waits until it has caught up, and makes it a voter. */
-export function joinCluster(
+/**
+ * Makes a node a learner, waits until it has caught up, and makes it a voter.
+ * @param wasAdded the node has entries of the log, so the cluster has added it before
+ * @throws Error if an operator has removed the node since then
+ */
+export async function joinCluster(
   url: string,
   id: string,
   access: Access,
   tell: (text: string) => void,
+  wasAdded: boolean,
 ): Promise<unknown> {
+  const transport = httpTransport({ url, ...access });
+  while (wasAdded) {
+    const members = await fetchMembers(transport);
+    if (typeof members === 'string') await transport.sleep(500);
+    else if (everyone(members).includes(id)) break;
+    else
+      throw new Error(
+        `${id} was removed; stop it, or add it again: npx actorum admin add ${id} --via ${url}`,
+      );
+  }
   const change: Change = { add: [id] };
-  return changeMembers(httpTransport({ url, ...access }), change, { deadlineMs: 24 * 60 * 60 * 1000, tell });
+  return changeMembers(transport, change, { deadlineMs: 24 * 60 * 60 * 1000, tell });
 }

@@ -159,7 +159,7 @@ export function pageOf(request: FastifyRequest): { readonly limit: number; reado
 
 /** Sends the changes of keys as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
 export async function watch(
-  { node, streams }: Pick<Door, 'node' | 'streams'>,
+  { node, streams, openResponses }: Door,
   request: FastifyRequest,
   reply: FastifyReply,
   watched: { readonly key: string } | { readonly prefix: string },
@@ -175,9 +175,9 @@ export async function watch(
     const text = `the changes after index ${index} are no longer known; read the present state, then watch from its Actorum-Index`;
     throw new HttpError(410, ERROR.abort, text);
   }
-  // The client has gone in the meantime.
-  if (reply.raw.destroyed) return reply;
   reply.hijack();
+  const sink = openResponses.stream(reply.raw);
+  if (sink === null) return reply;
   reply.raw.writeHead(200, {
     'content-type': 'text/event-stream; charset=utf-8',
     'cache-control': 'no-store',
@@ -186,7 +186,7 @@ export async function watch(
     // Proxies must pass on each event at once.
     'x-accel-buffering': 'no',
   });
-  streams.open(reply.raw, watched, index);
+  streams.open(sink, watched, index);
   return reply;
 }
 

@@ -1,5 +1,6 @@
 import type { Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { EventSink } from './change-streams.ts';
 
 /** The most open requests of one connection, so that it leaves room for other clients. */
 const MAX_PIPELINED = 1000;
@@ -11,6 +12,8 @@ export class OpenResponses {
   readonly #connections = new WeakMap<Socket, Set<ServerResponse>>();
   /** The sizes of the answers that the operating system has not accepted yet, oldest first. */
   readonly #unread = new Map<ServerResponse, number>();
+  /** Connections with an endless answer. A request behind it would stay open for ever. */
+  readonly #streaming = new WeakSet<Socket>();
   #freeBytes: number;
 
   /** @param unreadBytes the memory for the unread answers of all connections */
@@ -25,7 +28,7 @@ export class OpenResponses {
         this.count -= 1;
         this.#release(response);
       });
-      if (open.size > MAX_PIPELINED) socket.destroy();
+      if (open.size > MAX_PIPELINED || this.#streaming.has(socket)) socket.destroy();
     });
   }
 
@@ -41,6 +44,36 @@ export class OpenResponses {
     }
     this.#unread.set(response, bytes);
     this.#freeBytes -= bytes;
+  }
+
+  /**
+   * Begins an endless answer, which must be the last one of its connection.
+   * @returns a sink whose unread bytes count for the limit; null if the connection is closed
+   */
+  stream(response: ServerResponse): EventSink | null {
+    const { socket } = response.req;
+    if ([...(this.#connections.get(socket) ?? [])].at(-1) !== response) socket.destroy();
+    if (socket.destroyed) return null;
+    this.#streaming.add(socket);
+    response.on('drain', () => this.#release(response));
+    return {
+      get destroyed() {
+        return socket.destroyed;
+      },
+      get writableEnded() {
+        return response.writableEnded;
+      },
+      write: (text) => {
+        if (response.write(text)) return true;
+        // Node delays writes until the next tick. Bytes that the operating system accepts now need no room.
+        socket.uncork();
+        if (response.writableLength > 0) this.reserve(response, response.writableLength);
+        return false;
+      },
+      on: (event, listener) => response.on(event, listener),
+      end: () => response.end(),
+      destroy: () => socket.destroy(),
+    };
   }
 
   #release(response: ServerResponse): void {

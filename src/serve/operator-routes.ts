@@ -15,6 +15,9 @@ import type { ServedNode } from './served-node.ts';
 /** What operators and their programs ask: health, readiness, members and the leader. */
 
 const REQUEST_BYTES = 1024;
+/** Each backup holds a snapshot in memory until its client has read it, or has read nothing for this time. */
+const MAX_BACKUPS = 4;
+const BACKUP_SILENCE_MS = 60_000;
 const READY_MS = 1000;
 
 /** @param closing aborted when the node begins to shut down */
@@ -55,6 +58,10 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
         const { local, progress } = query as { readonly [name: string]: unknown };
         const all = await ask(node, 'members', { local: local === 'true' });
         const { leader, voters, learners, index, outgoing, recovering, match } = all;
+        const names = [voters, learners, outgoing].flat();
+        const unreachable = node
+          .peers()
+          .flatMap(({ id, isConnected }) => (isConnected || !names.includes(id) ? [] : [id]));
         return {
           leader,
           voters,
@@ -62,7 +69,7 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
           index,
           ...(Array.isArray(outgoing) && outgoing.length > 0 ? { outgoing } : {}),
           ...(recovering === undefined ? {} : { recovering }),
-          ...(progress === 'true' ? { match } : {}),
+          ...(progress === 'true' ? { match, unreachable } : {}),
         };
       },
       POST: (request) => ask(node, 'change_members', fieldsOf(request)),
@@ -70,8 +77,15 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
     { POST: 'admin' },
   );
 
+  let backups = 0;
   addResource(door, '/backup', {
-    GET: async (_request, reply) => {
+    GET: async (request, reply) => {
+      if (backups >= MAX_BACKUPS) throw unavailable(`${MAX_BACKUPS} backups are being read already`, 429);
+      backups += 1;
+      reply.raw.once('close', () => {
+        backups -= 1;
+      });
+      request.socket.setTimeout(BACKUP_SILENCE_MS);
       // So the backup has everything that was acknowledged before the request.
       await catchUp(node, await latestIndex(node));
       if (node.actors.types.length > 0) reply.header(OMITS_HEADER, 'actors');

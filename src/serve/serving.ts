@@ -2,6 +2,7 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { MachineType } from '../actors/machine-type.ts';
 import type { Memory } from '../actors/replica.ts';
+import { pause } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { UsageError } from '../kit/usage.ts';
 import { type NodeMemory, openMemory } from '../node/memory.ts';
@@ -16,6 +17,8 @@ import type { Invitation } from './served-node.ts';
 
 /** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
 const FILE = 'addresses.json';
+/** Longer than a leader needs to connect again and to send a heartbeat. */
+const LISTENING_MS = 1000;
 
 /** A node with its doors. */
 export type Serving = {
@@ -44,7 +47,8 @@ export async function serve(
   // A node that has run before knows its cluster.
   const isNew = storage.identity === null;
   const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access);
-  const voters = storage.identity?.cluster ?? (joinUrl === null ? namesOf(members, id) : []);
+  const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
+  const voters = storage.identity?.cluster ?? (joins ? [] : namesOf(members, id));
   const memory = await open(storage, id, voters, log);
   if (memory === null) return null;
   const remembered = joinUrl === null ? null : invitationIn(options.dataDir);
@@ -77,7 +81,7 @@ export async function serve(
     const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
     log.info(`${who}, term ${term}`);
   });
-  running.notices.subscribe(({ text }) => log.warn(text));
+  running.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
   const stop = async () => {
     await running.close();
     await transport.close();
@@ -95,7 +99,7 @@ export async function serve(
     },
   );
   if (joinUrl !== null && !isMember(running)) {
-    joinCluster(joinUrl, id, access, log.info).then(
+    joinCluster(joinUrl, id, access, log.info, running.status().lastIndex > 0).then(
       () => log.info('this node is a member of the cluster'),
       (error: Error) => log.error(`--join ${joinUrl}: ${error.message}`),
     );
@@ -112,7 +116,34 @@ export async function serve(
   };
 }
 
-export function namesOf(members: Addresses, id: string): readonly string[] {
+/**
+ * Whether a running cluster sends messages to a node that would start a cluster alone. Then the node was its first
+ * member and has lost its directory. Alone, it would acknowledge writes that the others never get.
+ */
+async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
+  const { id, members, clusterName, listen, nats, dataDir } = options;
+  const hasNewAddress = nats === null && listen.endsWith(':0');
+  if (namesOf(members, id).length > 1 || hasNewAddress) return false;
+  let sender: string | null = null;
+  const transport = await openTransport(options, members, {
+    id,
+    cluster: clusterName,
+    onMessages(_lines, from) {
+      sender = from;
+    },
+    onWarning: log.warn,
+  });
+  await pause(LISTENING_MS);
+  await transport.close();
+  if (sender === null) return false;
+  log.warn(
+    `${dataDir} is empty, but ${id} is a member of the cluster of ${sender}, and waits for the data from its leader. ` +
+      'For a new cluster, stop all nodes and delete their directories',
+  );
+  return true;
+}
+
+function namesOf(members: Addresses, id: string): readonly string[] {
   const names = Object.keys(members);
   return names.length === 0 ? [id] : names.toSorted();
 }
@@ -140,7 +171,14 @@ async function openTransport(
   const known = { ...invitationIn(dataDir)?.addresses, ...peers };
   const address = members[options.id];
   const open = (place: string) =>
-    openTcp({ ...options, listen: place, address, tls, secrets, peers: known, onAddresses });
+    openTcp({
+      ...options,
+      listen: place,
+      address,
+      tls: secrets === null ? tls : { secrets },
+      peers: known,
+      onAddresses,
+    });
   try {
     return await open(listen).catch((error: Error) => {
       if (!isAnyPort) throw error;

@@ -19,6 +19,8 @@ export function addTraceRoute(door: Door, closing: AbortSignal): void {
         if (request.method !== 'GET') return reply.send();
         reply.hijack();
         const { raw } = reply;
+        const sink = door.openResponses.stream(raw);
+        if (sink === null) return reply;
         raw.writeHead(200, {
           'content-type': 'application/jsonl',
           'cache-control': 'no-store',
@@ -38,16 +40,17 @@ export function addTraceRoute(door: Door, closing: AbortSignal): void {
           startedAtMs: wallMs(),
           charts: catalogue.map(({ machine }) => machine.id),
         };
-        raw.write(`${JSON.stringify(header)}\n`);
+        sink.write(`${JSON.stringify(header)}\n`);
         let dropped = 0;
         const write = (record: TraceRecord) => {
           if (raw.writableLength > UNREAD_LIMIT_BYTES) {
             dropped += 1;
             return false;
           }
-          if (dropped > 0) raw.write(`${JSON.stringify({ kind: 'dropped', t: record.t, count: dropped })}\n`);
+          if (dropped > 0)
+            sink.write(`${JSON.stringify({ kind: 'dropped', t: record.t, count: dropped })}\n`);
           dropped = 0;
-          raw.write(`${JSON.stringify(record)}\n`);
+          sink.write(`${JSON.stringify(record)}\n`);
           return true;
         };
         const stop = node.trace(new Tracer(write, () => monotonicMs() - startMs));

@@ -8,8 +8,7 @@ import type { Message } from './peer-transport.ts';
 /**
  * One end of a connection between two nodes. Each line is a message, which is a JSON object, or begins with a word:
  *
- *     challenge "…"   the first line of both ends if they have secrets; see handshake.ts
- *     greeting {…}    the next line of both ends; see greeting.ts
+ *     greeting {…}    the first line of both ends; see greeting.ts
  *     refused "…"     the last line, with the reason
  *     addresses {…}   addresses that the other node may not know
  *     alive           at each tick,

@@ -16,11 +16,9 @@ const GREETING = v.object({
   /** Large messages have a connection of their own. */
   lane: v.picklist(['main', 'large']),
   addresses: ADDRESSES,
-  /** Show that the node knows a secret: see handshake.ts. */
-  proofs: v.optional(v.array(v.string())),
 });
 
-/** What each end of a connection says about itself, before any message. */
+/** The first line of each end of a connection. */
 export type Greeting = v.InferOutput<typeof GREETING>;
 export type Lane = Greeting['lane'];
 

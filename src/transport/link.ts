@@ -1,21 +1,19 @@
 import type { NamedTimers } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { Connection, TICK_MS } from './connection.ts';
-import type { Greeting, Lane } from './greeting.ts';
-import { Handshake } from './handshake.ts';
+import type { Lane } from './greeting.ts';
 import { lengthOf, type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
-import { explain, isLasting, openSocket, readHostAndPort, type Tls } from './sockets.ts';
+import { type Credentials, explain, isLasting, openSocket, readHostAndPort } from './sockets.ts';
 
 /** What a link needs of the transport. */
 export type LinkHost = {
   readonly timers: NamedTimers;
-  readonly tls: Tls | null;
-  readonly secrets: readonly string[] | null;
+  readonly tls: Credentials;
   /** The address of the other node; null if it is unknown. */
   addressOf(node: string): string | null;
-  greetingTo(node: string, lane: Lane): Greeting;
+  greet(connection: Connection, to: string, lane: Lane): void;
   /** Takes the answer to the greeting. Returns why the connection cannot be used, or null. */
-  accept(answer: Greeting, from: string): string | null;
+  accept(value: unknown, from: string): string | null;
   onWord(word: string, value: unknown): void;
   /** Messages were dropped. */
   onDropped(count: number): void;
@@ -111,18 +109,17 @@ export class Link {
     this.#state = 'opening';
     this.#ticks = 0;
     this.#reason = null;
-    const socket = openSocket(place, this.#host.tls, () => {
+    const socket = openSocket(place, this.#host.tls, this.#failures, () => {
       this.#state = 'greeting';
-      handshake.open(this.#host.greetingTo(this.#to, this.#lane));
+      this.#host.greet(connection, this.#to, this.#lane);
     });
     const connection: Connection = new Connection(socket, {
       onMessages: () => connection.drop('it sent messages in the wrong direction'),
-      onWord: (word, value) => this.#hear(connection, handshake, word, value),
+      onWord: (word, value) => this.#hear(connection, word, value),
       onClose: (reason) => {
         if (this.#connection === connection) this.#closed(reason);
       },
     });
-    const handshake = new Handshake(connection, this.#host.secrets);
     this.#connection = connection;
   }
 
@@ -161,21 +158,20 @@ export class Link {
 
   /** What a connection that is closed before the greeting can mean. */
   get #noAnswer(): string {
-    const difference =
-      this.#host.tls === null ? 'it uses TLS, and this node does not' : 'it does not use TLS';
+    const { tls } = this.#host;
+    const lack = tls !== null && 'secrets' in tls ? 'it has no --token-file' : 'it does not use TLS';
+    const difference = tls === null ? 'it uses TLS or a --token-file, and this node does not' : lack;
     return `it closes the connection at once: perhaps ${difference}`;
   }
 
-  #hear(connection: Connection, handshake: Handshake, word: string, value: unknown): void {
+  #hear(connection: Connection, word: string, value: unknown): void {
     if (connection !== this.#connection) return;
     if (word === 'refused') {
-      this.#reason = `it refused: ${String(value)}`;
-    } else if (this.#state === 'open') {
+      this.#reason = `it refused: ${typeof value === 'string' ? value : 'it gave no reason'}`;
+    } else if (this.#state !== 'greeting') {
       this.#host.onWord(word, value);
-    } else if (this.#state === 'greeting') {
-      const answer = handshake.hear(word, value);
-      if (answer === null) return;
-      this.#reason = typeof answer === 'string' ? answer : this.#host.accept(answer, this.#to);
+    } else {
+      this.#reason = word === 'greeting' ? this.#host.accept(value, this.#to) : `it answered with ${word}`;
       if (this.#reason === null) this.#opened(connection);
       else connection.drop(this.#reason);
     }
@@ -195,7 +191,10 @@ export class Link {
     if (this.#state === 'closed') return;
     const isUnanswered = this.#state !== 'open' && (reason === null || reason === 'ECONNRESET');
     const why = this.#reason ?? (isUnanswered ? this.#noAnswer : reason);
-    this.#host.onDown(why === null ? null : explain(why), this.#reason !== null || isLasting(why));
+    this.#host.onDown(
+      why === null ? null : explain(why, this.#host.tls),
+      this.#reason !== null || isLasting(why),
+    );
     this.#forget();
     this.#state = 'waiting';
     this.#failures += 1;

@@ -1,10 +1,14 @@
 import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls, createServer as createTlsServer, type TLSSocket } from 'node:tls';
+import { acceptKeys, offerKey, type SharedKeys } from './shared-keys.ts';
 
 /** TCP connections between nodes, with or without TLS. */
 
 /** The texts of PEM files: the certificate of this node, its key, and the CA that signed the certificates of all nodes. */
 export type Tls = { readonly cert: string; readonly key: string; readonly ca: string };
+
+/** How nodes authenticate each other; null if they do not. */
+export type Credentials = Tls | SharedKeys | null;
 
 export type HostAndPort = { readonly host: string; readonly port: number };
 
@@ -27,13 +31,17 @@ export function spellHostAndPort({ host, port }: HostAndPort): string {
 /**
  * Connects to another node, and with TLS checks that the CA has signed its certificate. Host names in certificates are
  * not checked: addresses change, and a greeting follows that names the node.
+ * @param failures how many attempts have failed since the last connection
  */
-export function openSocket(address: HostAndPort, tls: Tls | null, onOpen: () => void): Socket {
+export function openSocket(
+  address: HostAndPort,
+  tls: Credentials,
+  failures: number,
+  onOpen: () => void,
+): Socket {
   if (tls === null) return connect({ ...address }, onOpen);
-  return connectTls(
-    { ...address, ...tls, minVersion: 'TLSv1.3', checkServerIdentity: () => undefined },
-    onOpen,
-  );
+  const proof = 'secrets' in tls ? offerKey(tls, failures) : ({ ...tls, minVersion: 'TLSv1.3' } as const);
+  return connectTls({ ...address, ...proof, checkServerIdentity: () => undefined }, onOpen);
 }
 
 export type Listener = {
@@ -52,7 +60,7 @@ export type Listener = {
  */
 export async function listen(
   address: HostAndPort,
-  tls: Tls | null,
+  tls: Credentials,
   onSocket: (socket: Socket, fault: string | null) => void,
   onFailure: (host: string, reason: string) => void,
 ): Promise<Listener> {
@@ -61,14 +69,18 @@ export async function listen(
   const server =
     tls === null
       ? createServer((socket) => onSocket(socket, null))
-      : createTlsServer(serverOptions(tls), (socket) => onSocket(socket, faultOf(socket)));
+      : createTlsServer(serverOptions(tls), (socket) =>
+          onSocket(socket, 'secrets' in tls ? null : faultOf(socket)),
+        );
   server.maxConnections = MAX_CONNECTIONS;
   server.on('connection', (socket: Socket) => {
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket));
   });
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
-    if (error.code !== 'ECONNRESET') onFailure(hostOf(socket), explain(error.code ?? error.message));
+    if (error.code !== 'ECONNRESET') onFailure(hostOf(socket), explain(error.code ?? error.message, tls));
+    // Node leaves a connection open after its handshake has timed out.
+    socket.destroy();
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) =>
@@ -93,7 +105,8 @@ function faultOf(socket: TLSSocket): string | null {
   return `the certificate of ${hostOf(socket)} ${CERTIFICATE_FAULTS[code] ?? `is not valid (${code})`}`;
 }
 
-function serverOptions(tls: Tls) {
+function serverOptions(tls: Tls | SharedKeys) {
+  if ('secrets' in tls) return { ...acceptKeys(tls), handshakeTimeout: HANDSHAKE_MS };
   return {
     ...tls,
     minVersion: 'TLSv1.3',
@@ -123,6 +136,8 @@ const CERTIFICATE_FAULTS: { readonly [code: string]: string } = {
 };
 
 const NO_TLS = 'it does not use TLS: give all nodes --tls-cert, --tls-key and --tls-ca, or none';
+const NO_COMMON_TOKEN =
+  'the nodes share no admin token: give all of them the same --token-file and the same TLS options';
 
 const FAULTS: { readonly [code: string]: string } = {
   ERR_SSL_WRONG_VERSION_NUMBER: NO_TLS,
@@ -140,7 +155,8 @@ const FAULTS: { readonly [code: string]: string } = {
 };
 
 /** What the code of an error means, and what to do. Returns other texts unchanged. */
-export function explain(code: string): string {
+export function explain(code: string, tls: Credentials = null): string {
+  if (tls !== null && 'secrets' in tls && /^(ERR_SSL_|EPROTO$)/.test(code)) return NO_COMMON_TOKEN;
   const fault = CERTIFICATE_FAULTS[code];
   return fault === undefined ? (FAULTS[code] ?? code) : `its certificate ${fault}`;
 }

@@ -3,8 +3,7 @@ import { monotonicMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { freshLife } from '../host/entropy.ts';
 import { AddressBook } from './address-book.ts';
 import { Connection, TICK_MS } from './connection.ts';
-import { type Greeting, greeting, type Lane, readAddresses } from './greeting.ts';
-import { Handshake } from './handshake.ts';
+import { type Greeting, greeting, type Lane, readAddresses, readGreeting } from './greeting.ts';
 import { Link } from './link.ts';
 import {
   type Addresses,
@@ -14,7 +13,7 @@ import {
   type PeerTransport,
   type TransportOptions,
 } from './peer-transport.ts';
-import { hostOf, listen, readHostAndPort, spellHostAndPort, type Tls } from './sockets.ts';
+import { type Credentials, hostOf, listen, readHostAndPort, spellHostAndPort } from './sockets.ts';
 import { rarely } from './warnings.ts';
 
 /**
@@ -29,9 +28,7 @@ export type TcpOptions = TransportOptions & {
   readonly address?: string | undefined;
   /** The addresses of other nodes. */
   readonly peers: Addresses;
-  readonly tls: Tls | null;
-  /** Another node must know one of these. Absent or null if it needs no secret. */
-  readonly secrets?: readonly string[] | null;
+  readonly tls: Credentials;
   /** Called with the addresses of all other nodes when one changes. A node that keeps them finds the others again. */
   readonly onAddresses?: (addresses: Addresses) => void;
 };
@@ -56,11 +53,12 @@ const WARN_AFTER_MS = 3000;
 const CLOSING_MS = 300;
 /** How long a connection may take to greet, in ticks. */
 const GREETING_TICKS = 12;
+const NO_GREETING = 'it sent no greeting: only nodes of actorum may connect here';
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 /** @throws Error when `listen` cannot be used; the message says only why */
 export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
-  const { id, cluster, tls, secrets = null, onMessages, onInfo = () => {}, onAddresses = () => {} } = options;
+  const { id, cluster, tls, onMessages, onInfo = () => {}, onAddresses = () => {} } = options;
   const warn = rarely(options.onWarning);
   const start = freshLife();
   const timers = new NamedTimers();
@@ -97,10 +95,11 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
     return new Link(name, lane, {
       timers,
       tls,
-      secrets,
       addressOf: (node) => book.of(node),
-      greetingTo,
-      accept: (answer, from) => {
+      greet: (connection, to) => connection.say('greeting', greetingTo(to, lane)),
+      accept: (value, from) => {
+        const answer = readGreeting(value);
+        if (typeof answer === 'string') return answer;
         if (answer.from !== from) return `${answer.from} answers there: correct the address of ${from}`;
         take(reachable(answer, null).addresses);
         return null;
@@ -156,14 +155,12 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
       },
       onWord(word, value) {
         if (sender !== null) return hear(word, value, sender);
-        const read = handshake.hear(word, value);
-        if (read === null) return;
+        const read = word === 'greeting' ? readGreeting(value) : NO_GREETING;
         const found = typeof read === 'string' ? read : reachable(read, host);
         const fault = typeof found === 'string' ? found : objection(found);
         if (typeof found === 'string' || fault !== null) return reject(fault ?? '');
         sender = found.from;
         strangers.delete(connection);
-        handshake.greet(greetingTo(found.from, found.lane));
         admit(connection, found);
       },
       onClose(reason) {
@@ -172,7 +169,6 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
         else if (reason !== null) warn(`closed a connection from ${host}: ${reason}`);
       },
     });
-    const handshake = new Handshake(connection, secrets);
     strangers.set(connection, 0);
     if (certificateFault !== null) reject(certificateFault);
 
@@ -207,6 +203,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
     const peer = peerOf(found.from);
     peer.incoming.set(connection, found);
     peer.heardMs = monotonicMs();
+    connection.say('greeting', greetingTo(found.from, found.lane));
     connection.expectMessages();
     take(found.addresses);
     // The node is there, so there is no reason to wait.

@@ -2,6 +2,7 @@ import { monotonicMs } from '../host/clock.ts';
 
 const PAUSE_MS = 60_000;
 const MAX_TEXTS = 100;
+const MAX_LENGTH = 1000;
 
 /** Passes each sentence on at most once a minute, because attempts to connect are repeated several times a second. */
 export function rarely(warn: (text: string) => void): (text: string) => void {
@@ -11,6 +12,7 @@ export function rarely(warn: (text: string) => void): (text: string) => void {
     if (nowMs - (saidMs.get(text) ?? Number.NEGATIVE_INFINITY) < PAUSE_MS) return;
     if (saidMs.size >= MAX_TEXTS) saidMs.clear();
     saidMs.set(text, nowMs);
-    warn(text);
+    // A part of the text may come from a stranger.
+    warn(text.slice(0, MAX_LENGTH).replace(/\p{Cc}/gu, ' '));
   };
 }

@@ -61,3 +61,20 @@ it('a follower that returns with an old copy of its directory is reported and re
   await cluster.until({ type: 'write', key: 'b', value: 3 });
   expect((await cluster.until({ type: 'read', key: 'a' })).value).toBe(2);
 }, 120_000);
+
+it('members and errors name a node that cannot get a majority for its recovery', async () => {
+  // The leader must stay until the empty node is back.
+  cluster = new DurableCluster(['n1', 'n2'], ['--election-timeout-ms', '4000']);
+  await cluster.startAll();
+  await cluster.until({ type: 'write', key: 'a', value: 1 });
+  const { leader } = await cluster.until({ type: 'members' });
+  const name = leader === 'n1' ? 'n2' : 'n1';
+  await cluster.kill(name);
+  rmSync(cluster.directory(name), { recursive: true });
+  await cluster.start(name);
+  const ask = (request: Body) => cluster.ask(name, request);
+  await expect
+    .poll(async () => (await ask({ type: 'write', key: 'a', value: 2 }))?.text, { timeout: 60_000 })
+    .toContain(`${name} lost log entries`);
+  expect((await ask({ type: 'members', local: true }))?.recovering).toEqual([name]);
+}, 120_000);

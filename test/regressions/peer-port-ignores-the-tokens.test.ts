@@ -28,8 +28,8 @@ it('only a node with an admin token of the cluster can take the place of a membe
     await cluster.stop('n3');
     const { length } = cluster.output('n3');
     cluster.run('n3', ...options);
-    await eventually(() => expect(cluster.output('n3').slice(length)).toMatch(/it refused|is ready/));
-    expect(cluster.output('n3').slice(length)).toContain('share no admin token');
+    await eventually(() => expect(cluster.output('n3').slice(length)).toMatch(/--token-file|is ready/));
+    expect(cluster.output('n3').slice(length)).toMatch(/share no admin token|uses TLS or a --token-file/);
   }
   await cluster.stop('n3');
   cluster.run('n3', ...tokenFile('successor admin', 'boss admin'));

@@ -52,3 +52,52 @@ it('a node closes the connection with the oldest unread answer, and keeps servin
   for (const answer of [await ask(), await ask()])
     expect((await answer.text()).length).toBeGreaterThan(value.length);
 });
+
+// Streams bypassed both limits: three connections with 900 of them took a gigabyte.
+it.each(['/kv/a', '/trace'])(
+  'a node closes a connection with a request behind the stream %s',
+  async (path) => {
+    const door = await openDoor();
+    onTestFinished(() => door.close());
+    const socket = connect(Number(new URL(door.url).port), '127.0.0.1').on('error', () => {});
+    socket.resume().write(`GET ${path} HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n`.repeat(2));
+    await expect.poll(() => socket.closed, PATIENCE).toBe(true);
+  },
+);
+
+it.each([
+  { length: 16e6, left: 2, what: 'closes the oldest stream with an unread event' },
+  { length: 20_000, left: 3, what: 'does not count events that the operating system has accepted' },
+])('a node $what', async ({ length, left }) => {
+  const door = await openDoor({ limits: { unreadBytes: 2.5 * length, keepAliveMs: 600_000 } });
+  onTestFinished(() => door.close());
+  const watch = () => fetch(`${door.url}/kv/a`, { headers: { accept: 'text/event-stream' } });
+  const streams = [await watch(), await watch(), await watch()];
+  door.node.write('a', 'x'.repeat(length));
+  const getsEvent = async ({ body }: Response) => {
+    let bytes = 0;
+    for await (const chunk of body ?? []) {
+      bytes += chunk.length;
+      if (bytes > length) return true;
+    }
+    return false;
+  };
+  const results = await Promise.all(streams.map((stream) => getsEvent(stream).catch(() => false)));
+  expect(results.filter(Boolean)).toHaveLength(left);
+});
+
+it('a node sends at most four backups at once', async () => {
+  const door = await openDoor();
+  onTestFinished(() => door.close());
+  door.node.write('a', 'x'.repeat(16e6));
+  const ask = () => fetch(`${door.url}/backup`);
+  const unread = await Promise.all([ask(), ask(), ask(), ask()]);
+  const status = async () => {
+    const answer = await ask();
+    await answer.body?.cancel();
+    return answer.status;
+  };
+  expect(await status()).toBe(429);
+  for (const { body } of unread) await body?.cancel();
+  await expect.poll(status, PATIENCE).toBe(200);
+});

@@ -1,58 +1,12 @@
-import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { QUEUE_LIMIT_BYTES } from '../../src/transport/peer-transport.ts';
-import type { TcpOptions } from '../../src/transport/tcp.ts';
 import { createAuthority } from '../support/certificates.ts';
 import { delivers, eventually, type TestNode, tcpNode } from './nodes.ts';
+import { closeAll, keep, open, openBehind, serve } from './tcp-nodes.ts';
 
-const nodes: TestNode[] = [];
-const servers: Server[] = [];
-const sockets = new Set<Socket>();
-
-afterEach(async () => {
-  await Promise.all(nodes.splice(0).map((node) => node.close()));
-  for (const socket of sockets) socket.destroy();
-  sockets.clear();
-  for (const server of servers.splice(0)) server.close();
-});
-
-async function open(id: string, options: Partial<TcpOptions> = {}): Promise<TestNode> {
-  const node = await tcpNode(id, options);
-  nodes.push(node);
-  return node;
-}
-
-/** A server on a free port that does what it is told with each connection. */
-async function serve(onSocket: (socket: Socket) => void): Promise<string> {
-  const server = createServer((socket) => {
-    keep(socket);
-    onSocket(socket);
-  });
-  servers.push(server);
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
-
-/**
- * Opens a node that others reach only through a proxy.
- * @param carry connects the two ends of each connection
- */
-async function openBehind(id: string, carry: (socket: Socket, target: Socket) => void): Promise<TestNode> {
-  const reserved = createServer().listen(0, '127.0.0.1');
-  await once(reserved, 'listening');
-  const { port } = reserved.address() as AddressInfo;
-  await once(reserved.close(), 'close');
-  const address = await serve((socket) => carry(socket, keep(connect(port, '127.0.0.1'))));
-  return open(id, { listen: `127.0.0.1:${port}`, address });
-}
-
-function keep(socket: Socket): Socket {
-  sockets.add(socket);
-  return socket.on('error', () => {}).on('close', () => sockets.delete(socket));
-}
+afterEach(closeAll);
 
 function portOf(address: string): number {
   return Number(address.split(':').at(-1));
@@ -195,7 +149,7 @@ describe('mistakes in the configuration', () => {
 
   it('an address that leads to the node itself', async () => {
     const { address } = await open('n9');
-    await nodes.pop()?.close();
+    await closeAll();
     const n1 = await open('n1', { listen: address, peers: { n2: address } });
     await eventually(() =>
       expect(n1.warnings.join()).toContain('the address of n2 leads n1 to itself: correct it'),
@@ -307,8 +261,54 @@ describe('certificates', () => {
     const another = await open('n3', { tls: issue('n3'), peers: { n2: plain.address } });
     await eventually(() => {
       expect(secure.warnings.join()).toContain('it does not use TLS: give all nodes --tls-cert');
-      expect(plain.warnings.join()).toContain('perhaps it uses TLS, and this node does not');
+      expect(plain.warnings.join()).toContain(
+        'perhaps it uses TLS or a --token-file, and this node does not',
+      );
       expect(another.warnings.join()).toContain('perhaps it does not use TLS');
     });
   });
+});
+
+describe('nodes with shared keys', () => {
+  it('connect if they have one secret in common, and a relay cannot read their messages', async () => {
+    let seen = '';
+    const relay = (socket: Socket, target: Socket) => {
+      socket.pipe(target).pipe(socket);
+      socket.on('data', (data) => {
+        seen += data;
+      });
+    };
+    const first = await openBehind('n1', relay, { tls: { secrets: ['next', 'common'] } });
+    const second = await open('n2', { tls: { secrets: ['old', 'common'] }, peers: { n1: first.address } });
+    await delivers(second, first, 'n1');
+    await delivers(first, second, 'n2');
+    expect(seen).not.toBe('');
+    expect(seen).not.toMatch(/common|greeting|probe/);
+  });
+
+  it.each([
+    ['another secret', () => ({ secrets: ['other'] })],
+    ['no secret', () => ({ secrets: [] })],
+    ['a certificate', () => createAuthority()('n2')],
+  ])('refuse a node with %s, in both directions', async (_, credentials) => {
+    const first = await open('n1', { tls: { secrets: ['own'] } });
+    const second = await open('n2', { tls: credentials(), peers: { n1: first.address } });
+    first.learn({ n2: second.address });
+    first.send('n2', '{}');
+    await eventually(() => {
+      expect(first.warnings.join()).toContain('share no admin token');
+      expect(second.warnings.join()).toContain('refused a connection');
+    });
+    expect([...first.peers(), ...second.peers()].filter(({ isConnected }) => isConnected)).toEqual([]);
+  });
+});
+
+// The first of these lines ended every node that read it: String() throws for this object.
+it.each([
+  ['{"toString":1}', 'it refused: it gave no reason'],
+  ['"one\\ntwo"', 'it refused: one two'],
+])('a stranger at the address of a node refuses with %s', async (reason, warning) => {
+  const address = await serve((socket) => socket.resume().end(`refused ${reason}\n`));
+  const node = await open('n1', { peers: { n2: address } });
+  await eventually(() => expect(node.warnings.join()).toContain(warning));
 });

@@ -1,0 +1,57 @@
+import { execFile } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterEach, expect, it } from 'vitest';
+import { BUNDLE } from '../process/node-process.ts';
+import { ServedCluster } from '../serve/served-cluster.ts';
+
+/**
+ * A cluster grew from one node by `--join`. The first node lost its directory, restarted, and acknowledged writes as a
+ * cluster of its own. And a removed node became a voter again when it restarted.
+ *
+ * Cause: both nodes obeyed their old command lines, and did not check what the cluster knew of them.
+ */
+
+const PATIENCE = { timeout: 60_000, interval: 200 };
+let cluster: ServedCluster;
+afterEach(() => cluster.end());
+
+async function admin(via: string, ...args: readonly string[]): Promise<string> {
+  const command = [BUNDLE, 'admin', ...args, '--via', cluster.url(via)];
+  return (await promisify(execFile)(process.execPath, command)).stdout;
+}
+
+async function grow(...ids: readonly string[]): Promise<void> {
+  cluster = await ServedCluster.start(['n1']);
+  for (const id of ids) {
+    await cluster.join(id, 'n1');
+    await expect.poll(() => cluster.output(id), PATIENCE).toContain('is a member of the cluster');
+  }
+}
+
+function restartEmpty(id: string): void {
+  rmSync(join(cluster.directory, id), { recursive: true });
+  cluster.run(id);
+}
+
+it('the first node returns to its cluster without its directory', async () => {
+  await grow('n2', 'n3');
+  await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
+  await cluster.stop('n1');
+  await expect.poll(() => admin('n2', 'members'), PATIENCE).toMatch(/^n1 .*unreachable$/m);
+  restartEmpty('n1');
+  await cluster.ready('n1');
+  expect(await (await fetch(`${cluster.url('n1')}/kv/a`)).json()).toBe(7);
+  await expect.poll(() => admin('n2', 'members'), PATIENCE).not.toMatch(/unreachable|does not count/);
+});
+
+it('a removed node stays removed when it restarts', async () => {
+  await grow('n2');
+  await admin('n1', 'remove', 'n2');
+  await expect.poll(() => admin('n2', 'members', '--local'), PATIENCE).not.toMatch(/^n2/m);
+  await cluster.stop('n2');
+  cluster.run('n2', '--join', cluster.url('n1'));
+  await expect.poll(() => cluster.output('n2'), PATIENCE).toContain('n2 was removed');
+  expect(await admin('n1', 'members')).not.toMatch(/^n2/m);
+});
