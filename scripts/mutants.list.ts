@@ -635,7 +635,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'members: an old copy of a disk is not noticed',
     file: 'machines/raft/recovery.ts',
-    search: 'return match > lastIndex(log);',
+    search: 'if (match > lastIndex(log)) return true;',
     replace: 'return false;',
     test: 'test/regressions/restarted-without-its-log.test.ts',
     title: 'detects that its disk is an old copy',

@@ -1,6 +1,6 @@
 import { decide, NOTHING_DECIDED, type Progress, type RaftContext } from './context.ts';
 import type { AppendRequest, AppendResponse, Entry, RaftEffect } from './events.ts';
-import { append, lastIndex } from './log.ts';
+import { append, lastIndex, termAt } from './log.ts';
 import { isVoter } from './membership.ts';
 import { copyOf, freshProgress } from './progress.ts';
 
@@ -34,9 +34,13 @@ export function foundCluster({ snapshots }: RaftContext): RaftContext['snapshots
   return snapshots.recovering === 0 ? snapshots : { ...snapshots, recovering: 0 };
 }
 
-/** Whether the leader's message shows that this node has lost entries: the leader knows that it had more. */
-export function hasLostEntries({ log }: RaftContext, { match = 0 }: AppendRequest): boolean {
-  return match > lastIndex(log);
+/** Whether the leader's message shows that this node has lost entries: it had acknowledged more, or other ones. */
+export function hasLostEntries(
+  { log, commitIndex }: RaftContext,
+  { match = 0, prevIndex, prevTerm }: AppendRequest,
+): boolean {
+  if (match > lastIndex(log)) return true;
+  return commitIndex < prevIndex && prevIndex <= match && termAt(log, prevIndex) !== prevTerm;
 }
 
 /** The node knows now that it has lost entries. */

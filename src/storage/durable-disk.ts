@@ -35,6 +35,8 @@ export class DurableDisk<V> implements Disk {
   /** The batch that collects writes. */
   #draft: Draft<V> | null = null;
   #isSyncRequested = false;
+  /** The draft has writes that a `sync` will follow. None follows the identity of the cluster. */
+  #expectsSync = false;
   #committing: Draft<V> | null = null;
   #failure: DiskFailure | null = null;
   #pumping = false;
@@ -66,6 +68,7 @@ export class DurableDisk<V> implements Disk {
 
   write(write: DiskWrite): void {
     if (this.#failure !== null) return;
+    this.#expectsSync ||= write.type !== 'persist' || write.hardState !== null || write.log !== null;
     this.#failing(() => this.#contents.take(this.#gather(), write));
     this.#callbacks.call();
   }
@@ -139,7 +142,8 @@ export class DurableDisk<V> implements Disk {
 
   #hasWork(): boolean {
     // Writes without a `sync` wait for one, because more writes may belong to them.
-    if (this.#draft !== null) return this.#isSyncRequested;
+    if (this.#draft !== null)
+      return this.#isSyncRequested || (!this.#expectsSync && this.#contents.job !== null);
     return this.#contents.job !== null || (this.#isSlow && !this.#garbage.isEmpty);
   }
 
@@ -147,6 +151,7 @@ export class DurableDisk<V> implements Disk {
     const draft = this.#gather();
     this.#draft = null;
     this.#isSyncRequested = false;
+    this.#expectsSync = false;
     this.#committing = draft;
     this.#failing(() => this.#contents.slice(draft));
     if (this.#failure !== null) return;
