@@ -46,8 +46,10 @@ export async function joinCluster(
   const transport = httpTransport({ url, ...access });
   while (wasAdded) {
     const members = await fetchMembers(transport);
-    if (typeof members === 'string') await transport.sleep(500);
-    else if (everyone(members).includes(id)) break;
+    if (typeof members === 'string') {
+      tell(`--join ${url}: ${members}; trying again`);
+      await transport.sleep(5000);
+    } else if (everyone(members).includes(id)) break;
     else
       throw new Error(
         `${id} was removed; stop it, or add it again: npx actorum admin add ${id} --via ${url}`,

@@ -14,6 +14,7 @@ export class OpenResponses {
   readonly #unread = new Map<ServerResponse, number>();
   /** Connections with an endless answer. A request behind it would stay open for ever. */
   readonly #streaming = new WeakSet<Socket>();
+  #latest = { text: '', bytes: Buffer.alloc(0) };
   #freeBytes: number;
 
   /** @param unreadBytes the memory for the unread answers of all connections */
@@ -64,7 +65,7 @@ export class OpenResponses {
         return response.writableEnded;
       },
       write: (text) => {
-        if (response.write(text)) return true;
+        if (response.write(this.#bytesOf(text))) return true;
         // Node delays writes until the next tick. Bytes that the operating system accepts now need no room.
         socket.uncork();
         if (response.writableLength > 0) this.reserve(response, response.writableLength);
@@ -74,6 +75,12 @@ export class OpenResponses {
       end: () => response.end(),
       destroy: () => socket.destroy(),
     };
+  }
+
+  /** Node reserves three bytes for each character of an unsent string. Streams with the same event share one buffer. */
+  #bytesOf(text: string): Buffer {
+    if (text !== this.#latest.text) this.#latest = { text, bytes: Buffer.from(text) };
+    return this.#latest.bytes;
   }
 
   #release(response: ServerResponse): void {

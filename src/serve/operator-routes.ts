@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../machines/maelstrom/replies.ts';
@@ -15,9 +16,8 @@ import type { ServedNode } from './served-node.ts';
 /** What operators and their programs ask: health, readiness, members and the leader. */
 
 const REQUEST_BYTES = 1024;
-/** Each backup holds a snapshot in memory until its client has read it, or has read nothing for this time. */
+/** Each backup holds a snapshot in memory until its client has read it. */
 const MAX_BACKUPS = 4;
-const BACKUP_SILENCE_MS = 60_000;
 const READY_MS = 1000;
 
 /** @param closing aborted when the node begins to shut down */
@@ -77,17 +77,23 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
     { POST: 'admin' },
   );
 
-  let backups = 0;
+  /** The connections of the open backups. The one whose client has read nothing for the longest time comes first. */
+  const backups = new Set<{ readonly socket: Socket }>();
   addResource(door, '/backup', {
-    GET: async (request, reply) => {
-      if (backups >= MAX_BACKUPS) throw unavailable(`${MAX_BACKUPS} backups are being read already`, 429);
-      backups += 1;
-      reply.raw.once('close', () => {
-        backups -= 1;
+    GET: async ({ socket }, reply) => {
+      const backup = { socket };
+      backups.add(backup);
+      reply.raw.on('drain', () => {
+        if (backups.delete(backup)) backups.add(backup);
       });
-      request.socket.setTimeout(BACKUP_SILENCE_MS);
+      reply.raw.once('close', () => backups.delete(backup));
+      for (const idle of [...backups].slice(0, -MAX_BACKUPS)) {
+        backups.delete(idle);
+        idle.socket.destroy();
+      }
       // So the backup has everything that was acknowledged before the request.
       await catchUp(node, await latestIndex(node));
+      if (socket.destroyed) return reply.hijack();
       if (node.actors.types.length > 0) reply.header(OMITS_HEADER, 'actors');
       return reply.type('application/jsonl').send(Readable.from(backupOf(node)));
     },

@@ -77,6 +77,12 @@ export async function serve(
     settings,
   });
   node = running;
+  if (joinUrl === null && voters.length === 0 && running.status().lastIndex === 0) {
+    log.warn(
+      `${id} belongs to an existing cluster, and waits for the data from its leader. ` +
+        'For a new cluster, stop all nodes and delete their directories',
+    );
+  }
   running.leaderChanges.subscribe(({ leader, term }) => {
     const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
     log.info(`${who}, term ${term}`);
@@ -121,26 +127,21 @@ export async function serve(
  * member and has lost its directory. Alone, it would acknowledge writes that the others never get.
  */
 async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
-  const { id, members, clusterName, listen, nats, dataDir } = options;
+  const { id, members, clusterName, listen, nats } = options;
   const hasNewAddress = nats === null && listen.endsWith(':0');
   if (namesOf(members, id).length > 1 || hasNewAddress) return false;
-  let sender: string | null = null;
+  let isCalled = false;
   const transport = await openTransport(options, members, {
     id,
     cluster: clusterName,
-    onMessages(_lines, from) {
-      sender = from;
+    onMessages() {
+      isCalled = true;
     },
     onWarning: log.warn,
   });
   await pause(LISTENING_MS);
   await transport.close();
-  if (sender === null) return false;
-  log.warn(
-    `${dataDir} is empty, but ${id} is a member of the cluster of ${sender}, and waits for the data from its leader. ` +
-      'For a new cluster, stop all nodes and delete their directories',
-  );
-  return true;
+  return isCalled;
 }
 
 function namesOf(members: Addresses, id: string): readonly string[] {

@@ -18,7 +18,9 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
   readonly #availability = new NodeAvailability({ schedule: this.schedule, hosts: this.cluster.hosts });
 
   protected override onEnd({ call, startedMs, outcome, isLost }: EndedCall): void {
-    if (isLost) return;
+    const { syncMs, clientDelayMs } = this.options;
+    // A request may wait for a running sync, and then for its own.
+    if (isLost || 2 * (syncMs + clientDelayMs) > CLIENT_TIMEOUT_MS / 2) return;
     this.#availability.ended({
       f: call.operation.f,
       node: call.node,

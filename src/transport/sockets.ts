@@ -137,13 +137,14 @@ const CERTIFICATE_FAULTS: { readonly [code: string]: string } = {
 
 const NO_TLS = 'it does not use TLS: give all nodes --tls-cert, --tls-key and --tls-ca, or none';
 const NO_COMMON_TOKEN =
-  'the nodes share no admin token: give all of them the same --token-file and the same TLS options';
+  'it is not a node, or the nodes share no admin token: give all of them the same --token-file and the same TLS options';
 
 const FAULTS: { readonly [code: string]: string } = {
   ERR_SSL_WRONG_VERSION_NUMBER: NO_TLS,
   ERR_SSL_PACKET_LENGTH_TOO_LONG: NO_TLS,
   ERR_SSL_HTTP_REQUEST: NO_TLS,
   EPROTO: NO_TLS,
+  ERR_TLS_HANDSHAKE_TIMEOUT: 'it did not finish the TLS handshake',
   ECONNREFUSED: 'no process listens there',
   ENOTFOUND: 'the name of the host is unknown',
   EAI_AGAIN: 'the name of the host could not be looked up',

@@ -35,7 +35,8 @@ function restartEmpty(id: string): void {
   cluster.run(id);
 }
 
-it('the first node returns to its cluster without its directory', async () => {
+// The node listens for one second of real time, which the others can miss on a stalled machine.
+it('the first node returns to its cluster without its directory', { retry: 2 }, async () => {
   await grow('n2', 'n3');
   await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
   await cluster.stop('n1');

@@ -86,18 +86,13 @@ it.each([
   expect(results.filter(Boolean)).toHaveLength(left);
 });
 
-it('a node sends at most four backups at once', async () => {
+it('a node sends at most four backups at once, and unread ones do not block a new one', async () => {
   const door = await openDoor();
   onTestFinished(() => door.close());
   door.node.write('a', 'x'.repeat(16e6));
   const ask = () => fetch(`${door.url}/backup`);
-  const unread = await Promise.all([ask(), ask(), ask(), ask()]);
-  const status = async () => {
-    const answer = await ask();
-    await answer.body?.cancel();
-    return answer.status;
-  };
-  expect(await status()).toBe(429);
-  for (const { body } of unread) await body?.cancel();
-  await expect.poll(status, PATIENCE).toBe(200);
+  const unread = [await ask(), await ask(), await ask(), await ask()];
+  expect(await (await ask()).text()).toMatch(/"keys":1}\n$/);
+  const ends = await Promise.allSettled(unread.map((answer) => answer.arrayBuffer()));
+  expect(ends.filter(({ status }) => status === 'rejected')).toHaveLength(1);
 });
