@@ -1,4 +1,4 @@
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { existsSync, linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -78,6 +78,11 @@ export function readClientTokens(file: string): readonly ClientToken[] {
 /** Compares in constant time, so that the duration tells nothing about the token. */
 export function isToken(text: unknown, token: string): boolean {
   return typeof text === 'string' && timingSafeEqual(digest(text), digest(token));
+}
+
+/** 32 bytes for one purpose. They reveal neither the token nor the bytes for another purpose. */
+export function deriveKey(token: string, purpose: string): Buffer {
+  return createHmac('sha256', token).update(`actorum ${purpose}`).digest();
 }
 
 function pathOf(file: string | undefined): string {

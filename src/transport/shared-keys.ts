@@ -1,5 +1,5 @@
-import { createHmac } from 'node:crypto';
 import type { ConnectionOptions, TlsOptions } from 'node:tls';
+import { deriveKey } from '../host/token.ts';
 
 /** TLS between nodes that have common secrets and no certificates: pre-shared keys (RFC 5489, RFC 7905). */
 
@@ -30,6 +30,5 @@ export function acceptKeys({ secrets }: SharedKeys): TlsOptions {
 
 /** The identity is sent in the clear. It does not reveal the key. */
 function keyOf(secret: string) {
-  const derive = (purpose: string) => createHmac('sha256', secret).update(`actorum ${purpose}`).digest();
-  return { identity: derive('identity').toString('hex'), psk: derive('key') };
+  return { identity: deriveKey(secret, 'identity').toString('hex'), psk: deriveKey(secret, 'key') };
 }

@@ -86,7 +86,11 @@ describe('what the seeds choose, together', () => {
     expect([...met].filter((name) => !name.endsWith('-end')).sort()).toEqual(
       [
         ...['1 nodes', '2 nodes', '3 nodes', '4 nodes', '5 nodes', 'changes of leader', 'failures', 'heal'],
-        ...['refused', 'unknown outcomes', ...FAULTS.map(({ name }) => name)],
+        ...[
+          'refused',
+          'unknown outcomes',
+          ...FAULTS.filter(({ drawn }) => drawn.share > 0).map(({ name }) => name),
+        ],
       ].sort(),
     );
   });

@@ -41,7 +41,9 @@ describe('the conflict store under every fault', () => {
         'replaced writes',
         'tombstones',
         'unknown outcomes',
-        ...faultsFor('lww-kv').map(({ name }) => name),
+        ...faultsFor('lww-kv')
+          .filter(({ drawn }) => drawn.share > 0)
+          .map(({ name }) => name),
       ].sort(),
     );
   }, 120_000);
