@@ -3,6 +3,7 @@
  * @module
  */
 
+import { durableActorMachine } from './durable/durable-actor.machine.ts';
 import { gossipMachine } from './gossip/gossip.machine.ts';
 import { tombstoneMachine } from './gossip/tombstone.machine.ts';
 import { maelstromIoMachine } from './maelstrom/maelstrom-io.machine.ts';
@@ -199,6 +200,15 @@ export const catalogue = [
     ],
   },
   {
+    name: 'durable-actor',
+    machine: durableActorMachine,
+    title: 'Durable actor',
+    purpose: "One actor of a user's machine: which causes run its code, and what a failed step leads to.",
+    sources: [
+      'Budhiraja et al. 1993, The Primary-Backup Approach: one server executes, the others copy its results',
+    ],
+  },
+  {
     name: 'unique-ids',
     machine: uniqueIdsMachine,
     title: 'Unique ids',
@@ -261,6 +271,8 @@ export * as lamport from './clocks/lamport.ts';
 export * as trueTime from './clocks/true-time.ts';
 export * as versionVector from './clocks/version-vector.ts';
 export * as wall from './clocks/wall.ts';
+export type * from './durable/changes.ts';
+export type * from './durable/durable-actor.machine.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
@@ -295,6 +307,7 @@ export * from './store/operations.ts';
 export {
   broadcastMachine,
   counterMachine,
+  durableActorMachine,
   gossipMachine,
   gSetMachine,
   kafkaLogMachine,

@@ -41,55 +41,20 @@ export type Operation = ReadOperation | WriteOperation | CasOperation | DeleteOp
 /** An event, as JSON. */
 export type JsonEvent = { readonly type: string; readonly [name: string]: Json };
 
-/** An event for an actor of one of the user's machines. The first event creates the actor. */
-export type SendOperation = Change & {
-  readonly type: 'send';
-  /** The type of the actor, which is the name of its machine. */
-  readonly actor: string;
-  readonly id: string;
-  readonly event: JsonEvent;
-  /** The wall clock of the node that took the event, in milliseconds since 1970. Delays begin here. */
-  readonly nowMs: number;
-};
+/** A durable actor: its type, which is the name of its machine, and its id. */
+type OfActor = { readonly actor: string; readonly id: string };
 
-/** Something that the leader did for an actor has ended: it has waited for a timer, or run a promise. */
-export type SettleOperation = {
-  readonly type: 'settle';
-  readonly actor: string;
-  readonly id: string;
-  readonly nowMs: number;
-  readonly what:
-    | { readonly timer: string; readonly dueMs: number }
-    | { readonly promise: string; readonly since: number; readonly output: Json }
-    | { readonly promise: string; readonly since: number; readonly error: Json };
-};
-
-/** Says which machines a node has: the digest of each version of each. Nodes send it when they start. */
-export type DeclareOperation = {
-  readonly type: 'declare';
-  readonly node: string;
-  /** The voters, as far as the node knows them. A node that joins later learns the first members only from here. */
-  readonly voters?: readonly string[];
-  readonly machines: { readonly [type: string]: { readonly [version: string]: string } };
-};
-
-/** The leader's digests of what the user's machines did at these indexes. Every node compares them with its own. */
-export type AuditOperation = {
-  readonly type: 'audit';
-  readonly digests: readonly (readonly [index: number, digest: number])[];
-};
-
-/** An event has led to another result on this node than on the leader. */
-export type DisputeOperation = {
-  readonly type: 'dispute';
-  readonly node: string;
-  readonly index: number;
-  readonly event: string;
-  /** The actors concerned, as `type/id`. */
-  readonly names: readonly string[];
-  /** The node's result as JSON; null if it is too long. */
-  readonly changes: string | null;
-};
+/**
+ * A request that changes a durable actor. It enters no log: the owner of the actor carries it out, and commits the result.
+ * Events and inputs are encoded by `src/durable/values.ts`; JSON is such a text.
+ */
+export type ActorOperation = Change &
+  OfActor &
+  (
+    | { readonly type: 'send'; readonly event: string }
+    | { readonly type: 'create'; readonly input?: string }
+    | { readonly type: 'retry' | 'remove' }
+  );
 
 /** Reads which events the actors got between two indexes. Only clusters under test keep them. */
 export type TrailOperation = {
@@ -99,18 +64,16 @@ export type TrailOperation = {
   readonly nowMs: number;
 };
 
-/** Every node takes a checkpoint, and truncates its log through this entry. */
-export type CompactOperation = { readonly type: 'compact' };
-
 /** Reads the state of an actor. */
-export type LookOperation = { readonly type: 'look'; readonly actor: string; readonly id: string };
+export type LookOperation = OfActor & { readonly type: 'look' };
 
 /** An actor of one of the user's machines, as clients see it. */
 export type ActorView = {
   readonly value: Json;
   readonly context: Json;
   readonly status: 'active' | 'done' | 'error' | 'stopped';
-  readonly output?: Json;
+  /** The output of a machine that is done, or the reason for the status `error`; otherwise null. */
+  readonly output: Json;
 };
 
 /** Forgets the names (`once`) that no request after this index has. The leader asks for it when they are old. */
@@ -121,16 +84,7 @@ export type CallOperation = { readonly type: 'call'; readonly body: JsonEvent };
 export type CallOutcome = Extract<Outcome, { type: 'call_ok' | 'error' }>;
 
 /** The operations that go through the log. */
-export type LoggedOperation =
-  | Exclude<Operation, ReadOperation>
-  | CallOperation
-  | SendOperation
-  | SettleOperation
-  | DeclareOperation
-  | CompactOperation
-  | AuditOperation
-  | DisputeOperation
-  | ForgetOperation;
+export type LoggedOperation = Exclude<Operation, ReadOperation> | CallOperation | ForgetOperation;
 
 /** A read from any replica that has applied everything that the client has seen. */
 export type RywReadOperation = {
@@ -182,12 +136,15 @@ export type UnloggedOperation = ReadOperation | LookOperation | TrailOperation |
 export type ClientOperation =
   | LoggedOperation
   | UnloggedOperation
+  | ActorOperation
   | RywReadOperation
   | AdminOperation
   | StoreOperation;
 
 /** Whether the leader of a Raft cluster carries out this operation. */
-export function isLeaders(op: ClientOperation): op is LoggedOperation | UnloggedOperation | AdminOperation {
+export function isLeaders(
+  op: ClientOperation,
+): op is LoggedOperation | UnloggedOperation | ActorOperation | AdminOperation {
   return LEADERS.has(op.type);
 }
 
@@ -196,17 +153,14 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'cas',
   'delete',
   'call',
-  'send',
-  'settle',
-  'declare',
-  'compact',
-  'audit',
-  'dispute',
   'forget',
 ]);
 
+const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>(['send', 'create', 'retry', 'remove']);
+
 const LEADERS: ReadonlySet<string> = new Set([
   ...LOGGED,
+  ...FOR_OWNER,
   ...(['read', 'look', 'trail', 'members', 'change_members', 'transfer_leadership'] satisfies (
     | UnloggedOperation
     | AdminOperation
@@ -216,6 +170,11 @@ const LEADERS: ReadonlySet<string> = new Set([
 /** Whether this operation goes through the log. */
 export function isLogged(op: ClientOperation): op is LoggedOperation {
   return LOGGED.has(op.type);
+}
+
+/** Whether the owner of a durable actor carries out this operation. */
+export function isForOwner(op: ClientOperation): op is ActorOperation {
+  return FOR_OWNER.has(op.type);
 }
 
 /** Whether this operation may be sent to a leader only once. */
@@ -268,17 +227,15 @@ export type Outcome =
   | { readonly type: 'call_ok'; readonly body: JsonEvent }
   | {
       readonly type: 'send_ok';
-      /** The actor after the event and everything that followed from it at once. */
-      readonly actor: ActorView;
-      readonly emitted: readonly JsonEvent[];
+      /** The actor after the step, as the JSON of an `ActorView`. */
+      readonly view: string;
+      /** The emitted events, as a JSON list. */
+      readonly emitted: string;
     }
-  | { readonly type: 'settle_ok' }
-  | { readonly type: 'declare_ok' }
-  | { readonly type: 'audit_ok' }
   | {
       readonly type: 'look_ok';
-      /** Null for an actor that never had an event. */
-      readonly actor: ActorView | null;
+      /** The JSON of an `ActorView`; null for an actor that does not exist. */
+      readonly view: string | null;
       /** The types of events that it takes now. */
       readonly takes: readonly string[];
       /** The index of its latest event; left out for an actor that does not exist. */

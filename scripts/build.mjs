@@ -79,6 +79,7 @@ const BUNDLES = {
   'check/command.ts': 'check-command',
   'harness/command.ts': 'harness',
   'play/command.ts': 'play',
+  'scenario/index.ts': 'actors-under-test',
   'sim/command.ts': 'sim',
   'inspect/index.ts': 'inspect',
   'lab/index.ts': 'lab',
@@ -116,6 +117,7 @@ await build({
   splitting: true,
   chunkNames: 'commands-[hash]',
   entryPoints: {
+    'actors-under-test': 'src/scenario/index.ts',
     'check-command': 'src/check/command.ts',
     'check-worker': 'src/check/worker.ts',
     harness: 'src/harness/command.ts',
@@ -141,7 +143,7 @@ await build({
   outdir: 'dist',
   // The libraries for HTTP and WebSockets are CommonJS.
   banner: {
-    js: "import { createRequire } from 'node:module';\nconst require = createRequire(import.meta.url);",
+    js: "import { createRequire as __createRequire } from 'node:module';\nconst require = __createRequire(import.meta.url);",
   },
 });
 // A node inside other programs runs their machines, so it uses their xstate.
@@ -152,7 +154,7 @@ await build({
   alias,
   outdir: 'dist',
   banner: {
-    js: "import { createRequire } from 'node:module';\nconst require = createRequire(import.meta.url);",
+    js: "import { createRequire as __createRequire } from 'node:module';\nconst require = __createRequire(import.meta.url);",
   },
 });
 await buildPages(build);

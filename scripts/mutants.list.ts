@@ -15,6 +15,11 @@ export type Mutant = {
   readonly title: string;
 };
 
+const DEPLOYS = {
+  test: 'test/sim/actor-run.test.ts',
+  title: 'survives deploys, rollbacks and changes of leader',
+};
+
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'vote not persisted',
@@ -1052,49 +1057,76 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a restart loses the timers of actors in the checkpoint',
     file: 'src/actors/registers.ts',
-    search: 'restore(repeats);\n    this.onRestore?.();',
+    search: 'restore(repeats);\n    this.actors?.onRestore();',
     replace: 'restore(repeats);',
     test: 'test/sim/actor-run.test.ts',
     title: 'orders survive a minute of kills and partitions, and subscribers see every state',
   },
   {
-    name: 'a joining node does not learn when its actors began',
-    file: 'src/actors/machine-runner.ts',
-    search: 'submit({ ...op, voters: registers.membership.voters });',
-    replace: 'submit(op);',
-    test: 'test/regressions/joining-node-has-no-actors.test.ts',
-    title: 'a node that joins and gets the whole log has the same actors',
-  },
-  {
     name: 'a new leader runs the finished promises of actors again',
-    file: 'src/actors/machine-runner.ts',
-    search: 'duties.changeLeader(term === ledTerm)',
-    replace: 'duties.changeLeader(term > 0 && ledTerm !== null)',
-    test: 'test/regressions/restart-runs-finished-promises-again.test.ts',
-    title: 'a leader that applies old entries runs only the promises that have not ended',
+    file: 'src/durable/raft-actors.ts',
+    search: 'this.#ledTerm === this.#replica.registers.appliedTerm)',
+    replace: 'this.#ledTerm !== null)',
+    ...DEPLOYS,
   },
   {
-    name: 'a timer of an actor fires twice after a failover',
-    file: 'src/actors/machine-type.ts',
-    search: 'if (found?.dueMs !== dueMs) return null;',
-    replace: 'if (found === undefined) return null;',
-    test: 'test/sim/actors.test.ts',
-    title: 'actors come to the states of lone XState actors, whatever fails',
+    name: 'an event for an actor is answered before its commit',
+    file: 'src/durable/owner.ts',
+    search: 'this.#pending += pending.length;',
+    replace:
+      'this.#pending += pending.length; for (const { job, change } of pending) if (job.request?.first === null && change.row) job.request.reply(outcomeOf(change), 1e9);',
+    ...DEPLOYS,
+  },
+  {
+    name: 'an event for an actor is refused before the commit of what the refusal saw',
+    file: 'src/durable/owner.ts',
+    search: 'this.#pending += pending.length;',
+    replace:
+      'this.#pending += pending.length; for (const { job, result } of pending) if (result.refusal) job.request?.reply(result.refusal, 0);',
+    ...DEPLOYS,
+  },
+  {
+    name: "a deposed owner's batch is committed in its next term",
+    file: 'src/durable/raft-actors.ts',
+    search: 'this.#ownership = { term, owner, unappended: [], callbacks: [], next: 0 };',
+    replace:
+      'const unappended = ((this as any).old?.unappended ?? []).map((entry: Entry) => ({ ...entry, term })); this.#ownership = (this as any).old = { term, owner, unappended, callbacks: unappended.map(() => () => {}), next: 0 };',
+    ...DEPLOYS,
+  },
+  {
+    name: 'an invocation starts before its commit',
+    file: 'src/durable/owner.ts',
+    search: 'actor.writes += 1;',
+    replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, []);',
+    ...DEPLOYS,
+  },
+  {
+    name: 'an event of the outbox is delivered again by the next owner',
+    file: 'src/durable/raft-actors.ts',
+    search: 'for (const id of taken) this.#outbox.delete(id);',
+    replace: '',
+    ...DEPLOYS,
+  },
+  {
+    name: 'a step runs on the committed state, and misses the uncommitted ones',
+    file: 'src/durable/owner.ts',
+    search: 'if (actor.row === undefined) Object.assign(actor, { row, index });',
+    replace: 'Object.assign(actor, { row, index });',
+    ...DEPLOYS,
   },
   {
     name: 'the result of a promise is applied after its state was left',
-    file: 'src/actors/machine-type.ts',
-    search: 'if (found?.since !== since) return null;',
-    replace: 'if (found === undefined) return null;',
-    test: 'test/sim/actors.test.ts',
-    title: 'actors come to the states of lone XState actors, whatever fails',
+    file: 'src/durable/step.ts',
+    search: 'if (source === undefined || !isRunning(source)) return null;',
+    replace: '',
+    test: 'test/durable/owner.test.ts',
+    title: 'ignores what a callback sends while its end waits for the commit',
   },
   {
     name: 'an event for an actor is applied again when it is repeated',
-    file: 'src/actors/registers.ts',
-    search: "if (!('once' in op) || op.once === undefined)",
-    replace: "if (op.type !== 'write' || op.once === undefined)",
-    test: 'test/sim/actors.test.ts',
-    title: 'actors come to the states of lone XState actors, whatever fails',
+    file: 'src/durable/owner.ts',
+    search: 'if (request !== undefined) request.first = first;',
+    replace: '',
+    ...DEPLOYS,
   },
 ];

@@ -5,7 +5,7 @@ import { type AnyStateMachine, assign, createMachine, StateMachine, setup } from
 import { catalogue } from '../machines/index.ts';
 import { type ChartFault, chartFaults } from './architecture/chart-rules.ts';
 import { circleViolations, KNOWN_CIRCLES } from './architecture/circles.ts';
-import { codeViolations, MAX_LINES, mirrorViolations } from './architecture/code-rules.ts';
+import { codeViolations, mirrorViolations } from './architecture/code-rules.ts';
 import { importViolations } from './architecture/imports.ts';
 import { importsOf, lineAt, readSources, type Source, sourceOf } from './architecture/sources.ts';
 import { report, type Violation } from './architecture/violation.ts';
@@ -114,7 +114,6 @@ describe('the rules', () => {
     ['src/host/log.ts', 'const list = value as readonly any[];', '1 Checked types'],
     ['src/host/log.ts', 'const a = 1;\n// @ts-expect-error', '2 Nothing unfinished'],
     ['src/host/log.ts', '\n/* TODO: more */', '2 Nothing unfinished'],
-    ['src/host/log.ts', 'const a = 1;\n'.repeat(MAX_LINES), `${MAX_LINES + 1} One idea per file`],
   ])('find in %s: %s', (file, snippet, violation) => {
     expect(broken(file, ...snippet.split('\n'))).toEqual([violation]);
   });

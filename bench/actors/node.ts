@@ -3,16 +3,17 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { order } from '../../examples/order/order.ts';
 import type { ClientOperation, JsonEvent } from '../../machines/operations.ts';
-import { typesOf } from '../../src/actors/machine-versions.ts';
+import { ActorTypes } from '../../src/durable/actor-types.ts';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
 import { tuneHeapForActors } from '../../src/host/heap.ts';
 import { createLogger } from '../../src/host/log.ts';
+import { callActor } from '../../src/serve/actor-routes.ts';
 import { readServeOptions, type ServeOptions } from '../../src/serve/options.ts';
 import { type Serving, serve } from '../../src/serve/serving.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
 
 tuneHeapForActors();
-const types = typesOf([counter, order].map((machine) => ({ name: machine.id, machine })));
+const types = new ActorTypes([counter, order].map((machine) => ({ name: machine.id, machine })));
 const options = readServeOptions(process.argv.slice(2), {}) as ServeOptions;
 const { node, url } = (await serve(options, types, createLogger('warn'))) as Serving;
 
@@ -23,8 +24,7 @@ async function perform(op: ClientOperation): Promise<void> {
 
 /** As `send` of `actorum/node` does it. */
 async function send(actor: string, id: string, event: JsonEvent): Promise<void> {
-  await node.actors.faultOf(actor, id, event);
-  await perform({ type: 'send', actor, id, event, nowMs: node.wallMs() });
+  await callActor(node, { type: 'send', actor, id, event });
 }
 
 const OPERATIONS: { readonly [kind in Phase['kind']]: (number: number) => Promise<void> } = {

@@ -6,12 +6,15 @@ import { assign, enqueueActions, sendTo, setup } from 'xstate';
 export const seat = setup({
   types: {
     context: {} as { booking: string | null },
-    events: {} as { type: 'TAKE' | 'RELEASE'; booking: string },
+    events: {} as { type: 'TAKE' | 'RELEASE'; booking: string; attempt: number },
   },
   actions: {
     answer: sendTo(
       ({ system, event }) => system.get(`booking/${event.booking}`),
-      ({ context, event }) => ({ type: context.booking === event.booking ? 'GRANTED' : 'DENIED' }),
+      ({ context, event }) => ({
+        type: context.booking === event.booking ? 'GRANTED' : 'DENIED',
+        attempt: event.attempt,
+      }),
     ),
   },
   guards: { isOwner: ({ context, event }) => context.booking === event.booking },
@@ -36,36 +39,45 @@ export const seat = setup({
 
 export const booking = setup({
   types: {
-    context: {} as { id: string; seats: readonly string[]; granted: number },
+    context: {} as { id: string; seats: readonly string[]; attempt: number; granted: number },
     events: {} as
       | { type: 'HOLD'; seats: readonly string[] }
-      | { type: 'CONFIRM' | 'CANCEL' | 'GRANTED' | 'DENIED' },
+      | { type: 'GRANTED' | 'DENIED'; attempt: number }
+      | { type: 'CONFIRM' | 'CANCEL' },
     input: {} as { id: string },
   },
   actions: {
     tellSeats: enqueueActions(({ context, system, enqueue }, type: 'TAKE' | 'RELEASE') => {
-      const event = { type, booking: context.id };
+      const event = { type, booking: context.id, attempt: context.attempt };
       for (const id of context.seats) enqueue.sendTo(system.get(`seat/${id}`), event);
     }),
   },
-  guards: { hasAllSeats: ({ context }) => context.granted === context.seats.length },
+  guards: {
+    hasAllSeats: ({ context }) => context.granted === context.seats.length,
+    // The answers to an earlier attempt may still be under way.
+    isCurrent: ({ context, event }) => 'attempt' in event && event.attempt === context.attempt,
+  },
   delays: { timeToConfirm: 10 * 60 * 1000 },
 }).createMachine({
   id: 'booking',
-  context: ({ input }) => ({ id: input.id, seats: [], granted: 0 }),
+  context: ({ input }) => ({ id: input.id, seats: [], attempt: 0, granted: 0 }),
   initial: 'empty',
   states: {
     empty: {
       entry: [{ type: 'tellSeats', params: 'RELEASE' }, assign({ seats: [], granted: 0 })],
-      on: { HOLD: { target: 'asking', actions: assign({ seats: ({ event }) => event.seats }) } },
+      on: {
+        HOLD: {
+          target: 'asking',
+          actions: assign(({ context, event }) => ({ seats: event.seats, attempt: context.attempt + 1 })),
+        },
+      },
     },
-    // No client sees this state: the seats answer within the same entry of the log.
     asking: {
       entry: { type: 'tellSeats', params: 'TAKE' },
       always: { guard: 'hasAllSeats', target: 'held' },
       on: {
-        GRANTED: { actions: assign({ granted: ({ context }) => context.granted + 1 }) },
-        DENIED: 'empty',
+        GRANTED: { guard: 'isCurrent', actions: assign({ granted: ({ context }) => context.granted + 1 }) },
+        DENIED: { guard: 'isCurrent', target: 'empty' },
       },
     },
     held: { on: { CONFIRM: 'confirmed', CANCEL: 'empty' }, after: { timeToConfirm: 'empty' } },
@@ -80,11 +92,14 @@ export default scenario({
     ann: [{ type: 'HOLD', seats: [left, middle] }, { type: 'CONFIRM' }, { type: 'CANCEL' }],
     ben: [{ type: 'HOLD', seats: [right, middle] }, { type: 'CONFIRM' }],
   }),
+  maxEvents: 3,
   properties: [
-    always('no seat is booked twice', ({ ann, ben }) => ann.matches('empty') || ben.matches('empty')),
+    always('no seat is booked twice', ({ ann, ben }) =>
+      [ann, ben].some((one) => one.matches('empty') || one.matches('asking')),
+    ),
     always(
       'a booking that fails holds no seat',
-      ({ ben, right }) => ben.matches('empty') === right.matches('free'),
+      ({ ben, right }, underWay) => underWay.length > 0 || ben.matches('empty') === right.matches('free'),
     ),
     sometimes(
       'Ben gets the seat that Ann gave up',

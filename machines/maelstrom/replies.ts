@@ -97,13 +97,10 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'call_ok':
       return { ...outcome.body };
     case 'send_ok':
-      return { type: outcome.type, ...outcome.actor, emitted: outcome.emitted };
+      return { type: outcome.type, ...JSON.parse(outcome.view), emitted: JSON.parse(outcome.emitted) };
     case 'look_ok':
-      return { type: outcome.type, ...outcome.actor, takes: outcome.takes };
+      return { type: outcome.type, ...JSON.parse(outcome.view ?? '{}'), takes: outcome.takes };
     case 'delete_ok':
-    case 'settle_ok':
-    case 'declare_ok':
-    case 'audit_ok':
     case 'forget_ok':
       return { type: outcome.type };
     case 'ryw_read_ok':

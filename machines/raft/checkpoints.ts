@@ -59,14 +59,11 @@ export function planCheckpoint(
   return { snapshots: beginCheckpoint(grown, due), due };
 }
 
-/** Counts the bytes of the entries that are applied next, up to `through`. An entry `compact` makes a checkpoint due. */
+/** Counts the bytes of the entries that are applied next, up to `through`. */
 export function withApplied(context: RaftContext, through: number, log = context.log): Snapshots {
-  const { snapshots, settings, commitIndex } = context;
+  const { snapshots, commitIndex } = context;
   let bytes = 0;
-  for (let index = commitIndex + 1; index <= through; index += 1) {
-    const entry = entryAt(log, index);
-    bytes += entry.op?.type === 'compact' ? settings.checkpointBytes : entry.bytes;
-  }
+  for (let index = commitIndex + 1; index <= through; index += 1) bytes += entryAt(log, index).bytes;
   if (bytes === 0) return snapshots;
   const { checkpoint, checkpointing, appliedBytes, incoming, recovering } = snapshots;
   return { checkpoint, checkpointing, appliedBytes: appliedBytes + bytes, incoming, recovering };
@@ -125,7 +122,7 @@ function compactionPoint({ log, settings, progress }: RaftContext, index: number
   return from - 1;
 }
 
-/** The first entry of the longest tail that ends at `through` within both limits, and without an entry `compact`. */
+/** The first entry of the longest tail that ends at `through` within both limits. */
 function tailOf(log: Log, through: number, maxEntries: number, maxBytes: number): number {
   const least = Math.max(log.base.index, through - maxEntries) + 1;
   let from = Math.min(through, lastIndex(log)) + 1;
@@ -133,7 +130,7 @@ function tailOf(log: Log, through: number, maxEntries: number, maxBytes: number)
   while (from > least) {
     const entry = entryAt(log, from - 1);
     bytes += entry.bytes;
-    if (bytes > maxBytes || entry.op?.type === 'compact') break;
+    if (bytes > maxBytes) break;
     from -= 1;
   }
   return from;

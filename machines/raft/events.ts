@@ -1,4 +1,6 @@
+import type { CommitOperation } from '../durable/changes.ts';
 import type {
+  ActorOperation,
   ChangeMembersOperation,
   ForwardedOutcome,
   LoggedOperation,
@@ -44,7 +46,7 @@ export type Entry = {
   /** The term of the leader that created it. */
   readonly term: number;
   /** The operation to apply; null for the no-op with which a leader begins its term. */
-  readonly op: LoggedOperation | MembershipOperation | null;
+  readonly op: LoggedOperation | MembershipOperation | CommitOperation | null;
   /** Null for entries of the leader itself. */
   readonly origin: Origin | null;
   /** The number of the request at its origin, from 1. Without an origin 0, or a random number in the first entry. */
@@ -146,7 +148,12 @@ export type ForwardRequest = Header & {
   readonly entries: readonly Entry[];
   /** The reads, which do not enter the log. */
   readonly reads: readonly QueuedRead[];
+  /** Requests for the owner of the durable actors; left out for none. */
+  readonly actors?: readonly OwnerRequest[];
 };
+
+/** A request that changes a durable actor. All its copies have the same origin and number, in every term. */
+export type OwnerRequest = { readonly origin: Origin; readonly number: number; readonly op: ActorOperation };
 
 /**
  * An operator's request for the leader of `term`. It is sent only once, so a refusal is final. A change of members
@@ -235,7 +242,7 @@ export type RaftEvent =
   | { readonly type: 'batch.timeout' }
   /** A leadership transfer has taken too long. */
   | { readonly type: 'transfer.timeout' }
-  /** Client requests for the leader of `term`, from the node `from`, which may be this one. */
+  /** Client requests for the leader of `term`, from the node `from`, which may be this one; or that leader's own entries. */
   | {
       readonly type: 'requests.proposed';
       readonly from: string;

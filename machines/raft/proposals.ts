@@ -16,7 +16,10 @@ export function acceptRequests(
   const { log, ownLog, reads } = context;
   const queued = event.reads.length === 0 ? reads : { ...reads, waiting: [...reads.waiting, ...event.reads] };
   const first = event.entries[0];
-  if (first === undefined || first.origin === null) return { reads: queued, decided: NOTHING_DECIDED };
+  if (first === undefined) return { reads: queued, decided: NOTHING_DECIDED };
+  // The leader's own entries cross no network, so they have no copies.
+  if (first.origin === null)
+    return { log: append(log, event.entries), reads: queued, decided: NOTHING_DECIDED };
   const { node, incarnation } = first.origin;
   const latest = Object.hasOwn(ownLog.requests, node) ? ownLog.requests[node] : undefined;
   let { entries } = event;

@@ -1,4 +1,4 @@
-import { isAskedOnce, isLogged } from '../operations.ts';
+import { isAskedOnce, isForOwner, isLogged } from '../operations.ts';
 import type { Submission } from './events.ts';
 
 /** What can become of a request: a read enters no log, a write does, and an administrator's change is sent only once. */
@@ -43,7 +43,7 @@ export function createRequestContext({ input }: { input: RequestInput }): Reques
 }
 
 function kindOf({ op }: Submission): RequestKind {
-  if (isLogged(op)) return 'write';
+  if (isLogged(op) || isForOwner(op)) return 'write';
   return isAskedOnce(op) ? 'admin' : 'read';
 }
 

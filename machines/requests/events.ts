@@ -1,5 +1,6 @@
 import type { ClientAnswer, ClientRequest } from '../maelstrom/events.ts';
 import type {
+  ActorOperation,
   AdminOperation,
   ForwardedOutcome,
   LoggedOperation,
@@ -10,7 +11,7 @@ import type { Life } from '../raft/events.ts';
 
 /** A request that only the leader can serve: of a client, of an operator, or of a read by token. */
 export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes'> & {
-  readonly op: LoggedOperation | UnloggedOperation | AdminOperation;
+  readonly op: LoggedOperation | UnloggedOperation | ActorOperation | AdminOperation;
   /** The number of the read by token that waits for the outcome; null if the client itself does. */
   readonly reader: number | null;
   /** When the client's request arrived. */

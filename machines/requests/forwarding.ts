@@ -2,6 +2,7 @@ import { lengthOf } from '../json.ts';
 import {
   type ForwardedOutcome,
   isAskedOnce,
+  isForOwner,
   isLogged,
   type LeaderOutcome,
   type Outcome,
@@ -14,6 +15,7 @@ import type {
   Life,
   MessageBody,
   Origin,
+  OwnerRequest,
   QueuedRead,
   RaftEvent,
 } from '../raft/events.ts';
@@ -25,26 +27,30 @@ import type { Result } from './events.ts';
 /**
  * The messages for the leader of `term`. Reads and writes share messages; each request of an administrator has its own.
  * @param maxBytes the most bytes of requests in one message; a larger request travels alone
+ * @param first the first incarnation of this process. It marks requests for actors, which keep it when `origin` changes
  */
 export function requestMessages(
   batches: readonly RequestContext[],
   term: number,
   origin: Origin,
   maxBytes: number,
+  first = origin.incarnation,
 ): MessageBody<ForwardRequest | AdminRequest>[] {
   const { incarnation, floor } = origin;
-  const messages: MessageBody<ForwardRequest>[] = [];
+  const own: Origin = { node: origin.node, incarnation: first, floor };
+  const messages: (MessageBody<ForwardRequest> & { actors?: OwnerRequest[] })[] = [];
   const admin: MessageBody<AdminRequest>[] = [];
   let entries: Entry[] = [];
   let reads: QueuedRead[] = [];
   // There is no message yet, so not even an empty request fits.
   let bytesLeft = -1;
-  for (const { first, requests } of batches) {
+  for (const batch of batches) {
+    const { requests } = batch;
     for (let i = 0; i < requests.length; i += 1) {
       const request = requests[i];
       if (request == null) continue;
       const { op, bytes } = request;
-      const number = first + i;
+      const number = batch.first + i;
       if (isAskedOnce(op)) {
         admin.push({ type: 'admin.request', term, incarnation, floor, number, op });
         continue;
@@ -57,7 +63,11 @@ export function requestMessages(
       }
       bytesLeft -= bytes;
       if (isLogged(op)) entries.push({ term, op, origin, number, bytes });
-      else if (isLarge(request)) reads.push({ origin, number, op, bytes });
+      else if (isForOwner(op)) {
+        const message = messages.at(-1) as (typeof messages)[number];
+        message.actors ??= [];
+        message.actors.push({ origin: own, number, op });
+      } else if (isLarge(request)) reads.push({ origin, number, op, bytes });
       else reads.push({ origin, number, op });
     }
   }
@@ -108,12 +118,17 @@ type Group = { readonly origin: Life; readonly outcomes: ForwardedOutcome[]; byt
 
 /** The outcome, or only its size if it is a large value and the node does not know that. Only a read can be repeated. */
 function valueIfRoom(outcome: Outcome, room: number | undefined): LeaderOutcome {
-  const bytes = room === undefined && outcome.type === 'read_ok' ? outcomeBytes(outcome) : 0;
+  const bytes =
+    room === undefined && (outcome.type === 'read_ok' || outcome.type === 'look_ok')
+      ? outcomeBytes(outcome)
+      : 0;
   return bytes < LARGE_BYTES ? outcome : { type: 'read_large', bytes };
 }
 
-/** About how many bytes an outcome takes in a message. Only values that were read can be long. */
+/** About how many bytes an outcome takes in a message. Only values and actors can be long. */
 function outcomeBytes(outcome: LeaderOutcome): number {
   if (outcome.type === 'call_ok') return 100 + lengthOf(outcome.body);
+  if (outcome.type === 'send_ok') return 100 + outcome.view.length + outcome.emitted.length;
+  if (outcome.type === 'look_ok') return 100 + (outcome.view?.length ?? 0);
   return 100 + (outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0);
 }

@@ -1,30 +1,18 @@
 import type { Json } from '../../machines/json.ts';
-import type {
-  ActorView,
-  JsonEvent,
-  LoggedOperation,
-  Outcome,
-  UnloggedOperation,
-} from '../../machines/operations.ts';
+import type { LoggedOperation, Outcome, UnloggedOperation } from '../../machines/operations.ts';
 
 /** An actor between its events: the index of its latest change in the log, and its state. */
 export type Stored = readonly [written: number, value: Json];
 
-/** What subscribers get: an actor after a change, and what it has emitted since its last state. */
-export type Published = { readonly actor: ActorView; readonly emitted: readonly JsonEvent[] };
-
 /** The states of all actors, by their names. Checkpoints, snapshots and streams of changes are made from them. */
 export type ActorStore = {
   get(name: string): Stored | undefined;
-  /**
-   * @param stored undefined deletes the actor
-   * @param published only for the user's machines
-   */
-  set(name: string, stored: Stored | undefined, published?: Published): void;
+  /** @param stored undefined deletes the actor */
+  set(name: string, stored: Stored | undefined): void;
 };
 
 /**
- * A type of virtual actors that the log drives, such as the registers of the keys or the machines of the user. It takes
+ * A type of virtual actors that the log drives, such as the registers of the keys or the logs of kafka. It takes
  * an actor's state from the `ActorStore`, steps its chart, and puts the new state back. `Registers` does the rest for all
  * types alike: the order of entries, repeated requests and checkpoints.
  */

@@ -7,8 +7,6 @@ import type { Result } from '../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader } from './ports.ts';
 import type { Registers } from './registers.ts';
 
-const STOPS: readonly string[] = ['StorageError', 'MachineMismatch'];
-
 /** How much of a checkpoint is read at a time, in bytes. */
 const CHUNK_BYTES = 1024 * 1024;
 
@@ -65,7 +63,7 @@ export class AppliedState {
   apply(firstIndex: number, entries: readonly Entry[]): readonly Result[] {
     // These entries waited for the disk while a later checkpoint was installed. The checkpoint contains them.
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return [];
-    return this.#reading(() => this.registers.apply(firstIndex, entries)) ?? [];
+    return this.registers.apply(firstIndex, entries);
   }
 
   /** Writes a checkpoint in the background. It consists of the items that have changed since the last one. */
@@ -151,12 +149,12 @@ export class AppliedState {
     this.#sent.clear();
   }
 
-  /** Damaged data on the disk stops this node, as a failed write does. So does a log for machines that it does not have. */
+  /** Damaged data on the disk stops this node, as a failed write does. */
   #reading<R>(read: () => R): R | null {
     try {
       return read();
     } catch (error) {
-      if (!(error instanceof Error && STOPS.includes(error.name))) throw error;
+      if (!(error instanceof Error && error.name === 'StorageError')) throw error;
       this.#host.onFailure({ kind: 'damaged', text: error.message });
       return null;
     }

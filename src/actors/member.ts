@@ -1,12 +1,11 @@
-import type { NodeMessage } from '../../machines/maelstrom/events.ts';
+import type { ClientRequest, NodeMessage } from '../../machines/maelstrom/events.ts';
 import { emit, listen } from './cell.ts';
 import { ClusterIdentity, identityOf } from './cluster-identity.ts';
 import type { LeaderlessReplica } from './leaderless-replica.ts';
-import { runMachines } from './machine-runner.ts';
 import { strangerNotice } from './notices.ts';
 import type { Ports } from './ports.ts';
 import { RaftReplica } from './raft-replica.ts';
-import type { Memory, NodeOptions, Replica, ReplicaOptions, Streams } from './replica.ts';
+import type { Memory, NodeCore, NodeOptions, Replica, ReplicaOptions, Streams } from './replica.ts';
 import { SolutionReplica } from './solution-replica.ts';
 import { StoreReplica } from './store-replica.ts';
 
@@ -14,7 +13,7 @@ import { StoreReplica } from './store-replica.ts';
  * A node as a member of its cluster: its replica, and the identity that its messages carry. Requests of clients come
  * from the I/O chart of `Node`, or from the doors of `actorum serve`.
  */
-export class Member {
+export class Member implements NodeCore {
   readonly replica: RaftReplica | LeaderlessReplica;
   readonly #identity: ClusterIdentity;
   readonly #streams: Streams;
@@ -50,8 +49,6 @@ export class Member {
     this.replica = createReplica(id, ids, { ...ports, disk, wire }, replicaOptions, streams);
     this.#identity = identity;
     this.#streams = streams;
-    if (this.replica instanceof RaftReplica && options.machines?.size)
-      runMachines(id, this.replica, ports, streams);
     listen(streams.applied, ({ index, entries }) => {
       const [first] = entries;
       if (index === entries.length && first?.origin === null) identity.complete(first.number);
@@ -61,6 +58,18 @@ export class Member {
   /** Starts the replica. Its streams must have their listeners. */
   start(): void {
     this.replica.start();
+  }
+
+  get answers(): Replica['answers'] {
+    return this.replica.answers;
+  }
+
+  submit(requests: readonly ClientRequest[]): void {
+    this.replica.submit(requests);
+  }
+
+  endTurn(): void {
+    this.replica.endTurn();
   }
 
   /** Takes messages of other nodes, except those of another cluster. */

@@ -7,7 +7,15 @@ import { Member } from './member.ts';
 import type { Notice } from './notices.ts';
 import type { DiskFailure, Ports } from './ports.ts';
 import { RaftReplica } from './raft-replica.ts';
-import { type Applied, type LeaderChange, type Memory, type NodeOptions, Streams } from './replica.ts';
+import {
+  type Applied,
+  type LeaderChange,
+  type Memory,
+  type NodeCore,
+  type NodeOptions,
+  type Replica,
+  Streams,
+} from './replica.ts';
 import { createGate } from './step.ts';
 import { StoreReplica } from './store-replica.ts';
 
@@ -38,7 +46,7 @@ export class Node {
   readonly #ports: Omit<Ports, 'disk'>;
   readonly #options: NodeOptions;
   readonly #io: Cell<typeof maelstromIoMachine>;
-  #member: Member | null = null;
+  #core: NodeCore | null = null;
   #memory: Memory | null = null;
   /** The events that have arrived while the node opens its memory; null at all other times. */
   #waiting: MaelstromEvent[] | null = null;
@@ -51,9 +59,14 @@ export class Node {
     this.#io.start({ workload: options.workload });
   }
 
+  /** What serves the workload, after `init`. */
+  get core(): NodeCore | null {
+    return this.#core;
+  }
+
   /** The replica of the workload, after `init`. */
-  get replica(): Member['replica'] | null {
-    return this.#member?.replica ?? null;
+  get replica(): Replica | null {
+    return this.#core?.replica ?? null;
   }
 
   /** The replica of a workload with a log, after `init`. For checks and tools. */
@@ -102,7 +115,7 @@ export class Node {
 
   /** Ends the turn: sends everything that the events since the last turn have caused. */
   endTurn(): void {
-    this.replica?.endTurn();
+    this.#core?.endTurn();
   }
 
   #carryOut(effect: MaelstromEffect): void {
@@ -112,24 +125,25 @@ export class Node {
       case 'start':
         return this.#start(effect.nodeId, effect.nodeIds);
       case 'submit':
-        return this.replica?.submit(effect.requests);
+        return this.#core?.submit(effect.requests);
       case 'deliver':
-        return this.#member?.deliver(effect.messages);
+        return this.#core?.deliver(effect.messages);
       case 'drain':
         return this.#drain();
       case 'exit':
+        this.#core?.stop?.();
         return this.#streams.complete();
     }
   }
 
   #start(nodeId: string, nodeIds: readonly string[]): void {
     invariant(this.#memory !== null, 'a node opens its memory before it starts');
-    const member = new Member(nodeId, nodeIds, this.#memory, this.#ports, this.#options, this.#streams);
-    const { replica } = member;
-    this.#member = member;
-    listen(replica.answers, (answers) => this.#io.inbox.next({ type: 'answers.ready', answers }));
-    listen(replica.failures, (failure) => this.#fail(failure));
-    member.start();
+    const { createCore = (...parts) => new Member(...parts) } = this.#options;
+    const core = createCore(nodeId, nodeIds, this.#memory, this.#ports, this.#options, this.#streams);
+    this.#core = core;
+    listen(core.answers, (answers) => this.#io.inbox.next({ type: 'answers.ready', answers }));
+    listen(core.replica.failures, (failure) => this.#fail(failure));
+    core.start();
   }
 
   #fail(failure: DiskFailure): void {

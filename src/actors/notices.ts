@@ -11,9 +11,9 @@ export type Notice = {
     | 'log restored'
     | 'impossible message'
     | 'foreign message'
-    | 'failed action'
-    | 'disagreement'
-    | 'upgraded';
+    | 'failed actor'
+    | 'actor log'
+    | 'clock skew';
   readonly text: string;
 };
 

@@ -3,12 +3,13 @@ import { invariant } from '../../machines/assert.ts';
 import type { ClientAnswer, ClientRequest } from '../../machines/maelstrom/events.ts';
 import { isLeaders } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
-import type { PeerMessage, RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
+import type { Entry, OwnerRequest, PeerMessage, RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
+import { lastIndex } from '../../machines/raft/log.ts';
 import { membersReply } from '../../machines/raft/members-reply.ts';
 import { isMember, membershipOf } from '../../machines/raft/membership.ts';
 import { impossibility } from '../../machines/raft/possible.ts';
 import { isRecovering } from '../../machines/raft/recovery.ts';
-import type { Submission } from '../../machines/requests/events.ts';
+import type { Result, Submission } from '../../machines/requests/events.ts';
 import { adminEventOf } from '../../machines/requests/forwarding.ts';
 import { AppliedState } from './applied-state.ts';
 import { emit, listen } from './cell.ts';
@@ -33,6 +34,11 @@ const MAX_READERS = 10_000;
 export class RaftReplica {
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly failures = new Subject<DiskFailure>();
+  /** Requests for durable actors that have reached this node as the leader of `term`. */
+  readonly ownerRequests = new Subject<{
+    readonly term: number;
+    readonly requests: readonly OwnerRequest[];
+  }>();
   readonly registers: Registers;
   readonly sessions: Sessions;
   readonly readers: Readers;
@@ -70,8 +76,7 @@ export class RaftReplica {
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Replies of lin-kv contain no index, so there is nothing to remember for a client.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
-    const { machines, solution } = options;
-    this.registers = new Registers(steps, membershipOf(this.#input.voters), machines, solution);
+    this.registers = new Registers(steps, membershipOf(this.#input.voters), options.solution);
     this.#state = new AppliedState(this.registers, ports.disk, {
       onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
       endTurn: () => this.endTurn(),
@@ -173,6 +178,17 @@ export class RaftReplica {
     for (const message of messages) this.#take(message);
   }
 
+  /**
+   * Appends entries of this node as the leader of `term`. Call it outside of any step, and end the turn afterwards.
+   * @returns false if none was appended, because the node does not lead that term, or is handing the leadership over
+   */
+  append(term: number, entries: readonly Entry[]): boolean {
+    if (this.#stopped) return false;
+    const before = lastIndex(this.raft.snapshot.context.log);
+    this.#core.tell({ type: 'requests.proposed', from: this.#id, term, entries, reads: [] });
+    return lastIndex(this.raft.snapshot.context.log) > before;
+  }
+
   /** Asks the raft cell to transfer its leadership to another node, if it leads. */
   transferLeadership(to: string): void {
     this.#core.tell({ type: 'transfer.requested', to });
@@ -236,7 +252,10 @@ export class RaftReplica {
       const { registers } = this;
       const refusal = refusalFor(message, registers.incarnationOf(message.from), registers.appliedIndex);
       if (refusal !== null && message.from !== this.#id) this.#send(message.from, refusal);
-      return this.#core.tell({ ...message, type: 'requests.proposed' });
+      const { term, actors, entries, reads } = message;
+      if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
+      if (actors !== undefined && entries.length + reads.length === 0) return;
+      return this.#core.tell({ type: 'requests.proposed', from: message.from, term, entries, reads });
     }
     if (message.type === 'forward.refusal') {
       return this.requests.followIncarnation(message.incarnation, message.index, this.#nowMs());
@@ -289,9 +308,9 @@ export class RaftReplica {
         this.#followIncarnation();
         return emit(this.#streams.applied, { index: this.registers.appliedIndex, entries: [] });
       case 'reads.confirmed':
-        return this.#report(this.registers.read(effect.index, effect.reads, this.raft.snapshot.context));
+        return this.report(this.registers.read(effect.index, effect.reads, this.raft.snapshot.context));
       case 'request.answered':
-        return this.#report([effect]);
+        return this.report([effect]);
       case 'recovery':
         return emit(this.#streams.notices, recoveryNotice(effect.node, effect.isOver));
       case 'leader.changed':
@@ -309,7 +328,7 @@ export class RaftReplica {
 
   #apply({ firstIndex, entries }: Extract<RaftEffect, { type: 'apply' }>): void {
     const before = this.registers.appliedIndex;
-    this.#report(this.#state.apply(firstIndex, entries));
+    this.report(this.#state.apply(firstIndex, entries));
     this.#followIncarnation();
     const index = this.registers.appliedIndex;
     if (index > before) emit(this.#streams.applied, { index, entries });
@@ -337,7 +356,8 @@ export class RaftReplica {
     });
   }
 
-  #report(results: ReturnType<Registers['apply']>): void {
+  /** Answers requests, wherever they have arrived. */
+  report(results: readonly Result[]): void {
     if (results.length > 0) this.requests.takeResults(results, this.#nowMs());
   }
 

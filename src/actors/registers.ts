@@ -1,11 +1,14 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../machines/assert.ts';
+import { type CommitOperation, outcomeOf } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
-import type {
-  LoggedOperation,
-  LookOperation,
-  Outcome,
-  UnloggedOperation,
+import {
+  ERROR,
+  type LoggedOperation,
+  type LookOperation,
+  type Outcome,
+  type TrailOperation,
+  type UnloggedOperation,
 } from '../../machines/operations.ts';
 import type { RaftContext } from '../../machines/raft/context.ts';
 import type { Entry, QueuedRead } from '../../machines/raft/events.ts';
@@ -13,53 +16,61 @@ import { membersReply } from '../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Checkpoint, Membership, StateItem } from '../../machines/raft/types.ts';
 import type { Result } from '../../machines/requests/events.ts';
-import { type ActorState, storedState } from './actor-state.ts';
-import type { ActorStore, ActorType, Published, Stored } from './actor-type.ts';
-import { Audit } from './audit.ts';
+import type { ActorStore, ActorType, Stored } from './actor-type.ts';
 import type { CellStep } from './cell.ts';
 import { KeyRegisters } from './key-registers.ts';
-import { ACTOR, MachineActors, partsOf } from './machine-actors.ts';
-import type { MachineType } from './machine-type.ts';
-import { MachineVersions } from './machine-versions.ts';
 import { Origins } from './origins.ts';
 import type { StateChange } from './ports.ts';
 import { Repeats } from './repeats.ts';
 import { type Solution, solutionActors } from './solution.ts';
-import { Trail } from './trail.ts';
 
 /** Prefixes of items of the replicated state: origins by their node, and named requests by the name of their series. */
 const ORIGIN = 'origin/';
 const REPEATS = 'once/';
-/** The versions of the user's machines. */
-const VERSIONS = 'versions';
+/** A durable actor by its name, a message of the outbox by its id, and a step of a cluster under test by its index. */
+export const ACTOR = 'actor/';
+export const OUTBOX = 'outbox/';
+export const TRAIL = 'trail/';
+
+const NO_ACTORS = {
+  type: 'error',
+  code: ERROR.notSupported,
+  text: 'the leader runs no durable actors',
+} as const;
 
 /** A change of a key or an actor, by its name in the state; undefined for a deletion. */
 export type RegisterChange = {
   readonly name: string;
   readonly index: number;
   readonly stored: Stored | undefined;
-  /** Undefined for keys. */
-  readonly published?: Published | undefined;
+  /** What a step of a durable actor has emitted, as a JSON list. Undefined for other changes. */
+  readonly emitted?: string | undefined;
+};
+
+/** The part of a node that runs durable actors. `Registers` only copies their data. */
+export type ActorHooks = {
+  /** Called before the first entry of each term is applied. */
+  onTerm(term: number): void;
+  /** Called when a change is applied. */
+  onCommit(change: CommitOperation, index: number, term: number): void;
+  /** Called when a checkpoint has replaced the state. */
+  onRestore(): void;
+  read(op: LookOperation | TrailOperation): Outcome;
 };
 
 /**
- * The state machine that the log drives: a register for each key, and the actors of the user's machines. All of them are
- * virtual: between operations an actor is only its data, and its chart is created for each operation. So a million fit
- * into memory.
+ * The state machine that the log drives: a register for each key, and the data of durable actors. Registers are virtual:
+ * between operations a register is only its data, and its chart is created for each operation. So a million fit into memory.
  */
 export class Registers {
   #stored = new Map<string, Stored>();
   #origins = new Origins();
-  #repeats = new Repeats();
-  readonly versions: MachineVersions;
-  readonly actors: MachineActors;
-  readonly audit: Audit;
+  /** The idempotency records of keys and actors. */
+  repeats = new Repeats();
   /** The term of the last entry applied; 0 before the first one of this process. */
   appliedTerm = 0;
-  /** Called before the first entry of each term is applied. */
-  onTerm: ((term: number) => void) | null = null;
-  /** Called when a checkpoint has replaced the state, or a later version of a machine has begun. */
-  onRestore: (() => void) | null = null;
+  /** Null in a node without durable actors. */
+  actors: ActorHooks | null = null;
   /** Called with each change of a key or an actor. */
   onChange: ((change: RegisterChange) => void) | null = null;
   /** The types of actors, by the types of their operations. */
@@ -72,33 +83,16 @@ export class Registers {
   /**
    * @param steps emits each step; costs nothing without an observer
    * @param membership the members before the first entry
-   * @param types the user's machines
    * @param solution applies the calls in the log
    */
-  constructor(
-    steps?: Subject<CellStep>,
-    membership: Membership = membershipOf([]),
-    types: ReadonlyMap<string, MachineType> = new Map(),
-    solution?: Solution,
-  ) {
+  constructor(steps?: Subject<CellStep>, membership: Membership = membershipOf([]), solution?: Solution) {
     this.#membership = membership;
-    this.versions = new MachineVersions(types);
     const store: ActorStore = {
       get: (name) => this.#stored.get(name),
-      set: (name, stored, published) => this.#set(name, stored, published),
-    };
-    this.actors = new MachineActors(this.versions, store, steps);
-    this.audit = new Audit(this.actors);
-    const trail = new Trail(store);
-    this.actors.onApplied = (applied) => {
-      this.audit.record(applied);
-      trail.record(applied);
+      set: (name, stored) => this.#set(name, stored),
     };
     const all: readonly ActorType[] = [
       new KeyRegisters(store, steps),
-      this.actors,
-      this.audit,
-      trail,
       solutionActors(solution, store, steps),
     ];
     this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
@@ -132,15 +126,12 @@ export class Registers {
     for (const { op, origin, number, term } of entries) {
       if (term !== this.appliedTerm) {
         this.appliedTerm = term;
-        this.onTerm?.(term);
+        this.actors?.onTerm(term);
       }
       this.#appliedIndex += 1;
-      if (op?.type === 'members') {
-        this.#membership = op.membership;
-        this.versions.follow(op.membership);
-        this.#followUpgrade();
-      }
-      if (op === null || origin === null) continue;
+      if (op?.type === 'members') this.#membership = op.membership;
+      if (op?.type === 'commit') this.#commit(op, term);
+      if (op === null || op.type === 'commit' || origin === null) continue;
       // A change of members is sent only once, so there are no copies.
       if (op.type !== 'members' && !this.#origins.admit(origin, number)) continue;
       const index = this.#appliedIndex;
@@ -181,11 +172,6 @@ export class Registers {
     return outcome;
   }
 
-  /** The current state of an actor. The caller checks that this node is recent enough. */
-  look(op: LookOperation): Outcome {
-    return this.#perform(op);
-  }
-
   /**
    * The items that have changed since the last call, in no particular order. A checkpoint therefore costs as much as
    * the changes, not as much as the state.
@@ -194,9 +180,7 @@ export class Registers {
     const changes: StateChange[] = [];
     for (const name of this.#changed) changes.push([name, this.#stored.get(name)]);
     for (const [node, value] of this.#origins.takeChanges()) changes.push([ORIGIN + node, value]);
-    for (const [series, value] of this.#repeats.takeChanges()) changes.push([REPEATS + series, value]);
-    const versions = this.versions.takeChanges();
-    if (versions !== null) changes.push([VERSIONS, versions]);
+    for (const [series, value] of this.repeats.takeChanges()) changes.push([REPEATS + series, value]);
     this.#changed.clear();
     return changes;
   }
@@ -212,36 +196,18 @@ export class Registers {
     }));
     this.#stored = new Map();
     this.#origins = new Origins();
-    this.#repeats = new Repeats();
+    this.repeats = new Repeats();
     this.#changed.clear();
     this.#appliedIndex = index;
     this.#membership = membership;
     const repeats: StateItem[] = [];
     for (const [name, value] of items) {
-      if (name === VERSIONS) this.versions.restore(value as never);
-      else if (name.startsWith(ORIGIN)) this.#origins.restore(name.slice(ORIGIN.length), value);
+      if (name.startsWith(ORIGIN)) this.#origins.restore(name.slice(ORIGIN.length), value);
       else if (name.startsWith(REPEATS)) repeats.push([name.slice(REPEATS.length), value]);
       else this.#stored.set(name, value as unknown as Stored);
     }
-    this.#repeats.restore(repeats);
-    this.onRestore?.();
-  }
-
-  /** The actors that wait for a timer or a promise. */
-  *waitingActors(): Iterable<{
-    readonly type: MachineType;
-    readonly id: string;
-    readonly state: ActorState;
-  }> {
-    for (const [name, [, value]] of this.#stored) {
-      if (!name.startsWith(ACTOR)) continue;
-      if (typeof value === 'string' && !/"(?:timers|invoked)":/.test(value)) continue;
-      const state = storedState(value);
-      if (state.timers === undefined && state.invoked === undefined) continue;
-      const [actor, id] = partsOf(name.slice(ACTOR.length));
-      const type = this.versions.find(actor);
-      if (type !== null) yield { type, id, state: type.adopt(id, state) };
-    }
+    this.repeats.restore(repeats);
+    this.actors?.onRestore();
   }
 
   /** All keys and actors that exist, by their names in the state. */
@@ -251,42 +217,43 @@ export class Registers {
 
   #change(op: LoggedOperation, index: number): { readonly index: number; readonly outcome: Outcome } {
     if (op.type === 'forget') {
-      this.#repeats.forget(op.through);
+      this.repeats.forget(op.through);
       return { index, outcome: { type: 'forget_ok' } };
-    }
-    if (op.type === 'compact') return { index, outcome: { type: 'forget_ok' } };
-    if (op.type === 'declare') {
-      this.versions.declare(op, this.#membership, this.#stored.size === 0);
-      this.#followUpgrade();
-      return { index, outcome: { type: 'declare_ok' } };
     }
     const apply = () => this.#perform(op);
     if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
-    // A repetition may arrive through another node, with another clock.
-    const request = { ...op, once: null, nowMs: null };
-    const result = this.#repeats.apply(op.once, JSON.stringify(request), index, apply);
-    const { outcome } = result;
-    if (op.type !== 'send' || outcome.type !== 'send_ok' || outcome.actor.context !== null) return result;
-    // A repetition for a large actor: only the index and what was emitted are those of the first time.
-    const actor = this.actors.look({ type: 'look', actor: op.actor, id: op.id }).actor ?? outcome.actor;
-    return { ...result, outcome: { ...outcome, actor } };
+    // Stored hashes were computed from this form.
+    return this.repeats.apply(op.once, JSON.stringify({ ...op, once: null, nowMs: null }), index, apply);
   }
 
-  #followUpgrade(): void {
-    if (this.versions.takeUpgrade(this.#appliedIndex)) this.onRestore?.();
+  /** Copies the result of a step. No code of the user runs here, so no deploy can change it. */
+  #commit(change: CommitOperation, term: number): void {
+    const { name, row, emitted, sent = [], taken = [], request, cause } = change;
+    const index = this.#appliedIndex;
+    if (row === null) this.#set(ACTOR + name, undefined);
+    else if (row !== undefined) {
+      const written = emitted === undefined ? (this.#stored.get(ACTOR + name)?.[0] ?? index) : index;
+      this.#set(ACTOR + name, [written, row], emitted);
+    }
+    for (const [place, message] of sent.entries()) this.#set(OUTBOX + message.id, [index, [place, message]]);
+    for (const id of taken) this.#set(OUTBOX + id, undefined);
+    if (request !== undefined) this.repeats.record(request.once, request.hash, index, outcomeOf(change));
+    if (cause !== undefined) this.#set(TRAIL + index, [index, JSON.stringify([index, change])]);
+    this.actors?.onCommit(change, index, term);
   }
 
   #perform(op: LoggedOperation | UnloggedOperation): Outcome {
+    if (op.type === 'look' || op.type === 'trail') return this.actors?.read(op) ?? NO_ACTORS;
     const type = this.#types.get(op.type);
     invariant(type !== undefined, 'each operation belongs to a type of actors', () => op);
     return type.perform(op, this.#appliedIndex);
   }
 
   /** @param stored undefined deletes it */
-  #set(name: string, stored: Stored | undefined, published?: Published): void {
+  #set(name: string, stored: Stored | undefined, emitted?: string): void {
     if (stored !== undefined) this.#stored.set(name, stored);
     else if (!this.#stored.delete(name)) return;
     this.#changed.add(name);
-    this.onChange?.({ name, index: this.#appliedIndex, stored, published });
+    this.onChange?.({ name, index: this.#appliedIndex, stored, emitted });
   }
 }

@@ -1,5 +1,5 @@
-import { type Json, lengthOf } from '../../machines/json.ts';
-import { type ActorView, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
+import type { Json } from '../../machines/json.ts';
+import { ERROR, type Once, type Outcome } from '../../machines/operations.ts';
 import { hash } from './cluster-identity.ts';
 
 /** The first result of a request, and a hash of the request. */
@@ -39,26 +39,32 @@ export class Repeats {
    * @param request the request without `once`, as JSON. Another request under the same name is an error.
    */
   apply(
-    { series: name, number, floor }: Once,
+    once: Once,
     request: string,
     index: number,
     apply: () => Outcome,
   ): { readonly index: number; readonly outcome: Outcome } {
-    const series = this.#series.get(name) ?? { index, floor: 0, first: new Map() };
     const check = hash(0, request);
-    const first = series.first.get(number);
-    if (first !== undefined) {
-      const [firstIndex, outcome, firstCheck] = first;
-      if (check === firstCheck) return { index: firstIndex, outcome };
-      return {
-        index,
-        outcome: refusal(`${JSON.stringify(name)} is the name of an earlier, different request`),
-      };
-    }
-    if (number < series.floor) return { index, outcome: refusal('the request was answered before') };
+    const first = this.find(once);
+    if (first === 'expired') return { index, outcome: refusal('the request was answered before') };
+    if (first !== null)
+      return check === first[2]
+        ? { index: first[0], outcome: first[1] }
+        : { index, outcome: reusedKey(once) };
     const outcome = apply();
-    // The client is asked to try again.
-    if (outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable) return { index, outcome };
+    this.record(once, check, index, outcome);
+    return { index, outcome };
+  }
+
+  /** The first result of a request; `expired` if its client has declared it answered, and null if it is new. */
+  find({ series: name, number }: Once): First | 'expired' | null {
+    const series = this.#series.get(name);
+    return series?.first.get(number) ?? (number < (series?.floor ?? 0) ? 'expired' : null);
+  }
+
+  /** Remembers the first result of a request. @param check a hash of the request */
+  record({ series: name, number, floor }: Once, check: number, index: number, outcome: Outcome): void {
+    const series = this.#series.get(name) ?? { index, floor: 0, first: new Map() };
     series.index = index;
     series.first.set(number, [index, remembered(outcome, series.first.size), check]);
     if (series.first.size > MAX_NUMBERS)
@@ -81,7 +87,6 @@ export class Repeats {
         this.#changed.add(oldest);
         break;
       }
-    return { index, outcome };
   }
 
   /** Forgets all series without a request after this index. */
@@ -111,15 +116,18 @@ export class Repeats {
   }
 }
 
-/** An outcome without the state of its actor, if that is large. A repetition then gets the present state. */
+/** An outcome with an empty view, if its actor is large. A repetition then gets the present state. */
 function remembered(outcome: Outcome, open: number): Outcome {
   if (outcome.type !== 'send_ok') return outcome;
-  return open < MAX_STATES && lengthOf(outcome.actor) <= REPEATED_STATE_LENGTH
+  return open < MAX_STATES && outcome.view.length <= REPEATED_STATE_LENGTH
     ? outcome
-    : { ...outcome, actor: FORGOTTEN };
+    : { ...outcome, view: '' };
 }
 
-const FORGOTTEN: ActorView = { value: null, context: null, status: 'active' };
+/** The error for a request under the idempotency key of another one. */
+export function reusedKey({ series }: Once): Outcome {
+  return refusal(`${JSON.stringify(series)} is the name of an earlier, different request`);
+}
 
 function jsonOf(series: Series | undefined): Json | undefined {
   if (series === undefined) return undefined;

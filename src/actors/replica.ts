@@ -5,9 +5,8 @@ import type { RaftInput } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Mode } from '../../machines/store/operations.ts';
 import type { CellStep } from './cell.ts';
-import type { MachineType } from './machine-type.ts';
 import type { Notice } from './notices.ts';
-import type { Disk, DiskFailure, Restored } from './ports.ts';
+import type { Disk, DiskFailure, Ports, Restored } from './ports.ts';
 import type { raftGate } from './raft-core.ts';
 import type { RequestsSettings } from './requests.ts';
 import type { Solution } from './solution.ts';
@@ -44,8 +43,6 @@ export type ReplicaOptions = {
   readonly store: StoreOptions;
   /** How long a follower that is behind the token of a read waits before it passes the read to the leader. */
   readonly rywWaitMs: number;
-  /** The user's machines, by the names of their types. Only for lin-kv and ryw-kv. */
-  readonly machines?: ReadonlyMap<string, MachineType> | undefined;
   /** The limits of open requests; the defaults suit the clients of Maelstrom. */
   readonly requests?: Partial<RequestsSettings>;
   /**
@@ -72,7 +69,29 @@ export type ReplicaOptions = {
   readonly settings?: RaftInput['settings'];
 };
 
+/** A node behind the I/O chart: a `Member`, or the node of `actorum serve` with its durable actors. */
+export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'deliver' | 'endTurn'> & {
+  readonly replica: Replica;
+  /** Prepares a planned stop, and calls back. */
+  handOver?(done: () => void): void;
+  /** Called when the node exits. */
+  stop?(): void;
+};
+
 export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
+  /** Counts the deploys of changed machines in a simulation. */
+  readonly build?: number;
+  /** Creates the core of a node with durable actors. */
+  readonly createCore?:
+    | ((
+        id: string,
+        ids: readonly string[],
+        memory: Memory,
+        ports: Omit<Ports, 'disk'>,
+        options: NodeOptions,
+        streams: Streams,
+      ) => NodeCore)
+    | undefined;
   /**
    * Opens the memory of the node after `init`. Calls back once:
    * - with the memory,

@@ -313,7 +313,7 @@ export class Requests {
     const isSmall = (context: RequestContext) => largeBytes(context) === 0;
     const [small, large] = [this.#forwards.filter(isSmall), this.#forwards.filter((one) => !isSmall(one))];
     this.#forwards = [];
-    const { id, maxMessageBytes } = this.#settings;
+    const { id, maxMessageBytes, incarnation } = this.#settings;
     // Every request below this number has its answer, and is never forwarded again.
     const oldest = this.#open[0]?.context;
     const floor =
@@ -321,7 +321,9 @@ export class Requests {
         ? this.#nextNumber
         : oldest.first + oldest.requests.findIndex((request) => request !== null);
     const origin = this.#incarnation.origin(id, floor);
-    return [small, large].flatMap((some) => requestMessages(some, this.#term, origin, maxMessageBytes));
+    return [small, large].flatMap((some) =>
+      requestMessages(some, this.#term, origin, maxMessageBytes, incarnation),
+    );
   }
 
   /** Sets the timer for the next deadline or retry of these requests, unless it fires earlier. */

@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import { dirname, relative, resolve, sep } from 'node:path';
 import { monotonicMs } from '../host/clock.ts';
 import { inWords, numberOption, parseOptionsAndNames, UsageError, unwritable } from '../host/command-line.ts';
-import { isPath, loadModule } from '../host/load-module.ts';
+import { isPath } from '../host/load-module.ts';
 import {
   OBSERVER_OPTIONS,
   observerHelp,
@@ -11,7 +11,8 @@ import {
   readObservers,
   withInspectValue,
 } from '../inspect/observers.ts';
-import { guessNote, loadScenario } from '../scenario/load.ts';
+import { guessNote, loadUnderTest, scenarioIn } from '../scenario/load.ts';
+import { requestsOf } from '../scenario/world.ts';
 import { type CheckResult, check } from './check.ts';
 import { jsonText, type Model } from './model.ts';
 import { PROTOCOLS, type Protocol } from './protocols/index.ts';
@@ -215,10 +216,13 @@ async function systemsIn(path: string, given: readonly string[]): Promise<readon
       `leave it out; ${path} sets its own limits`,
     );
   }
-  const exported = Object.entries(await loadModule(path)).filter(([, value]) => isModel(value));
+  const loaded = await loadUnderTest(path);
+  const exported = Object.entries(loaded).filter(([, value]) => isModel(value));
   if (exported.length === 0) {
-    const model = modelOf(await loadScenario(path)) as Model;
-    process.stderr.write(`actorum check: ${guessNote(path)}\n`);
+    const guessed = scenarioIn(loaded, path);
+    requestsOf(guessed);
+    const model = modelOf(guessed) as Model;
+    process.stderr.write(`actorum check: ${guessNote(path, guessed)}\n`);
     const code = () => {
       throw new UsageError(
         `--test needs a scenario, and ${path} exports none`,

@@ -11,7 +11,7 @@
  * @module
  */
 
-export type { Past, ScenarioOptions } from '../scenario/scenario.ts';
+export type { Past, ScenarioOptions, UnderWay } from '../scenario/scenario.ts';
 export { type CheckResult, check } from './check.ts';
 export type { ActorOptions } from './machine-actor.ts';
 export type { Model, Property, Sent, World } from './model.ts';

@@ -1,6 +1,6 @@
 import type { AnyActorRef, AnyStateMachine, EventObject, InputFrom, SnapshotFrom } from 'xstate';
-import { DetachedMachine, type DetachedStep, referenceTo } from '../actors/detached-machine.ts';
 import { inWords, UsageError } from '../kit/usage.ts';
+import { DetachedMachine, type DetachedStep, referenceTo } from './detached-machine.ts';
 import { isSame } from './digest.ts';
 import type { Outcome, Sent } from './model.ts';
 

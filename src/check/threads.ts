@@ -1,8 +1,7 @@
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Worker, workerData } from 'node:worker_threads';
-import { loadModule } from '../host/load-module.ts';
-import { loadScenario } from '../scenario/load.ts';
+import { loadScenario, loadUnderTest } from '../scenario/load.ts';
 import { Crew, type CrewMemory, crewMemory } from './crew.ts';
 import type { Model } from './model.ts';
 import { PROTOCOLS } from './protocols/index.ts';
@@ -56,7 +55,7 @@ export async function searchInThread(): Promise<void> {
 
 async function modelOf(recipe: Recipe): Promise<Model> {
   if ('guessed' in recipe) return scenarioModel(await loadScenario(recipe.guessed)) as Model;
-  if ('module' in recipe) return (await loadModule(recipe.module))[recipe.name] as Model;
+  if ('module' in recipe) return (await loadUnderTest(recipe.module))[recipe.name] as Model;
   const protocol = PROTOCOLS.find(({ name }) => name === recipe.protocol);
   if (protocol === undefined) throw new Error(`there is no protocol "${recipe.protocol}"`);
   return protocol.modelOf(recipe.limits);

@@ -3,6 +3,7 @@ import type {
   ContextFrom,
   EmittedFrom,
   EventFrom,
+  InputFrom,
   OutputFrom,
   SnapshotFrom,
   StateValueFrom,
@@ -30,7 +31,7 @@ export type ActorListOptions = PageOptions & {
   readonly state?: string | undefined;
 };
 
-/** A snapshot as nodes send it. Streams leave out an `output` that does not exist. */
+/** A snapshot as nodes send it. */
 type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'context' | 'status' | 'index'> & {
   readonly output?: unknown;
   readonly emitted?: readonly never[];
@@ -98,14 +99,44 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    *   `value`, and the types of events that it takes as `takes`.
    */
   async send(event: EventFrom<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
+    return new ActorSnapshot<M>(
+      await this.#change({ type: 'send', method: 'POST', body: JSON.stringify(event) }, options),
+    );
+  }
+
+  /**
+   * Creates the actor, and resolves with its first snapshot. Without an input, the machine gets `{ id }`.
+   * @throws RequestFailed with status 409 if the actor exists
+   */
+  async create(options: CallOptions & { readonly input?: InputFrom<M> } = {}): Promise<ActorSnapshot<M>> {
+    const body = JSON.stringify({ input: options.input });
+    return new ActorSnapshot<M>(await this.#change({ type: 'create', method: 'PUT', body }, options));
+  }
+
+  /**
+   * Lets a suspended actor go on from its state before the failure.
+   * @throws RequestFailed with status 409 if it is not suspended
+   */
+  async retry(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
+    const path = `${this.#target.path}/retry`;
+    return new ActorSnapshot<M>(
+      await this.#change({ type: 'retry', method: 'POST', path, body: '{}' }, options),
+    );
+  }
+
+  /** Deletes the actor, if it exists. Its timers and invocations end, and its id is free again. */
+  async delete(options: SendOptions = {}): Promise<void> {
+    await this.#change({ type: 'delete', method: 'DELETE' }, options);
+  }
+
+  /** Sends a change after the earlier ones of this object have ended. */
+  async #change(
+    given: Pick<Request, 'type' | 'method'> & Partial<Pick<Request, 'path' | 'body'>>,
+    options: SendOptions,
+  ): Promise<SentSnapshot> {
     const { ifUnchanged } = options;
-    const request = {
-      ...this.#target,
-      type: 'send',
-      method: 'POST',
-      headers: ifUnchanged === undefined ? {} : { 'If-Match': `"${ifUnchanged.index}"` },
-      body: JSON.stringify(event),
-    } as const;
+    const headers = ifUnchanged === undefined ? {} : { 'If-Match': `"${ifUnchanged.index}"` };
+    const request = { ...this.#target, ...given, headers } as Request;
     const turn = this.#sent;
     let end = () => {};
     const ended = new Promise<void>((resolve) => {
@@ -115,7 +146,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     try {
       // Only this line waits for the answer, so that the stack of an error leads to the caller.
       const { body } = await perform(this.#connection, request, { ...options, turn });
-      return new ActorSnapshot<M>(body as never);
+      return body as never;
     } finally {
       end();
     }
@@ -123,7 +154,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
 
   /**
    * Asks the cluster for the present snapshot, so unlike in XState it returns a promise. It is undefined if the actor
-   * never had an event, because the first one creates it.
+   * does not exist.
    */
   async getSnapshot(options: ReadOptions = {}): Promise<ActorSnapshot<M> | undefined> {
     return (await look<M>(this.#connection, this.#target, options)).snapshot;
@@ -176,6 +207,7 @@ async function* snapshotsOf<M extends AnyStateMachine>(
 
 /** Whether a state value has all states of another one. */
 function isWithin(part: unknown, whole: unknown): boolean {
+  if (whole === null) return false;
   if (typeof part === 'string') {
     return typeof whole === 'string' ? part === whole : Object.hasOwn(whole as object, part);
   }

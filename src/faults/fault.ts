@@ -25,6 +25,8 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   };
   /** The conflict store has no leader, log or members, so some faults do not apply to it. */
   readonly needsLog?: true;
+  /** It changes the user's machines, so it needs `--actors`. */
+  readonly needsActors?: true;
   /** It needs spare nodes, which can become members. */
   readonly needsSpares?: true;
   /** It has little effect while clients write small values. */
@@ -117,6 +119,10 @@ export type FaultyNode = {
   /** Replaces the disk of the node by one with these records. */
   replaceDisk(records: DiskCopy): void;
   transferLeadership(to: string): void;
+  /** The build of the user's machines with which it starts next. Only simulated nodes have builds. */
+  build?: number;
+  /** Prepares a planned stop. */
+  handOver?(): void;
 };
 
 export type DiskCopy = readonly (readonly [key: string, value: unknown])[];

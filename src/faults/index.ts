@@ -3,6 +3,7 @@ import { bandwidth } from './bandwidth.ts';
 import { bitFlip } from './bit-flip.ts';
 import { clientLoss } from './client-loss.ts';
 import { clockSkew } from './clock-skew.ts';
+import { deploy } from './deploy.ts';
 import { diskFull } from './disk-full.ts';
 import { duplicate } from './duplicate.ts';
 import type { Fault } from './fault.ts';
@@ -44,4 +45,5 @@ export const FAULTS: readonly Fault[] = [
   membership,
   stuckDisk,
   veryLate,
+  deploy,
 ];

@@ -113,7 +113,7 @@ async function actorsIn(argv: readonly string[]): Promise<Workload | undefined> 
     import('../scenario/workload.ts'),
   ]);
   const scenario = await loadScenario(actors);
-  if (scenario.isGuessed) warn(guessNote(actors));
+  if (scenario.guess !== null) warn(guessNote(actors, scenario));
   return actorsWorkload(scenario);
 }
 

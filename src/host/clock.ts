@@ -16,27 +16,6 @@ export function wallMs(): number {
   return Date.now();
 }
 
-/** Calls a function while `Date` shows another time, and returns its result. */
-export function atAnotherTime<T>(run: () => T): T {
-  const Usual = Date;
-  const shiftMs = 86_400_000;
-  class Shifted extends Usual {
-    constructor(...args: [] | [string | number | Date]) {
-      super(...((args.length === 0 ? [Shifted.now()] : args) as [number]));
-    }
-
-    static override now(): number {
-      return Usual.now() + shiftMs;
-    }
-  }
-  globalThis.Date = Object.defineProperty(Shifted, 'name', { value: 'Date' }) as DateConstructor;
-  try {
-    return run();
-  } finally {
-    globalThis.Date = Usual;
-  }
-}
-
 /** Resolves after this many milliseconds. The process waits for it, unlike for `pause`. */
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => {

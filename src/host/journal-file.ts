@@ -4,6 +4,8 @@ import { promisify } from 'node:util';
 import type { DiskFailure } from '../actors/ports.ts';
 import type { Engine } from '../storage/engine.ts';
 import { JournaledEngine, type JournalFiles } from '../storage/journaled-engine.ts';
+import { CheckedRecords } from '../storage/records.ts';
+import { checkFormat } from '../storage/recovery.ts';
 import { StorageError } from '../storage/storage-error.ts';
 
 /**
@@ -36,7 +38,7 @@ type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 export async function openJournal(directory: string, inner: OpenEngine): Promise<OpenEngine> {
   const files = new DirectoryJournal(directory);
   const opened = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
-    JournaledEngine.open(files, inner, resolve),
+    JournaledEngine.open(files, inner, resolve, (view) => checkFormat(view, new CheckedRecords())),
   );
   if ('kind' in opened) {
     const [fault, advice] = opened.text.split('; ') as [string, string];

@@ -3,7 +3,7 @@ import { hasLog } from '../../machines/operations.ts';
 import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import { type Protocol, read } from './messages.ts';
-import { isStateItem } from './state-items.ts';
+import { isActorRow, isOutboxMessage, isStateItem } from './state-items.ts';
 import { type Fields, isBody, isCount, isFields, isListOf, isStorable } from './values.ts';
 
 /**
@@ -49,7 +49,8 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: (body: Fields, src: str
     isCount(body.round),
   'forward.request': (body, src) =>
     isListOf(body.entries, (entry) => isProposed(entry, body.term, src)) &&
-    isListOf(body.reads, (read) => isQueuedRead(read, src)),
+    isListOf(body.reads, (read) => isQueuedRead(read, src)) &&
+    isListOf(body.actors ?? [], (request) => isOwnerRequest(request, src)),
   'admin.request': (body) =>
     isCount(body.incarnation) && isCount(body.floor) && isCount(body.number) && isOnceOperation(body.op),
   'forward.refusal': (body) => isCount(body.incarnation) && isCount(body.index),
@@ -161,9 +162,9 @@ function isQueuedRead(value: unknown, src: string): boolean {
 }
 
 function isEntryOperation(value: unknown): boolean {
-  return isFields(value) && value.type === 'members'
-    ? isMembership(value.membership)
-    : isLoggedOperation(value);
+  if (!isFields(value)) return false;
+  if (value.type === 'commit') return isActorChange(value);
+  return value.type === 'members' ? isMembership(value.membership) : isLoggedOperation(value);
 }
 
 function isMembership(value: unknown): boolean {
@@ -188,19 +189,7 @@ function isLoggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'call') return isBody(value.body);
   if (value.type === 'forget') return isCount(value.through);
-  if (value.type === 'declare')
-    return (
-      isText(value.node) &&
-      isFields(value.machines) &&
-      isStorable(value.machines) &&
-      isListOf(value.voters ?? [], isText)
-    );
-  if (value.type === 'compact') return true;
-  if (value.type === 'audit') return isListOf(value.digests, (pair) => isListOf(pair, isCount));
-  if (value.type === 'dispute') return isDispute(value);
-  if (value.type === 'settle') return isActor(value) && isClock(value.nowMs) && isEnd(value.what);
-  if (!isOptionalCount(value.ifIndex) || !(value.once === undefined || isOnce(value.once))) return false;
-  if (value.type === 'send') return isActor(value) && isClock(value.nowMs) && isJsonEvent(value.event);
+  if (!hasValidConditions(value)) return false;
   if (!isStorable(value.key)) return false;
   if (value.type === 'cas') {
     return isStorable(value.from) && isStorable(value.to) && isFlag(value.createIfNotExists);
@@ -208,9 +197,33 @@ function isLoggedOperation(value: unknown): boolean {
   return value.type === 'delete' || (value.type === 'write' && isStorable(value.value));
 }
 
-function isDispute({ node, index, event, names, changes }: Fields): boolean {
+function hasValidConditions({ ifIndex, once }: Fields): boolean {
+  return isOptionalCount(ifIndex) && (once === undefined || isOnce(once));
+}
+
+/** A request for a durable actor, from a client of the sending node. */
+function isOwnerRequest(value: unknown, src: string): boolean {
+  if (!isFields(value) || !isOrigin(value.origin) || value.origin.node !== src) return false;
+  const { op } = value;
+  if (!isCount(value.number) || !isFields(op) || !isActor(op) || !hasValidConditions(op)) return false;
+  if (op.type === 'send') return isText(op.event);
+  return op.type === 'create' ? isText(op.input ?? '') : op.type === 'retry' || op.type === 'remove';
+}
+
+function isActorChange({ name, timeMs, row, emitted, sent, taken, request, cause }: Fields): boolean {
   return (
-    isText(node) && isCount(index) && isText(event) && isListOf(names, isText) && isNullOr(changes, isText)
+    isText(name) &&
+    isClock(timeMs) &&
+    (row == null || isActorRow(row)) &&
+    isText(emitted ?? '') &&
+    isText(cause ?? '') &&
+    (sent === undefined || isListOf(sent, isOutboxMessage)) &&
+    (taken === undefined || isListOf(taken, isText)) &&
+    (request === undefined ||
+      (isFields(request) &&
+        isOnce(request.once) &&
+        isCount(request.hash) &&
+        (request.outcome === undefined || isOutcome(request.outcome))))
   );
 }
 
@@ -220,21 +233,6 @@ function isActor({ actor, id }: Fields): boolean {
 
 function isClock(value: unknown): boolean {
   return typeof value === 'number' && Number.isFinite(value);
-}
-
-function isJsonEvent(value: unknown): boolean {
-  return isFields(value) && isText(value.type) && isStorable(value);
-}
-
-/** The end of a timer or of a promise. */
-function isEnd(value: unknown): boolean {
-  if (!isFields(value)) return false;
-  if (value.timer !== undefined) return isText(value.timer) && isClock(value.dueMs);
-  return (
-    isText(value.promise) &&
-    isCount(value.since) &&
-    isStorable('output' in value ? value.output : value.error)
-  );
 }
 
 function isOnce(value: unknown): boolean {
@@ -274,17 +272,12 @@ function isOutcome(value: unknown): boolean {
     case 'call_ok':
       return isBody(value.body);
     case 'send_ok':
-      return isFields(value.actor) && isStorable(value.actor) && isListOf(value.emitted, isJsonEvent);
+      return isText(value.view) && isText(value.emitted);
     case 'look_ok':
-      return (
-        isNullOr(value.actor, isStorable) && isListOf(value.takes, isText) && isOptionalCount(value.written)
-      );
+      return isNullOr(value.view, isText) && isListOf(value.takes, isText) && isOptionalCount(value.written);
     case 'write_ok':
     case 'cas_ok':
     case 'delete_ok':
-    case 'settle_ok':
-    case 'declare_ok':
-    case 'audit_ok':
     case 'forget_ok':
     case 'transfer_leadership_ok':
       return true;

@@ -1,34 +1,29 @@
 import * as v from 'valibot';
-import { isCount, isStorable } from './values.ts';
+import { isCount, isFields, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);
-const texts = v.array(v.string());
 const typed = v.object({ type: v.string() });
-const byName = (value: v.GenericSchema) => v.record(v.string(), value);
 
-const actor = v.object({
-  value: v.nonNullish(v.unknown()),
-  status: v.string(),
-  history: v.optional(byName(texts)),
-  timers: v.optional(byName(v.object({ dueMs: v.number(), event: typed, to: v.optional(v.string()) }))),
-  invoked: v.optional(byName(v.object({ src: v.string(), since: count }))),
-});
+/** Whether this is an `ActorRow`. Nodes copy its texts without parsing them. */
+export function isActorRow(value: unknown): boolean {
+  if (!Array.isArray(value) || value.length !== 4) return false;
+  const [view, details, dueMs, needsRecovery] = value;
+  const hasTexts = typeof view === 'string' && typeof details === 'string';
+  return hasTexts && (dueMs === null || Number.isFinite(dueMs)) && typeof needsRecovery === 'boolean';
+}
+
+export function isOutboxMessage(value: unknown): boolean {
+  if (!isFields(value)) return false;
+  const { id, from, to, event, child = '' } = value;
+  return [id, from, to, event, child].every((field) => typeof field === 'string');
+}
 
 /** The shapes that `Registers.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, v.array(v.tuple([count, v.tuple([count, typed, v.number()])]))])],
-  // An actor is JSON text. Earlier data directories have objects.
-  ['actor/', v.tuple([count, v.union([v.pipe(v.string(), v.parseJson(), actor), actor])])],
-  [
-    'versions',
-    v.object({
-      nodes: byName(byName(texts)),
-      digests: byName(v.string()),
-      active: byName(v.string()),
-      founders: v.optional(texts),
-    }),
-  ],
+  ['actor/', v.tuple([count, v.custom(isActorRow)])],
+  ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
 ];
 
 /**

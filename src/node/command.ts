@@ -211,8 +211,10 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
   if (memory === null) return 1;
   const solution = SOLUTIONS[options.workload];
   const { actors } = options;
-  const scenario =
-    actors === undefined ? undefined : await (await import('../scenario/load.ts')).loadScenario(actors);
+  const createCore =
+    actors === undefined
+      ? undefined
+      : await (await import('../scenario/index.ts')).coreUnderTest(actors, log.warn);
   let hear: (lines: readonly Line[]) => void = () => {};
   const operators = await operatorsAt(options.listen, (line) => hear([line]), log);
   return new Promise((resolve) => {
@@ -246,7 +248,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
         nonce: freshSeed(),
         workload: options.workload,
         solution,
-        machines: scenario?.types,
+        createCore,
         joins: options.joins,
         rywWaitMs: options.rywWaitMs,
         settings: options.settings,
@@ -261,7 +263,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     );
     let exitCode = 0;
     hear = take;
-    const receiver = createReceiver(log.warn, options.workload, solution?.requests, scenario && clock);
+    const receiver = createReceiver(log.warn, options.workload, solution?.requests, createCore && clock);
     node.leaderChanges.pipe(map(describeLeader)).subscribe(log.info);
     node.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
     if (tracer !== null) node.steps.subscribe((step) => tracer.step(step));

@@ -1,8 +1,8 @@
-import { type Json, lengthOf, sameJson } from '../../machines/json.ts';
-import { viewOf } from '../actors/machine-actors.ts';
+import { type Json, sameJson } from '../../machines/json.ts';
 import { excerpt } from '../actors/plain.ts';
 import { REPEATED_STATE_LENGTH } from '../actors/repeats.ts';
-import type { TrailEntry, TrailPage } from '../actors/trail.ts';
+import { viewOf } from '../durable/record.ts';
+import type { TrailEntry, TrailPage } from '../durable/trail.ts';
 import { counted } from '../page/numbers.ts';
 import type { HistoryEvent } from '../verify/history.ts';
 import { type Operation, operations } from '../verify/operations.ts';
@@ -20,9 +20,9 @@ export type Watched = {
 };
 
 /**
- * Judges a history of actors, with their machines as the model. The cluster's trail names an order of all events. The
- * history is linearizable (Herlihy and Wing 1990, section 2.2) if the machines, one event at a time in this order, give
- * every answer that the clients got, and if the order agrees with real time. This takes linear time.
+ * Checks a history of actors. The cluster's trail names an order of all steps. The history is linearizable (Herlihy and
+ * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every answer that the
+ * clients got, and if the order agrees with real time. This takes linear time.
  */
 export function judgeActors(scenario: Scenario, history: readonly HistoryEvent[]): Judgement {
   const all = operations(history, false);
@@ -75,7 +75,7 @@ export function judgeActors(scenario: Scenario, history: readonly HistoryEvent[]
     figures: [
       [
         'actors',
-        `${counted(replay.size, 'actor')} took ${counted(counts.events, 'event')} and refused ${counts.refused}; ${counted(counts.timers, 'timer')} fired, ${counted(counts.promises, 'promise')} ended`,
+        `${counted(replay.size, 'actor')} took ${counted(counts.events, 'event')} and refused ${counts.refused}; ${counted(counts.timers, 'timer')} fired, ${counted(counts.promises, 'promise')} ended${counts.messages === 0 ? '' : `, ${counted(counts.messages, 'event')} went between actors`}`,
       ],
       ...(unseen.length === 0 ? [] : [['not seen', unseen.join('; ')] as const]),
       ...(failure === null ? [] : [['guessed', `with guessed data, ${failure}`] as const]),
@@ -96,9 +96,9 @@ function spell(operation: Operation): string {
 /** No operation takes effect before one that had ended when it began, and no event is applied that could not be. */
 function checkOrder(replay: Replay, asked: readonly Operation[]): void {
   const indexOf = (one: Operation) =>
-    one.f === 'send' ? replay.events.get(nameOf(one))?.index : one.completion?.shownIndex;
+    one.f === 'send' ? replay.requests.get(nameOf(one))?.index : one.completion?.shownIndex;
   const ended = asked.filter(({ outcome }) => outcome === 'ok').sort((a, b) => endOf(a) - endOf(b));
-  const unexplained = new Map(replay.events);
+  const unexplained = new Map(replay.requests);
   let latest: { readonly index: number; readonly operation?: Operation } = { index: 0 };
   let place = 0;
   for (const operation of asked) {
@@ -127,17 +127,21 @@ function checkOrder(replay: Replay, asked: readonly Operation[]): void {
 const endOf = ({ completion }: Operation) => completion?.index ?? 0;
 
 function checkAnswer(replay: Replay, operation: Operation): void {
-  const { f, key, outcome, invocation, completion } = operation;
+  const { f, key, outcome, completion } = operation;
   if (outcome !== 'ok' || completion === undefined) return;
   const actor = String(key);
   const versions = replay.versionsOf(actor);
   let allowed: readonly Json[];
   if (f === 'read') {
     const version = versions.findLast(({ index }) => index <= (completion.shownIndex ?? 0));
-    allowed = [version === undefined ? null : viewOf(version.state)];
+    const view = version === undefined ? null : viewOf(version.row);
+    const { output } = (completion.value ?? {}) as { readonly output?: Json };
+    // After a rollback, the leader shows an actor of a later version with an error.
+    const isTooNew = view !== null && typeof output === 'string' && output.endsWith('deploy the later code');
+    allowed = [isTooNew ? { ...view, status: 'error', output } : view];
   } else {
-    const applied = replay.events.get(nameOf(operation));
-    if (applied?.actor !== actor || !sameJson(applied.event, (invocation.value as Sent).event)) {
+    const applied = replay.requests.get(nameOf(operation));
+    if (applied?.actor !== actor) {
       throw new Finding(
         'lost-event',
         actor,
@@ -147,18 +151,18 @@ function checkAnswer(replay: Replay, operation: Operation): void {
     const place = versions.findLastIndex(({ index }) => index === applied.index);
     const own = versions[place];
     // A repeated event for a large actor is answered with a later state.
-    const isLarge = own !== undefined && lengthOf(viewOf(own.state)) > REPEATED_STATE_LENGTH;
+    const isLarge = own !== undefined && own.row[0].length > REPEATED_STATE_LENGTH;
     const shown = versions.slice(place, isLarge ? undefined : place + 1);
     allowed =
       own === undefined
         ? ['refused']
-        : shown.map(({ state }) => ({ ...viewOf(state), emitted: own.emitted }));
+        : shown.map(({ row }) => ({ ...viewOf(row), emitted: JSON.parse(own.emitted) }));
   }
   if (allowed.some((one) => sameJson(one, completion.value ?? null))) return;
   throw new Finding(
     'not-linearizable',
     actor,
-    `${spell(operation)} was answered with ${excerpt(completion.value)}, but the machine gives ${excerpt(allowed[0])}`,
+    `${spell(operation)} was answered with ${excerpt(completion.value)}, but the cluster has committed ${excerpt(allowed[0])}`,
   );
 }
 
@@ -166,11 +170,11 @@ function checkAnswer(replay: Replay, operation: Operation): void {
 function checkWatch(replay: Replay, { key, completion }: Operation, known: number): void {
   const actor = String(key);
   const { after, through, snapshots } = (completion as HistoryEvent).value as Watched;
-  const got = snapshots.filter((one) => (one as Version).index <= known);
+  const got = snapshots.filter((one) => (one as Pick<Version, 'index'>).index <= known);
   const wanted = replay
     .versionsOf(actor)
     .filter(({ index }) => index > after && index <= through)
-    .map(({ index, state, emitted }) => ({ index, ...viewOf(state), emitted }));
+    .map(({ index, row, emitted }) => ({ index, ...viewOf(row), emitted: JSON.parse(emitted) }));
   for (let place = 0; place < Math.max(got.length, wanted.length); place += 1) {
     if (sameJson(got[place] ?? null, wanted[place] ?? null)) continue;
     throw new Finding(

@@ -1,14 +1,34 @@
-import { basename } from 'node:path';
-import { typesOf } from '../actors/machine-versions.ts';
+import crypto from 'node:crypto';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
+import { basename, resolve } from 'node:path';
 import { type Exported, machinesIn } from '../charts/machines.ts';
+import { MODULE_MACHINES } from '../durable/actor-types.ts';
+import { watchMachines } from '../durable/xstate-internals.ts';
 import { loadModule } from '../host/load-module.ts';
+import { followVirtualGlobals } from '../host/virtual-globals.ts';
 import { inWords, UsageError } from '../kit/usage.ts';
 import { guessScenario } from './guess.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';
 
-/** The machines that a module exports. @throws UsageError when it has none, or cannot be loaded */
-export async function loadMachines(file: string): Promise<readonly Exported[]> {
-  return machinesOf(await loadModule(file), file);
+type Exports = Readonly<Record<string, unknown>>;
+
+/** The machines that these modules export. @throws UsageError when one has none, or cannot be loaded */
+export async function loadMachines(files: readonly string[]): Promise<readonly Exported[]> {
+  const all: Exported[] = [];
+  for (const file of files) all.push(...machinesOf(await loadWatching(file), file));
+  return all;
+}
+
+let isVirtual = false;
+
+/** Loads a module for `actorum sim`, `test` or `check`. @throws UsageError when it cannot be loaded */
+export function loadUnderTest(file: string): Promise<Exports> {
+  if (!isVirtual) {
+    followVirtualGlobals(crypto);
+    syncBuiltinESMExports();
+  }
+  isVirtual = true;
+  return loadWatching(file);
 }
 
 /**
@@ -16,11 +36,12 @@ export async function loadMachines(file: string): Promise<readonly Exported[]> {
  * @throws UsageError when the module has neither, or cannot be loaded
  */
 export async function loadScenario(file: string): Promise<Scenario> {
-  const exported = await loadModule(file);
-  // Looks at a field, because the module has its own copy of this package.
-  const optionsOf = (name: string) =>
-    (exported[name] as { readonly scenario?: ScenarioOptions } | undefined)?.scenario;
-  const names = Object.keys(exported).filter((name) => optionsOf(name)?.actors !== undefined);
+  return scenarioIn(await loadUnderTest(file), file);
+}
+
+/** @see loadScenario */
+export function scenarioIn(exported: Exports, file: string): Scenario {
+  const names = Object.keys(exported).filter((name) => optionsIn(exported[name])?.actors !== undefined);
   const [name, ...others] = names.includes('default') ? ['default'] : names;
   if (others.length > 0) {
     throw new UsageError(
@@ -28,16 +49,39 @@ export async function loadScenario(file: string): Promise<Scenario> {
       'make one of them the default export',
     );
   }
-  if (name !== undefined) return new Scenario(optionsOf(name) as ScenarioOptions);
-  return guessScenario([...typesOf(machinesOf(exported, file)).values()]);
+  if (name !== undefined) return new Scenario(optionsIn(exported[name]) as ScenarioOptions);
+  return guessScenario(machinesOf(exported, file));
 }
 
 /** What a command tells the user about a module without a scenario. */
-export function guessNote(file: string): string {
-  return `${file} exports no scenario, so its events are guessed and it has no properties: see docs/test-your-actors.md`;
+export function guessNote(file: string, { guess }: Scenario): string {
+  const note = `${file} exports no scenario, so its events are guessed and it has no properties: see docs/test-your-actors.md`;
+  return [note, ...(guess?.failures ?? []).map((text) => `  every guess throws: ${text}`)].join('\n');
 }
 
-function machinesOf(exported: Readonly<Record<string, unknown>>, file: string): readonly Exported[] {
+/** Looks at a field, because the module has its own copy of this package. */
+function optionsIn(value: unknown): ScenarioOptions | undefined {
+  return (value as { readonly scenario?: ScenarioOptions } | undefined)?.scenario;
+}
+
+/**
+ * Loads a module, and tells its machines of all machines that it has created. `spawn(child)` within a function shows no
+ * name, and with this list a restarted node finds the child by its id.
+ */
+async function loadWatching(file: string): Promise<Exports> {
+  let watch: ReturnType<typeof watchMachines> | null = null;
+  try {
+    watch = watchMachines(createRequire(resolve(file))('xstate'));
+  } catch {
+    // The module has no XState 5. Loading it gives the better message.
+  }
+  const exported = await loadModule(file).finally(() => watch?.stop());
+  for (const machine of watch?.machines ?? [])
+    Object.defineProperty(machine, MODULE_MACHINES, { value: watch?.machines });
+  return exported;
+}
+
+function machinesOf(exported: Exports, file: string): readonly Exported[] {
   const found = machinesIn(exported, basename(file).replace(/\..*$/, ''));
   if (found.length > 0) return found;
   throw new UsageError(`${file} exports no machine`, 'export a machine of XState');

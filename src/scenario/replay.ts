@@ -1,24 +1,14 @@
-import type { Once, SettleOperation } from '../../machines/operations.ts';
-import type { ActorEvent, ActorState } from '../actors/actor-state.ts';
-import { differenceOf, notDeterministic } from '../actors/determinism.ts';
-import { statesOf } from '../actors/invokes.ts';
-import { type AppliedEvent, eventOf, partsOf } from '../actors/machine-actors.ts';
+import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
+import type { JsonEvent, Once } from '../../machines/operations.ts';
 import { excerpt, stateText } from '../actors/plain.ts';
-import type { TrailEntry } from '../actors/trail.ts';
 import { eventText } from '../charts/words.ts';
-import { atAnotherTime } from '../host/clock.ts';
+import { statesOf } from '../durable/actor-types.ts';
+import { detailsOf, invocationsOf, partsOf, restingStateOf, viewOf } from '../durable/record.ts';
+import { hashOf, type RecordedCause, type TrailEntry } from '../durable/trail.ts';
+import { REJECTED, RESOLVED } from '../durable/xstate-internals.ts';
 import { isUsageError } from '../kit/usage.ts';
 import type { Copy, Property, Scenario } from './scenario.ts';
-import {
-  actorsIn,
-  applied,
-  failureIn,
-  isFinding,
-  type Observed,
-  observe,
-  pathsOf,
-  secondRunDiffers,
-} from './world.ts';
+import { argumentsIn, failureText, isFinding, nodesIn, type Observed, observe, pathsOf } from './world.ts';
 
 /** What is wrong with a run. The message is one sentence. */
 export class Finding extends Error {
@@ -34,43 +24,44 @@ export class Finding extends Error {
   }
 }
 
-/** An actor after an entry of the log. */
+/** An actor after a step. */
 export type Version = {
   readonly index: number;
-  readonly state: ActorState;
-  readonly emitted: readonly ActorEvent[];
+  readonly row: ActorRow;
+  /** As JSON. */
+  readonly emitted: string;
+  readonly before: ActorRow | null;
+  readonly event: JsonEvent;
 };
 
 /** A copy of the scenario, with the properties that have held in it at some time. */
 type Played = Copy & { readonly held: Set<Property> };
 
-/** A timer or a promise is lost if a healthy cluster leaves it open for so long. A leader repeats its report after 2 s. */
+/** A timer, a promise or a message is lost if a healthy cluster leaves it open for so long. */
 const OVERDUE_MS = 4000;
 /** The least time between the end of all faults and the last reads: for an election, and for overdue timers. */
 export const SETTLE_MS = 8000;
-/** How often an event is run again to tell a machine that is not deterministic from an error of the cluster. */
-const RERUNS = 200;
 const STORY_LINES = 20;
 
-/** The name of an event in histories. */
+/** The name of a request in histories. */
 export const spellOnce = ({ series, number }: Once) => `${series} ${number}`;
 
-/** Gives the machines the events of a trail, one at a time, and checks the properties after each. */
+/**
+ * Follows the changes of a trail, one at a time. It checks that each step ran on the committed state of its actor and had a
+ * cause that was open, and checks the properties after each. It runs no machine, because machines need not be pure.
+ */
 export class Replay {
-  /** The events of clients, by their names. */
-  readonly events = new Map<
-    string,
-    { readonly index: number; readonly actor: string; readonly event: ActorEvent }
-  >();
-  readonly counts = { events: 0, refused: 0, timers: 0, promises: 0, late: 0 };
+  /** The requests of clients, by their names. */
+  readonly requests = new Map<string, { readonly index: number; readonly actor: string }>();
+  readonly counts = { events: 0, refused: 0, timers: 0, promises: 0, messages: 0 };
   /** The first error of a machine with guessed events. */
   failure: string | null = null;
   readonly #scenario: Scenario;
-  readonly #world: { [name: string]: Observed } = {};
+  readonly #actors: { [name: string]: Observed } = {};
+  /** With the time at which each was sent. */
+  readonly #outbox = new Map<string, OutboxMessage & { readonly sentMs: number }>();
   readonly #versions = new Map<string, Version[]>();
   readonly #copies = new Map<number | null, Played>();
-  /** The entries that have changed something, by their indexes, each with its event. */
-  readonly #steps = new Map<number, readonly [AppliedEvent, ActorEvent]>();
 
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
@@ -84,10 +75,10 @@ export class Replay {
   /** The states that no actor has reached, the events that none has taken, and the `sometimes` properties that have never held. */
   get unseen(): readonly string[] {
     const { types, properties } = this.#scenario;
-    const actors = Object.entries(this.#world);
-    const states = [...types.values()].flatMap(({ name, machine }) => {
+    const actors = Object.entries(this.#actors);
+    const states = types.all.flatMap(({ name, machine }) => {
       const seen = new Set(
-        actors.flatMap(([actor, { visited }]) => (actor.startsWith(`${name}/`) ? visited : [])),
+        actors.flatMap(([actor, { visited }]) => (partsOf(actor)[0] === name ? visited : [])),
       );
       // An actor does not stay in the others.
       const lasting = statesOf(machine.root).filter(
@@ -102,7 +93,8 @@ export class Replay {
     const untaken = new Set(
       this.#scenario.copy(null).events.map(({ to, event }) => `${partsOf(to)[0]} take ${event.type}`),
     );
-    for (const [{ type, event }] of this.#steps.values()) untaken.delete(`${type.name} take ${event}`);
+    for (const [actor, versions] of this.#versions)
+      for (const { event } of versions) untaken.delete(`${partsOf(actor)[0]} take ${event.type}`);
     return [...states, ...untaken, ...never.map(({ name }) => `"${name}"`)];
   }
 
@@ -111,42 +103,40 @@ export class Replay {
   }
 
   /** @throws Finding */
-  apply([index, op, changes]: TrailEntry): void {
-    const actor = `${op.actor}/${op.id}`;
-    const before = this.#world[actor]?.state ?? null;
-    if (op.type === 'settle' && !waitsFor(before, op)) {
-      this.counts.late += 1;
-      if (changes.length === 0) return;
-      const [type, what] =
-        'timer' in op.what ? ['late-timer', op.what.timer] : ['late-result', op.what.promise];
-      throw new Finding(
-        type,
-        actor,
-        `${actor} took the end of ${what} at index ${index}, for which it no longer waited`,
-      );
+  apply([index, change]: TrailEntry): void {
+    const { name: actor, row, emitted, request, sent = [], taken = [], timeMs } = change;
+    const cause = JSON.parse(change.cause) as RecordedCause;
+    const known = this.#actors[actor];
+    const before = known?.row ?? null;
+    if (cause.before !== hashOf(before)) {
+      const text = `the step of ${actor} at index ${index} ran on a state that is not the committed one`;
+      throw new Finding('wrong-state', actor, text);
     }
-    if (op.type === 'send' && op.once !== undefined) {
-      const first = this.events.get(spellOnce(op.once));
-      if (first !== undefined) {
+    this.#checkCause(actor, index, cause, before);
+    if (request !== undefined) {
+      const first = this.requests.get(spellOnce(request.once));
+      if (first !== undefined)
         throw new Finding(
           'applied-twice',
           actor,
-          `${actor} got the same ${op.event.type} at index ${first.index} and at index ${index}`,
+          `${actor} got the same request at index ${first.index} and at index ${index}`,
         );
-      }
-      this.events.set(spellOnce(op.once), { index, actor, event: op.event });
+      this.requests.set(spellOnce(request.once), { index, actor });
+      this.counts[row === undefined ? 'refused' : 'events'] += 1;
     }
-    // With another clock, so that a machine which reads the clock has another result than on the cluster.
-    const step = atAnotherTime(() => applied(this.#scenario, this.#world, op, index));
-    const difference = differenceOf(step.changes, changes, 'on the cluster');
-    if (difference !== null) throw this.#explain(actor, step, difference);
-    if (op.type === 'send') this.counts[changes.length === 0 ? 'refused' : 'events'] += 1;
-    else this.counts['timer' in op.what ? 'timers' : 'promises'] += 1;
-    this.#keep(step, eventOf(op, before));
-    const failure = failureIn(step);
-    this.failure ??= failure;
-    if (isFinding(this.#scenario, failure)) throw new Finding('actor-failed', actor, failure);
-    if (changes.length > 0) this.#checkProperties(actor);
+    for (const id of taken) this.#outbox.delete(id);
+    for (const message of sent) this.#outbox.set(message.id, { ...message, sentMs: timeMs });
+    if (row != null) this.#actors[actor] = observe(this.#scenario, actor, known, row, emitted ?? '[]');
+    if (row != null && emitted !== undefined) {
+      if (known === undefined) this.#versions.set(actor, []);
+      this.#versions.get(actor)?.push({ index, row, emitted, before, event: eventOf(cause, before) });
+    }
+    // Faults of the cluster can make it suspend an invocation. That is no failure of the machine.
+    const failure = cause.type === 'suspend' ? undefined : cause.failure;
+    if (isFinding(this.#scenario, failure))
+      throw new Finding('actor-failed', actor, failureText(failure, cause.event as object));
+    if (this.#scenario.guess !== null) this.failure ??= failure ?? null;
+    if (emitted !== undefined || taken.length > 0) this.#checkProperties(actor);
   }
 
   /**
@@ -155,48 +145,48 @@ export class Replay {
    * @throws Finding
    */
   end(nowMs: number): void {
-    for (const [actor, { state }] of Object.entries(this.#world)) {
-      for (const [timer, { dueMs }] of Object.entries(state.timers ?? {})) {
-        if (dueMs < nowMs - OVERDUE_MS)
-          throw new Finding('lost-timer', actor, `the timer ${timer} of ${actor} never fired`);
-      }
-      for (const [child, { since }] of Object.entries(state.invoked ?? {})) {
-        const beganMs = this.#steps.get(since)?.[0].op.nowMs ?? nowMs;
-        if (beganMs < nowMs - OVERDUE_MS)
-          throw new Finding('lost-promise', actor, `the promise ${child} of ${actor} never ended`);
-      }
+    const waiting = new Set<string>();
+    const expect = (actor: string, sinceMs: number, type: string, text: string) => {
+      waiting.add(actor);
+      if (sinceMs < nowMs - OVERDUE_MS) throw new Finding(type, actor, text);
+    };
+    for (const [actor, { row }] of Object.entries(this.#actors)) {
+      if (restingStateOf(row) === 'suspended') waiting.add(actor);
+      else
+        for (const { key, id = key, dueMs } of detailsOf(row).timers ?? [])
+          expect(actor, dueMs, 'lost-timer', `the timer ${id} of ${actor} never fired`);
+      for (const { id, invocation } of invocationsOf(row))
+        if (invocation.kind === 'promise')
+          expect(actor, invocation.sinceMs, 'lost-promise', `the promise ${id} of ${actor} never ended`);
     }
-    const isWaiting = (name: string) =>
-      (this.#world[name]?.state.timers ?? this.#world[name]?.state.invoked) !== undefined;
+    for (const { from, to, sentMs } of this.#outbox.values()) {
+      if (restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
+        expect(to, sentMs, 'lost-message', `an event of ${from} never reached ${to}`);
+    }
     for (const { names, held } of this.#copies.values()) {
       const actors = [...names.values()];
       const open = this.#scenario.properties.find((one) => one.kind === 'eventually' && !held.has(one));
-      if (open === undefined || actors.some(isWaiting)) continue;
-      throw new Finding(
-        'property-broken',
-        actors[0] as string,
-        `"${open.name}" never happened, and no timer or promise is left`,
-      );
+      if (open === undefined || actors.some((actor) => waiting.has(actor))) continue;
+      const text = `"${open.name}" never happened, and no timer or promise is left`;
+      throw new Finding('property-broken', actors[0] as string, text);
     }
   }
 
   /** The latest events of an actor and of the others in its copy of the scenario, one line each. */
   storyOf(actor: string): string {
     const names = new Set([actor, ...this.#scenario.copy(this.#numberOf(actor)).names.values()]);
-    const steps = [...this.#steps.values()].filter(([{ changes }]) =>
-      changes.some(([name]) => names.has(name)),
+    const steps = [...names].flatMap((name) =>
+      this.versionsOf(name).map((version) => ({ name, ...version })),
     );
     const rows = steps
+      .sort((a, b) => a.index - b.index)
       .slice(-STORY_LINES)
-      .flatMap(([{ index, type, value, changes }, { type: event, actorId: _, ...data }]) => {
-        const owner = type.nodesOf(value ?? {}).find(({ transitions }) => transitions.has(event));
-        const text = `${owner ? eventText(owner, event) : event} ${Object.keys(data).length === 0 ? '' : excerpt(data, 40)}`;
-        return changes.map(([name, state], place) => [
-          place === 0 ? `index ${index}` : '',
-          name,
-          place === 0 ? text : '',
-          `${stateText(state.value)} ${excerpt(state.context, 80)}`,
-        ]);
+      .map(({ name, index, row, before, event: { type, ...data } }) => {
+        const nodes = before === null ? [] : nodesIn(this.#scenario, name, before);
+        const owner = nodes.find(({ transitions }) => transitions.has(type));
+        const { value, context } = viewOf(row);
+        const text = `${owner ? eventText(owner, type) : type} ${Object.keys(data).length === 0 ? '' : excerpt(data, 40)}`;
+        return [`index ${index}`, name, text, `${stateText(value)} ${excerpt(context, 80)}`];
       });
     if (rows.length === 0) return `${actor} has taken no event before.`;
     const widths = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
@@ -209,22 +199,27 @@ export class Replay {
     ].join('\n');
   }
 
-  #explain(actor: string, step: AppliedEvent, difference: string): Finding {
-    for (let run = 0; run < RERUNS; run += 1) {
-      if (secondRunDiffers(this.#scenario, this.#world, step, (again) => again()) === null) continue;
-      return new Finding('not-deterministic', actor, notDeterministic(step, difference));
-    }
-    const text = `after ${step.event} at index ${step.index}, ${difference}. Either the cluster is wrong, or the machine reads something outside of its context`;
-    return new Finding('wrong-state', actor, text);
-  }
-
-  #keep(step: AppliedEvent, event: ActorEvent): void {
-    const { index, changes } = step;
-    if (changes.length > 0) this.#steps.set(index, [step, event]);
-    Object.assign(this.#world, observe(this.#scenario, this.#world, changes));
-    for (const [name, state, emitted] of changes) {
-      if (!this.#versions.has(name)) this.#versions.set(name, []);
-      this.#versions.get(name)?.push({ index, state, emitted });
+  /** A timer, an invocation or a message must be open when it causes a step. */
+  #checkCause(actor: string, index: number, { type, key }: RecordedCause, before: ActorRow | null): void {
+    const late = (anomaly: string, what: string) =>
+      new Finding(anomaly, actor, `${actor} took ${what} at index ${index}`);
+    if (type === 'timer') {
+      if (before === null || detailsOf(before).timers?.[0]?.key !== key)
+        throw late('late-timer', 'a timer that was not its next one');
+      this.counts.timers += 1;
+    } else if (type === 'invocation' && key !== null) {
+      if (!invocationsOf(before).some((child) => child.key === key))
+        throw late('late-result', `the end of ${key}, for which it no longer waited,`);
+      this.counts.promises += 1;
+    } else if (type === 'message') {
+      const message = this.#outbox.get(String(key));
+      if (message === undefined) throw late('delivered-twice', 'an event that was not in the outbox');
+      for (const first of this.#outbox.values()) {
+        if (first === message) break;
+        if (first.from === message.from && first.to === actor)
+          throw late('reordered', `an event of ${message.from} before an earlier one`);
+      }
+      this.counts.messages += 1;
     }
   }
 
@@ -235,18 +230,20 @@ export class Replay {
   }
 
   #checkProperties(actor: string): void {
+    const { properties } = this.#scenario;
     const number = this.#numberOf(actor);
     const known = this.#copies.get(number);
     const copy = known ?? { ...this.#scenario.copy(number), held: new Set<Property>() };
     // Machines can create actors that are not part of the scenario.
-    if (known === undefined && ![...copy.names.values()].includes(actor)) return;
+    if (properties.length === 0 || (known === undefined && ![...copy.names.values()].includes(actor))) return;
     this.#copies.set(number, copy);
-    for (const world of known === undefined ? [{}, this.#world] : [this.#world]) {
-      const actors = actorsIn(this.#scenario, world, copy);
-      for (const property of this.#scenario.properties) {
+    const now = { actors: this.#actors, outbox: [...this.#outbox.values()] };
+    for (const world of known === undefined ? [{ actors: {}, outbox: [] }, now] : [now]) {
+      const given = argumentsIn(this.#scenario, world, copy);
+      for (const property of properties) {
         const { kind, name, holds } = property;
         try {
-          if (holds(actors, [])) copy.held.add(property);
+          if (holds(...given)) copy.held.add(property);
           else if (kind === 'always') throw new Finding('property-broken', actor, `"${name}" does not hold`);
         } catch (error) {
           if (error instanceof Finding) throw error;
@@ -258,8 +255,9 @@ export class Replay {
   }
 }
 
-/** Whether the actor waits for this timer or promise. The nodes decide that with other code. */
-function waitsFor(state: ActorState | null, { what }: SettleOperation): boolean {
-  if ('timer' in what) return state?.timers?.[what.timer]?.dueMs === what.dueMs;
-  return state?.invoked?.[what.promise]?.since === what.since;
+/** The event of a step. The end of an invocation is named as its parent gets it. */
+function eventOf({ type, key, event = { type } }: RecordedCause, before: ActorRow | null): JsonEvent {
+  const { id } = invocationsOf(before).find((child) => child.key === key) ?? {};
+  if (event.type === RESOLVED) return { type: `xstate.done.actor.${id}`, output: event.data ?? null };
+  return event.type === REJECTED ? { type: `xstate.error.actor.${id}`, error: event.data ?? null } : event;
 }

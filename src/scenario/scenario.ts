@@ -1,13 +1,26 @@
-import type { AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
-import type { ActorEvent, PromiseResult } from '../actors/actor-state.ts';
-import { statesOf } from '../actors/invokes.ts';
-import { MachineType } from '../actors/machine-type.ts';
-import { toPlain } from '../actors/plain.ts';
-import { isNamed } from '../charts/machines.ts';
+import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
+import { hash } from '../actors/cluster-identity.ts';
+import { type Exported, isNamed } from '../charts/machines.ts';
+import {
+  type ActorType,
+  ActorTypes,
+  familyOf,
+  type InvocationResult,
+  type StandIns,
+  statesOf,
+} from '../durable/actor-types.ts';
+import { nameOf } from '../durable/record.ts';
+import { LAST_BUILD } from '../faults/deploy.ts';
+import { withVirtualGlobals } from '../host/virtual-globals.ts';
 import { inWords, UsageError } from '../kit/usage.ts';
 
-/** An actor of a scenario: its machine, or the machine with a fixed id, which other machines contain. */
-type Role = AnyStateMachine | { readonly machine: AnyStateMachine; readonly id: string };
+/**
+ * An actor of a scenario: its machine, or the machine with a fixed id, which other machines contain, or with its input.
+ * Without one, the input is `{ id }`.
+ */
+type Role =
+  | AnyStateMachine
+  | { readonly machine: AnyStateMachine; readonly id?: string; readonly input?: unknown };
 export type Roles = { readonly [name: string]: Role };
 type MachineOf<R> = R extends AnyStateMachine
   ? R
@@ -30,22 +43,25 @@ export type Actors<A> = {
     Past<EmittedFrom<MachineOf<A[Name]>>['type']>;
 };
 
+/** An event that one actor has sent to another, which has not got it yet. Both have their names in the scenario. */
+export type UnderWay = { readonly from: string; readonly to: string; readonly event: AnyEventObject };
+
 /** A property, made by `always`, `sometimes` or `eventually`. */
 export type Property<A = Roles> = {
-  (actors: Actors<A>, messages: readonly never[]): boolean;
+  (actors: Actors<A>, messages: readonly UnderWay[]): boolean;
   readonly kind: 'always' | 'sometimes' | 'eventually';
   readonly name: string;
-  readonly holds: (actors: Actors<A>, messages: readonly never[]) => boolean;
+  readonly holds: (actors: Actors<A>, messages: readonly UnderWay[]) => boolean;
 };
 
 export type ScenarioOptions<A extends Roles = Roles> = {
   /** The actors, by names of your choice. Their types are the ids of their machines. */
   readonly actors: A;
   /** The events that clients send, in any order and again and again. A function gets the ids of the actors. */
-  readonly events: Events<A> | ((ids: { readonly [Name in keyof A]: string }) => Events<A>);
+  readonly events?: Events<A> | ((ids: { readonly [Name in keyof A]: string }) => Events<A>);
   /**
-   * How promises can end, by the `id` or `src` of their `invoke`. They are never run. Without an entry, a promise ends with
-   * the output `null`, or with an error if its state has an `onError`.
+   * How invocations can end, by the `id` or `src` of their `invoke`. They are never run. Without an entry, a promise ends with
+   * the output `null`, or with an error if its state has an `onError`; a callback or an observable stays open.
    */
   readonly results?: {
     readonly [invoked: string]: readonly ({ readonly output: unknown } | { readonly error: unknown })[];
@@ -53,13 +69,26 @@ export type ScenarioOptions<A extends Roles = Roles> = {
   /** The most events of clients in one run of `actorum check`. Default: 6. */
   readonly maxEvents?: number;
   readonly properties?: readonly Property<A>[];
+  /** Whether the machines' own action functions run. Default: false, so that a test sends no mail. */
+  readonly runsActions?: boolean;
 };
+
+/** What is known about the machines of a module without a scenario. */
+export type Guess = {
+  /** The errors of the events that have thrown with every guess. */
+  readonly failures: readonly string[];
+  /** No step but the creation succeeds. */
+  readonly alwaysThrows: boolean;
+};
+
+/** Stands among the events of clients for the creation of an actor. */
+export const CREATE = { type: 'xstate.init' } as const;
 
 /** One copy of the actors of a scenario. A simulation plays many, because actors come to an end. */
 export type Copy = {
   /** The name `type/id` of each actor, by its name in the scenario. */
   readonly names: ReadonlyMap<string, string>;
-  readonly events: readonly { readonly to: string; readonly event: ActorEvent }[];
+  readonly events: readonly { readonly to: string; readonly event: AnyEventObject }[];
 };
 
 /** Longer delays are shortened, so that they end in a run. Shorter ones are lengthened, so that loops do not fill it. */
@@ -70,21 +99,55 @@ export function standInMs(ms: number): number {
   return MIDDLE_MS * Math.sqrt(Math.sqrt(Math.sqrt(Math.max(0.5, ms) / MIDDLE_MS)));
 }
 
+/** Stand-ins without invocations that end, for a given build of the code. */
+export function standInsFor(given: Partial<StandIns>, build = 0): StandIns {
+  return {
+    runsActions: false,
+    delayMs: (ms) => standInMs(ms) * (1 - (build % 3) / 10),
+    resultsOf: () => [],
+    inputOf: (_name, id) => ({ id }),
+    deployed: (type) => deployed(type, Math.floor(build / 2)),
+    onStart() {},
+    refuses: (event) => build > 0 && (hash(build, event) >>> 8) % 5 === 0,
+    isolate: (nowMs, seed, run) => withVirtualGlobals(nowMs, () => hash(0, seed()), run),
+    ...given,
+  };
+}
+
+/** A type after so many later versions, whose migrations change nothing. */
+function deployed(type: ActorType, count: number): ActorType {
+  const versions = Array.from({ length: count }, (_, at) => `${type.version || 0}.${at + 1}`);
+  const steps = versions.map((to, at) => ({
+    from: versions[at - 1] ?? type.version,
+    to,
+    migrate: <T>(old: T) => old,
+  }));
+  return { ...type, version: versions.at(-1) ?? type.version, chain: [...type.chain, ...steps] };
+}
+
 /** The checked options of a scenario. `actorum sim`, `test` and `check` share it. */
 export class Scenario {
-  /** The machines, with stand-ins for their delays and promises. */
-  readonly types = new Map<string, MachineType>();
+  /** The machines, with stand-ins for their delays and invocations: as they are, and after the last possible deploy. */
+  readonly types: ActorTypes;
+  readonly latest: ActorTypes;
   readonly properties: readonly Property[];
   readonly maxEvents: number;
-  /** The module has no scenario, so its events were guessed. A machine may then throw, which is no finding. */
-  readonly isGuessed: boolean;
-  readonly #roles: readonly { readonly role: string; readonly type: string; readonly id: string | null }[];
+  /** Not null if the module has no scenario, so that its events were guessed. A machine may then throw. */
+  readonly guess: Guess | null;
+  readonly #machines: Exported[] = [];
+  readonly #roles: readonly {
+    readonly role: string;
+    readonly type: string;
+    readonly id: string | undefined;
+    /** Encoded, so that each actor gets its own copy. */
+    readonly input: string | null;
+  }[];
   readonly #options: ScenarioOptions;
 
-  /** @throws UsageError when the options contradict the machines, or a machine cannot be replicated */
-  constructor(options: ScenarioOptions, isGuessed = false) {
+  /** @throws UsageError when the options contradict the machines */
+  constructor(options: ScenarioOptions, guess: Guess | null = null) {
     this.#options = options;
-    this.isGuessed = isGuessed;
+    this.guess = guess;
     this.properties = options.properties ?? [];
     this.maxEvents = options.maxEvents ?? 6;
     if (!Number.isInteger(this.maxEvents) || this.maxEvents < 1) {
@@ -93,25 +156,57 @@ export class Scenario {
         'it takes a whole number from 1',
       );
     }
-    this.#roles = Object.entries(options.actors ?? {}).map(([role, given]) => {
-      const { machine, id } = given && 'machine' in given ? given : { machine: given, id: null };
-      return { role, type: this.#addType(role, machine), id };
+    const roles = Object.entries(options.actors ?? {}).map(([role, given]) => {
+      const one: Exclude<Role, AnyStateMachine> = given && 'machine' in given ? given : { machine: given };
+      return { ...one, role, type: this.#addType(role, one.machine) };
     });
-    const invoked = [...this.types.values()].flatMap(({ machine }) =>
-      statesOf(machine.root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [id, String(src)])),
-    );
-    requireKnown('results', options.results, [...new Set(invoked)], 'promise');
-    if (this.copy(null).events.length === 0) {
-      throw new UsageError(
-        'the actors get no events',
-        'list some in "events" of a scenario, such as { order: [{ type: "PAY" }] }',
-      );
-    }
+    if (roles.length === 0)
+      throw new UsageError('the scenario has no actors', 'list them in "actors", such as { order }');
+    this.types = this.typesOf(0);
+    this.latest = this.typesOf(LAST_BUILD);
+    this.#roles = roles.map(({ role, type, id, input }) => {
+      return {
+        role,
+        type,
+        id,
+        input: input === undefined ? null : this.#encode(input, `the input of ${role}`),
+      };
+    });
+    const invoked = this.#machines
+      .flatMap(({ machine }) => familyOf(machine))
+      .flatMap(({ root, implementations }) => [
+        ...statesOf(root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [id, String(src)])),
+        ...Object.keys(implementations.actors),
+      ]);
+    if (guess === null) requireKnown('results', options.results, [...new Set(invoked)], 'promise');
+    for (const [key, some] of Object.entries(options.results ?? {}))
+      for (const one of some) checkResult(key, one);
+    this.copy(null);
+  }
+
+  /** The machines as a node has them after so many deploys. @param onStart called when an invocation would start */
+  typesOf(build: number, onStart: StandIns['onStart'] = () => {}): ActorTypes {
+    const { results = {}, runsActions = false } = this.#options;
+    const given = (key: string) => (Object.hasOwn(results, key) ? results[key] : undefined);
+    const resultsOf: StandIns['resultsOf'] = ({ id, src, invocation }, root) =>
+      given(id) ??
+      given(src) ??
+      (invocation?.kind === 'promise' ? [{ output: null }, ...errorsOf(root, id)] : []);
+    const inputOf: StandIns['inputOf'] = (name, id) => {
+      const { input } =
+        this.#roles.find((one) =>
+          [name, name.replace(/-\d+$/, '')].includes(nameOf(one.type, one.id ?? one.role)),
+        ) ??
+        this.#roles.find(({ type }) => name.startsWith(nameOf(type, ''))) ??
+        {};
+      return input == null ? { id } : this.types.codec.decode(input);
+    };
+    return new ActorTypes(this.#machines, standInsFor({ runsActions, resultsOf, inputOf, onStart }, build));
   }
 
   /** Whether there can be several copies. An actor with a fixed id would be part of all of them. */
   get hasCopies(): boolean {
-    return this.#roles.every(({ id }) => id === null);
+    return this.#roles.every(({ id }) => id === undefined);
   }
 
   /** @param number becomes the end of each id, as in `ann-7`; null for ids without a number */
@@ -119,14 +214,14 @@ export class Scenario {
     const ids = Object.fromEntries(
       this.#roles.map(({ role, id }) => [role, id ?? (number === null ? role : `${role}-${number}`)]),
     );
-    const names = new Map(this.#roles.map(({ role, type }) => [role, `${type}/${ids[role]}`]));
+    const names = new Map(this.#roles.map(({ role, type }) => [role, nameOf(type, ids[role] as string)]));
     const given = this.#options.events;
     const events = typeof given === 'function' ? given(ids) : given;
     requireKnown('events', events, [...names.keys()], 'actor');
     return {
       names,
       events: [...names].flatMap(([role, to]) =>
-        (events?.[role] ?? []).map((event) => ({ to, event: eventFor(role, event) })),
+        (events?.[role] ?? []).map((event) => ({ to, event: this.#eventFor(role, event) })),
       ),
     };
   }
@@ -138,28 +233,37 @@ export class Scenario {
         'give it a machine of XState, or { machine, id }',
       );
     }
-    const known = [...this.types.values()].find((type) => type.machine === machine);
+    const known = this.#machines.find((type) => type.machine === machine);
     if (known !== undefined) return known.name;
     const name = isNamed(machine) ? machine.id : role;
-    if (this.types.has(name))
+    if (this.#machines.some((type) => type.name === name))
       throw new UsageError(`the scenario has two machines "${name}"`, 'give each its own id');
-    const given = new Map(
-      Object.entries(this.#options.results ?? {}).map(([key, some]) => [
-        key,
-        some.map((one) => resultFor(key, one)),
-      ]),
-    );
-    const resultsOf = (child: string, src: string) =>
-      given.get(child) ?? given.get(src) ?? [{ output: null }, ...errorsOf(machine, child)];
-    this.types.set(name, new MachineType(name, machine, [], { delayMs: standInMs, resultsOf }));
+    this.#machines.push({ name, machine });
     return name;
+  }
+
+  #eventFor(role: string, event: { readonly type?: unknown } | null): AnyEventObject {
+    if (typeof event?.type !== 'string' || event.type.startsWith('xstate.')) {
+      const text = `"events" has ${JSON.stringify(event)} for "${role}"`;
+      throw new UsageError(text, 'it takes events of clients, such as { type: "PAY" }');
+    }
+    this.#encode(event, `an event for ${role}`);
+    return event as AnyEventObject;
+  }
+
+  #encode(value: unknown, what: string): string {
+    try {
+      return this.types.codec.encode(value, (path) => `${path.slice(1) || 'all'} of ${what}`);
+    } catch (error) {
+      throw new UsageError((error as Error).message, 'docs/actors.md lists the values that actors can hold');
+    }
   }
 }
 
-/** An error for a promise, if the machine expects one. */
-export function errorsOf(machine: AnyStateMachine, child: string): readonly PromiseResult[] {
-  const error = { name: 'Error', message: `${child} has failed` };
-  return machine.events.includes(`xstate.error.actor.${child}`) ? [{ error }] : [];
+/** An error for a promise, if the machine or one of its children expects one. */
+export function errorsOf(root: AnyStateMachine, child: string): readonly InvocationResult[] {
+  if (!familyOf(root).some(({ events }) => events.includes(`xstate.error.actor.${child}`))) return [];
+  return [{ error: Object.defineProperty(new Error(`${child} has failed`), 'stack', { value: '' }) }];
 }
 
 /** @throws UsageError unless each field of the option has a known name and a list with at least one item */
@@ -183,23 +287,10 @@ function requireKnown(
   }
 }
 
-function eventFor(role: string, event: { readonly type?: unknown } | null): ActorEvent {
-  if (typeof event?.type === 'string' && !event.type.startsWith('xstate.'))
-    return toPlain(event, `an event for ${role}`) as ActorEvent;
+function checkResult(key: string, result: object | null): void {
+  if (result !== null && typeof result === 'object' && ('output' in result || 'error' in result)) return;
   throw new UsageError(
-    `"events" has ${JSON.stringify(event)} for "${role}"`,
-    'it takes events of clients, such as { type: "PAY" }',
+    `a result of ${key} is ${JSON.stringify(result)}`,
+    'it takes { output: … } or { error: … }',
   );
-}
-
-function resultFor(
-  key: string,
-  result: { readonly output?: unknown; readonly error?: unknown },
-): PromiseResult {
-  const where = `a result of ${key}`;
-  if (result?.error instanceof Error)
-    return { error: { name: result.error.name, message: result.error.message } };
-  if (result?.error !== undefined) return { error: toPlain(result.error, where) };
-  if (Object.hasOwn(result ?? {}, 'output')) return { output: toPlain(result.output ?? null, where) };
-  throw new UsageError(`${where} is ${JSON.stringify(result)}`, 'it takes { output: … } or { error: … }');
 }

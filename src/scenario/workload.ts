@@ -1,8 +1,9 @@
 import type { Json } from '../../machines/json.ts';
-import { ERROR, isDefinite } from '../../machines/operations.ts';
-import type { ActorState } from '../actors/actor-state.ts';
-import { partsOf } from '../actors/machine-actors.ts';
-import type { TrailPage } from '../actors/trail.ts';
+import { type ActorView, ERROR, isDefinite } from '../../machines/operations.ts';
+import { takenBy } from '../durable/actor-types.ts';
+import { partsOf } from '../durable/record.ts';
+import type { TrailPage } from '../durable/trail.ts';
+import { plainText } from '../durable/values.ts';
 import { anything, index, type ReplyShapes } from '../workloads/replies.ts';
 import {
   type Call,
@@ -15,19 +16,17 @@ import {
 } from '../workloads/workload.ts';
 import { judgeActors, type Sent } from './judge.ts';
 import { SETTLE_MS, spellOnce } from './replay.ts';
-import type { Copy, Scenario } from './scenario.ts';
-import { typeOf } from './world.ts';
+import { type Copy, CREATE, type Scenario } from './scenario.ts';
+import { requestsOf, typeOf } from './world.ts';
 
 const MIX = { send: 80, read: 20 };
 
-const ACTIVE = { value: anything, context: anything, status: anything };
-const VIEWS = [ACTIVE, { ...ACTIVE, output: anything }];
+const VIEW = { value: anything, context: anything, status: anything, output: anything };
+const STEP = [{ type: 'send_ok', fields: { ...VIEW, emitted: anything, commit_index: index } }];
 const REPLIES: ReplyShapes = {
-  send: VIEWS.map((view) => ({
-    type: 'send_ok',
-    fields: { ...view, emitted: anything, commit_index: index },
-  })),
-  look: [{}, ...VIEWS].map((view) => ({
+  send: STEP,
+  create: STEP,
+  look: [{}, VIEW].map((view) => ({
     type: 'look_ok',
     fields: { ...view, takes: anything, commit_index: index },
   })),
@@ -36,6 +35,8 @@ const REPLIES: ReplyShapes = {
 
 /** The workload of `--actors`: clients send the events of a scenario, and read the actors. */
 export function actorsWorkload(scenario: Scenario): Workload {
+  // An actor that cannot start is a usage error, and no failure of a run.
+  requestsOf(scenario);
   return {
     name: 'actors',
     help: 'the machines of a module as durable actors',
@@ -87,19 +88,25 @@ class ActorClients implements Clients {
     const node = dice.pick(nodes());
     const again = this.#again.get(client);
     if (again !== undefined) return { ...again, node };
-    const { names, events } = this.#copyFor(client);
+    const copy = this.#copyFor(client);
+    const { names } = copy;
     if (draw(mix, dice) === 'read') {
       const key = dice.pick([...names.values()]);
       const [actor, id] = partsOf(key);
       return { node, operation: { f: 'read', key }, request: { type: 'look', actor, id } };
     }
+    const events = requestsOf(this.#scenario, copy);
     const taken = events.filter(({ to, event }) => this.#takenBy(to).includes(event.type));
     const { to: key, event } = dice.pick(taken.length > 0 && dice.chance(AIMS) ? taken : events);
     const [actor, id] = partsOf(key);
     this.#eventCount += 1;
     const once = { series: `c${client}`, number: this.#eventCount, floor: this.#eventCount };
-    const value: Sent = { event, name: spellOnce(once) };
-    return { node, operation: { f: 'send', key, value }, request: { type: 'send', actor, id, event, once } };
+    const value: Sent = { event: JSON.parse(plainText(event)), name: spellOnce(once) };
+    const request =
+      event === CREATE
+        ? { type: 'create', actor, id, once }
+        : { type: 'send', actor, id, once, event: this.#scenario.types.codec.encode(event, String) };
+    return { node, operation: { f: 'send', key, value }, request };
   }
 
   ended(client: number, call: Call, reply: Reply): Outcome {
@@ -110,9 +117,11 @@ class ActorClients implements Clients {
       this.#again.set(client, call);
     else this.#again.delete(client);
     if (typeof value !== 'object' || value === null) return outcome;
-    if (f !== 'trail')
-      this.#takes.set(String(key), typeOf(this.#scenario, String(key)).takes(value as ActorState));
-    else if (call.node === this.#reader) this.#through = (value as TrailPage).through;
+    if (f !== 'trail') {
+      const { machine } = typeOf(this.#scenario, String(key));
+      const view = value as ActorView;
+      this.#takes.set(String(key), view.status === 'active' ? takenBy(machine, view.value) : []);
+    } else if (call.node === this.#reader) this.#through = (value as TrailPage).through;
     return outcome;
   }
 
@@ -129,12 +138,7 @@ class ActorClients implements Clients {
   }
 
   #takenBy(name: string): readonly string[] {
-    return (
-      this.#takes.get(name) ??
-      typeOf(this.#scenario, name)
-        .nodesOf({})
-        .flatMap(({ ownEvents }) => ownEvents)
-    );
+    return this.#takes.get(name) ?? [CREATE.type, ...takenBy(typeOf(this.#scenario, name).machine, {})];
   }
 
   #copyFor(client: number): Copy {

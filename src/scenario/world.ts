@@ -1,136 +1,169 @@
-import type { AnyStateNode } from 'xstate';
-import type { SendOperation, SettleOperation } from '../../machines/operations.ts';
-import type { ActorChange, ActorState } from '../actors/actor-state.ts';
-import { type AtAnotherTime, differenceOf, notDeterministic } from '../actors/determinism.ts';
-import { statesOf } from '../actors/invokes.ts';
-import { ACTOR, type AppliedEvent, MachineActors, partsOf } from '../actors/machine-actors.ts';
-import type { MachineType } from '../actors/machine-type.ts';
-import { copyOf } from '../actors/plain.ts';
+import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
+import { type ActorType, statesOf } from '../durable/actor-types.ts';
+import { LiveActor, type StepContext } from '../durable/live-actor.ts';
+import { load } from '../durable/persistence.ts';
+import { detailsOf, headOf, partsOf, restingStateOf } from '../durable/record.ts';
+import { step } from '../durable/step.ts';
+import { nodesOf, snapshotOf } from '../durable/xstate-internals.ts';
 import { inWords, UsageError } from '../kit/usage.ts';
-import type { Actors, Copy, Past, Roles, Scenario } from './scenario.ts';
+import {
+  type Actors,
+  type Copy,
+  CREATE,
+  type Past,
+  type Roles,
+  type Scenario,
+  type UnderWay,
+} from './scenario.ts';
 
-/** The actors of a scenario without a cluster, one event at a time. This is the model of both the checker and the search. */
+/** The actors of a scenario as properties see them. The checker of histories and the search share this. */
 
 /** An actor, and what properties can ask about its past. */
 export type Observed = {
-  readonly state: ActorState;
+  readonly row: ActorRow;
   /** The paths of its states so far, sorted. */
   readonly visited: readonly string[];
   readonly emitted: { readonly [type: string]: number };
 };
 
-/** The actors that had an event, by their names `type/id`. */
-export type World = { readonly [name: string]: Observed };
+export type World = {
+  /** The actors that exist, by their names `type/id`. */
+  readonly actors: { readonly [name: string]: Observed };
+  /** The events between them that are under way, oldest first for each sender and receiver. */
+  readonly outbox: readonly OutboxMessage[];
+};
+
+/** Time stands still, and all steps have the same token. So equal states are equal data. */
+export const STILL: StepContext = { nowMs: 0, epoch: '', token: '', log() {}, sendLater() {} };
 
 /** Counts stop here, so that an actor which emits for ever has a finite number of states. */
 const MOST_EMITTED = 3;
 
-export function typeOf({ types }: Scenario, name: string): MachineType {
-  return types.get(partsOf(name)[0]) as MachineType;
+export function typeOf({ types }: Scenario, name: string): ActorType {
+  return types.get(partsOf(name)[0]) as ActorType;
 }
 
-/** What an operation changes. The world stays as it is. */
-export function applied(
+/** The active states of an actor. */
+export function nodesIn(scenario: Scenario, name: string, row: ActorRow): readonly AnyStateNode[] {
+  return nodesOf(typeOf(scenario, name).machine, headOf(row[0]).value) ?? [];
+}
+
+/** Whether a failure is a finding. Guessed events may be nonsense, but a class instance cannot be stored with any data. */
+export function isFinding({ guess }: Scenario, failure: string | undefined): failure is string {
+  if (failure === undefined || failure.endsWith('deploy the later code')) return false;
+  return guess === null || guess.alwaysThrows || failure.includes(' cannot be stored: ');
+}
+
+/** The failure of a step, with a hint if a default of the scenario may have caused it. */
+export function failureText(failure: string, event: { readonly data?: unknown } | undefined): string {
+  return event?.data === null
+    ? `${failure}. The output was null: list real ones in "results" of the scenario`
+    : failure;
+}
+
+/** An actor after a step, with its past. @param emitted the emitted events as JSON */
+export function observe(
   scenario: Scenario,
-  world: World,
-  op: SendOperation | SettleOperation,
-  index: number,
-): AppliedEvent {
-  let lost: string | null = null;
-  const of = (type: string) => {
-    if (!scenario.types.has(type))
-      lost = `${op.actor} ${op.id} sends an event to the type "${type}", which the scenario lacks: add an actor of it to "actors"`;
-    return scenario.types.get(type) ?? null;
-  };
-  const actors = new MachineActors(
-    { of },
-    {
-      get(name) {
-        const state = world[name.slice(ACTOR.length)]?.state;
-        return state && [0, JSON.stringify(state)];
-      },
-      set() {},
-    },
-  );
-  let result: AppliedEvent | undefined;
-  actors.onApplied = (one) => {
-    result = { ...one, changes: copyOf(one.changes), failure: one.failure ?? lost };
-  };
-  actors.perform(op, index);
-  return result as AppliedEvent;
+  name: string,
+  before: Observed | undefined,
+  row: ActorRow,
+  emitted: string,
+): Observed {
+  const earlier = before?.visited ?? firstStateOf(scenario, name).visited;
+  const visited = new Set([...earlier, ...pathsOf(nodesIn(scenario, name, row))]);
+  const counts = { ...before?.emitted };
+  for (const { type } of JSON.parse(emitted) as AnyEventObject[])
+    counts[type] = Math.min(MOST_EMITTED, (counts[type] ?? 0) + 1);
+  return { row, visited: [...visited].sort(), emitted: counts };
 }
 
-/** Applies an operation again, with another clock. Returns the message if that has another result, and null otherwise. */
-export function secondRunDiffers(
+const firstStates = new WeakMap<Scenario, Map<string, Observed>>();
+
+/** An actor that does not exist yet. @throws UsageError when it cannot start */
+export function firstStateOf(scenario: Scenario, name: string): Observed {
+  const known = firstStates.get(scenario) ?? new Map<string, Observed>();
+  if (known.has(name)) return known.get(name) as Observed;
+  const { row, failure } = step(scenario.types, name, null, { type: 'create' }, STILL);
+  if (row != null) {
+    // A simulation of many seeds meets ever new names.
+    if (known.size > 10_000) known.clear();
+    firstStates.set(
+      scenario,
+      known.set(name, { row, visited: pathsOf(nodesIn(scenario, name, row)), emitted: {} }),
+    );
+    return known.get(name) as Observed;
+  }
+  const hint = 'export a scenario that gives it an input: { machine, input } (docs/test-your-actors.md)';
+  throw new UsageError(String(failure?.text), hint);
+}
+
+/**
+ * The requests of clients for a copy: its events, and `CREATE` for each actor that begins by itself.
+ * @throws UsageError when an actor cannot start
+ */
+export function requestsOf(
   scenario: Scenario,
-  world: World,
-  first: AppliedEvent,
-  atAnotherTime: AtAnotherTime,
-): string | null {
-  const again = atAnotherTime(() => applied(scenario, world, first.op, first.index));
-  const found = differenceOf(first.changes, again.changes, 'in a second run');
-  return found && notDeterministic(first, found);
+  { names, events }: Copy = scenario.copy(null),
+): Copy['events'] {
+  const starters = [...names.values()].filter((name) => {
+    const { row } = firstStateOf(scenario, name);
+    return row[2] !== null || row[3] || restingStateOf(row) === 'done' || events.length === 0;
+  });
+  return [...events, ...starters.map((to) => ({ to, event: CREATE }))];
 }
 
-/** The error that a machine has thrown, or with which an actor has ended; null for none. */
-export function failureIn({ op, failure, changes }: AppliedEvent): string | null {
-  const [, failed] = changes.find(([, { status }]) => status === 'error') ?? [];
-  const isDefault = op.type === 'settle' && 'output' in op.what && op.what.output === null;
-  const hint = isDefault ? '. The output was null: list real ones in "results" of the scenario' : '';
-  return failed === undefined ? failure : `${failed.output}${hint}`;
-}
+const snapshots = new WeakMap<ActorRow, AnyMachineSnapshot>();
 
-/** Whether a failure is a finding. With guessed events, only objects that JSON cannot hold are the machine's fault for certain. */
-export function isFinding(
-  { isGuessed }: Pick<Scenario, 'isGuessed'>,
-  failure: string | null,
-): failure is string {
-  return failure !== null && (!isGuessed || / is an? \w+, which is no JSON|it spawns an actor/.test(failure));
-}
-
-/** The changed actors, with their past. */
-export function observe(scenario: Scenario, world: World, changes: readonly ActorChange[]): World {
-  return Object.fromEntries(
-    changes.map(([name, state, events]) => {
-      const before = actorIn(scenario, world, name);
-      const visited = new Set([...before.visited, ...pathsOf(typeOf(scenario, name).nodesOf(state.value))]);
-      const emitted = { ...before.emitted };
-      for (const { type } of events) emitted[type] = Math.min(MOST_EMITTED, (emitted[type] ?? 0) + 1);
-      return [name, { state, visited: [...visited].sort(), emitted }];
-    }),
-  );
-}
-
-/** An actor; without events, it is in its first state. */
-export function actorIn(scenario: Scenario, world: World, name: string): Observed {
-  const known = world[name];
+/** The XState snapshot of an actor, with its children. */
+export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): AnyMachineSnapshot {
+  const known = snapshots.get(row);
   if (known !== undefined) return known;
-  const type = typeOf(scenario, name);
-  const state = type.initialState(partsOf(name)[1]);
-  return { state, visited: pathsOf(type.nodesOf(state.value)), emitted: {} };
+  const types =
+    detailsOf(row).version === (typeOf(scenario, name).version || undefined)
+      ? scenario.types
+      : scenario.latest;
+  const live = new LiveActor(types, types.get(partsOf(name)[0]) as ActorType, name, STILL);
+  load(live, row);
+  live.phase = 'discarded';
+  const snapshot = { ...snapshotOf(live.root), status: headOf(row[0]).status } as AnyMachineSnapshot;
+  snapshots.set(row, snapshot);
+  return snapshot;
 }
 
-/** The actors of a copy, as properties get them. */
-export function actorsIn(scenario: Scenario, world: World, { names }: Copy): Actors<Roles> {
-  return Object.fromEntries(
-    [...names].map(([role, name]) => {
-      const type = typeOf(scenario, name);
-      const { state, visited, emitted } = actorIn(scenario, world, name);
-      const past: Past = {
-        was(path) {
-          if (visited.includes(path)) return true;
-          const all = pathsOf(statesOf(type.machine.root));
-          if (all.includes(path)) return false;
-          throw new UsageError(
-            `a property asks whether ${role} was "${path}"`,
-            `its states are ${inWords(all, 'and')}`,
-          );
-        },
-        timesEmitted: (event) => emitted[event] ?? 0,
-      };
-      return [role, { ...type.snapshotOf(state), ...past }];
-    }),
-  );
+/** The arguments of a property: the actors of a copy, and the events that are under way to them. */
+export function argumentsIn(
+  scenario: Scenario,
+  world: World,
+  { names }: Copy,
+): [Actors<Roles>, readonly UnderWay[]] {
+  const actors = [...names].map(([role, name]) => {
+    const { row, visited, emitted } = world.actors[name] ?? firstStateOf(scenario, name);
+    const past: Past = {
+      was(path) {
+        if (visited.includes(path)) return true;
+        const all = pathsOf(statesOf(typeOf(scenario, name).machine.root));
+        if (all.includes(path)) return false;
+        throw new UsageError(
+          `a property asks whether ${role} was "${path}"`,
+          `its states are ${inWords(all, 'and')}`,
+        );
+      },
+      timesEmitted: (event) => emitted[event] ?? 0,
+    };
+    return [role, { ...snapshotIn(scenario, name, row), ...past }];
+  });
+  const roles = new Map([...names].map(([role, name]) => [name, role]));
+  const messages = world.outbox.flatMap(({ from, to, event }) => {
+    const role = roles.get(to);
+    if (role === undefined) return [];
+    return {
+      from: roles.get(from) ?? from,
+      to: role,
+      event: scenario.types.codec.decode(event) as AnyEventObject,
+    };
+  });
+  return [Object.fromEntries(actors), messages];
 }
 
 /** The paths of states, such as `shipping.packed`. The root has none. */

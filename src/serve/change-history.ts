@@ -36,8 +36,12 @@ export class ChangeHistory {
     return this.#latest;
   }
 
-  add({ index, key, value }: Change): RecordedChange {
-    const entry = { index, key, value: value === undefined ? null : JSON.stringify(value satisfies Json) };
+  add({ index, key, value, text }: Change): RecordedChange {
+    const entry = {
+      index,
+      key,
+      value: text ?? (value === undefined ? null : JSON.stringify(value satisfies Json)),
+    };
     this.#entries.push(entry);
     this.#latest = index;
     this.#bytes += sizeOf(entry);

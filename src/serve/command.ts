@@ -1,4 +1,4 @@
-import { typesOf } from '../actors/machine-versions.ts';
+import { ActorTypes } from '../durable/actor-types.ts';
 import { tuneHeapForActors } from '../host/heap.ts';
 import { createLogger } from '../host/log.ts';
 import { loadMachines } from '../scenario/load.ts';
@@ -16,11 +16,7 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
   }
   if (options.actors.length > 0) tuneHeapForActors();
   const log = createLogger(options.logLevel, undefined, options.logFormat);
-  const serving = await serve(
-    options,
-    typesOf((await Promise.all(options.actors.map(loadMachines))).flat()),
-    log,
-  );
+  const serving = await serve(options, new ActorTypes(await loadMachines(options.actors)), log);
   if (serving === null) return 1;
   void greet(options, serving);
   const code = await new Promise<number>((resolve) => {
@@ -51,8 +47,8 @@ async function greet(options: ServeOptions, { node, url }: Serving): Promise<voi
   const auth = tokens === null ? '' : ' -H "Authorization: Bearer TOKEN"';
   const ca = tls === null ? '' : ' --cacert CA.pem';
   const curl = `curl${ca}${auth}`;
-  const actors = node.actors.types
-    .map((type) => `\n  ${curl} ${url}/actors/${type}/ID -d '{"type": "EVENT"}'`)
+  const actors = node.actors.types.names
+    .map((type) => `\n  ${curl} ${url}/actors/${encodeURIComponent(type)}/ID -d '{"type": "EVENT"}'`)
     .join('');
   process.stdout.write(`${id} is ready at ${url} and keeps its data in ${dataDir}
 

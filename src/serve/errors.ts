@@ -6,6 +6,8 @@ export class HttpError extends Error {
   readonly status: number;
   /** One of the codes of docs/protocol.md. */
   readonly code: number;
+  /** False: the request has not happened and never will. `unknown`: it may have happened, or may still happen. */
+  readonly applied: false | 'unknown';
   readonly headers: { readonly [name: string]: string };
   /** Further fields of the body. */
   readonly details: object;
@@ -20,18 +22,14 @@ export class HttpError extends Error {
     super(text);
     this.status = status;
     this.code = code;
+    this.applied = isDefinite(code) ? false : 'unknown';
     this.headers = headers;
     this.details = details;
   }
 
-  /** The body of the answer. After `applied: false`, the request has not happened and never will. */
+  /** The body of the answer. */
   get body() {
-    return {
-      code: this.code,
-      text: this.message,
-      applied: isDefinite(this.code) ? false : 'unknown',
-      ...this.details,
-    } as const;
+    return { code: this.code, text: this.message, applied: this.applied, ...this.details } as const;
   }
 }
 

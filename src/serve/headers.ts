@@ -80,11 +80,14 @@ export function indexIn(text: unknown, name: string): number | null {
  */
 export function repetitionIn({ headers }: FastifyRequest): Once | null {
   const name = headers['idempotency-key'];
-  if (name === undefined) return null;
+  return name === undefined ? null : onceOf(name, indexIn(headers['idempotency-floor'], 'Idempotency-Floor'));
+}
+
+/** @see repetitionIn */
+export function onceOf(name: unknown, floor: number | null = null): Once {
   if (typeof name !== 'string' || name === '' || name.length > IDEMPOTENCY_KEY_LIMIT) {
     throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
   }
-  const floor = indexIn(headers['idempotency-floor'], 'Idempotency-Floor');
   if (floor === null) return { series: name, number: 0, floor: 0 };
   const [, series, number] = /^(.+)-(\d{1,15})$/.exec(name) ?? [];
   if (series === undefined || Number(number) < floor) {

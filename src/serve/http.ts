@@ -199,6 +199,8 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
   };
   const options = {
     bodyLimit: limits.bodyBytes,
+    // The type of an actor is the id of its machine.
+    routerOptions: { maxParamLength: 4096 },
     requestTimeout: limits.requestMs,
     forceCloseConnections: 'idle',
     // Requests on open connections are still served while the node closes.

@@ -1,10 +1,15 @@
 import type { AnyStateMachine } from 'xstate';
 import type { ActorView, JsonEvent } from '../../machines/operations.ts';
-import { typesOf } from '../actors/machine-versions.ts';
-import { copyOf, toPlain } from '../actors/plain.ts';
+import { ActorTypes } from '../durable/actor-types.ts';
 import { createLogger, type LogLevel } from '../host/log.ts';
+import { type ActorCall, callActor } from './actor-routes.ts';
+import { HttpError } from './errors.ts';
+import { indexIn, onceOf } from './headers.ts';
 import { readServeOptions } from './options.ts';
+import type { ServedNode } from './served-node.ts';
 import { serve } from './serving.ts';
+
+export type { StoredClass } from '../durable/values.ts';
 
 /**
  * A node of a cluster inside your own program (`actorum/node`).
@@ -25,8 +30,12 @@ export type NodeOptions = {
   readonly dataDir?: string;
   /** The address of the HTTP interface; `127.0.0.1:7070` by default. Port 0 takes any free port. */
   readonly http?: string;
-  /** The machines that the cluster runs, by the names of their types. All nodes need the same. A list has several versions. */
+  /** The machines that the cluster runs, by the names of their types. A list has several versions of one type. */
   readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] };
+  /** The deadline of one step of an actor; 250 by default. It must be well below the election timeout. */
+  readonly stepTimeoutMs?: number;
+  /** The shortest time without a leader before an election; 400 by default. */
+  readonly electionTimeoutMs?: number;
   /** PEM files: the certificate and the key of this node, and the CA that has signed the certificates of all nodes. */
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string };
   readonly tokenFile?: string;
@@ -36,21 +45,59 @@ export type NodeOptions = {
   readonly logLevel?: LogLevel;
 };
 
+/** An actor after a step, as plain JSON. HTTP answers with the same. */
 export type SentEvent = ActorView & {
-  /** The index of the log at which the event was applied. */
+  /** The index of the step. Later steps of the actor have higher ones. */
   readonly index: number;
   readonly emitted: readonly JsonEvent[];
 };
 
+export type CallOptions = {
+  /** A call that is repeated with the same key within an hour is applied once, and answered alike. */
+  readonly idempotencyKey?: string;
+  /** Only if the actor's latest step has this index. Otherwise the call fails with status 412. */
+  readonly ifIndex?: number;
+};
+
+/** A call that has failed. It has the status and the fields that HTTP would give (docs/http.md). */
+export class ActorCallFailed extends Error {
+  override readonly name = 'ActorCallFailed';
+  readonly status: number;
+  /** One of the codes of docs/protocol.md. */
+  readonly code: number;
+  /** False: the call has not happened and never will. `unknown`: it may have; repeat it with its idempotency key. */
+  readonly applied: false | 'unknown';
+  /** When an actor does not take an event: its state, and the types of events that it takes. */
+  readonly value?: unknown;
+  readonly takes?: readonly string[];
+
+  constructor(error: Pick<HttpError, 'message' | 'status' | 'code' | 'applied' | 'details'>) {
+    super(error.message);
+    this.status = error.status;
+    this.code = error.code;
+    this.applied = error.applied;
+    Object.assign(this, error.details);
+  }
+}
+
+/** Each call goes to whichever node owns the actor, and rejects with `ActorCallFailed`. */
 export type EmbeddedNode = {
   readonly id: string;
   /** The address of the HTTP interface, for `connect` of `actorum/client`. */
   readonly url: string;
-  /**
-   * Sends an event to an actor, on whichever node the cluster handles it.
-   * @throws Error when the actor does not take the event, or nothing is known of the outcome
-   */
-  send(type: string, id: string, event: JsonEvent): Promise<SentEvent>;
+  /** Sends an event to an actor. It may hold dates, maps and all other values that a context can. */
+  send<Event extends { readonly type: string }>(
+    type: string,
+    id: string,
+    event: Event,
+    options?: CallOptions,
+  ): Promise<SentEvent>;
+  /** Creates an actor with this input, or with `{ id }`. Fails with status 409 if it exists. */
+  create(type: string, id: string, options?: CallOptions & { readonly input?: unknown }): Promise<SentEvent>;
+  /** Lets a suspended actor go on. */
+  retry(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  /** Deletes an actor, and ends its timers and invocations. */
+  delete(type: string, id: string, options?: CallOptions): Promise<{ readonly index: number }>;
   /** Hands the leadership over, finishes the open requests, and stops. */
   stop(): Promise<void>;
 };
@@ -76,16 +123,18 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
     'tls-key': tls?.key,
     'tls-ca': tls?.ca,
     'token-file': options.tokenFile,
+    'step-timeout-ms': options.stepTimeoutMs,
+    'election-timeout-ms': options.electionTimeoutMs,
   }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}=${value}`]));
   const checked = readServeOptions(options.insecure === true ? [...args, '--insecure'] : args, {});
   if (checked === null) throw new Error('the options ask for help');
-  const types = typesOf(
+  const types = new ActorTypes(
     Object.entries(actors).flatMap(([name, some]) => [some].flat().map((machine) => ({ name, machine }))),
   );
   const problems: string[] = [];
   const log = createLogger(logLevel);
   let onError = (text: string): void => void problems.push(text);
-  const serving = await serve(checked, types, { ...log, error: (text) => onError(text) });
+  const serving = await serve(checked, types, { ...log, error: (text) => onError(text) }, false);
   onError = log.error;
   if (serving === null) throw new Error(problems.join('; '));
   const { node, url, close } = serving;
@@ -99,22 +148,28 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
   return {
     id: node.id,
     url,
-    async send(actor, id, given) {
-      const event = copyOf(toPlain(given, 'the event')) as JsonEvent;
-      const op = { type: 'send', actor, id, event, nowMs: node.wallMs() } as const;
-      if (!types.has(actor)) throw new Error(`there is no actor type "${actor}"`);
-      if (typeof event?.type !== 'string' || event.type.startsWith('xstate.')) {
-        throw new Error(`${JSON.stringify(event)} is no event of a client, such as { type: 'PAY' }`);
-      }
-      const fault = await node.actors.faultOf(actor, id, event);
-      if (fault !== null) throw new Error(fault);
-      const { outcome, index } = await node.request(op, JSON.stringify(event).length);
-      if (outcome.type === 'send_ok' && index !== null) {
-        // A copy, so that the caller cannot change the state of this node.
-        return copyOf({ index, ...outcome.actor, emitted: outcome.emitted });
-      }
-      throw new Error(outcome.type === 'error' ? outcome.text : `unexpected outcome ${outcome.type}`);
-    },
+    send: (actor, id, event, given) => call(node, { type: 'send', actor, id, event }, given),
+    create: (actor, id, given = {}) =>
+      call(node, { type: 'create', actor, id, ...('input' in given ? { input: given.input } : {}) }, given),
+    retry: (actor, id, given) => call(node, { type: 'retry', actor, id }, given),
+    delete: (actor, id, given) => call(node, { type: 'remove', actor, id }, given),
     stop: close,
   };
+}
+
+async function call(
+  node: ServedNode,
+  given: ActorCall,
+  { idempotencyKey, ifIndex }: CallOptions = {},
+): Promise<SentEvent> {
+  try {
+    const { body } = await callActor(node, {
+      ...given,
+      ...(idempotencyKey === undefined ? {} : { once: onceOf(idempotencyKey) }),
+      ...(ifIndex === undefined ? {} : { ifIndex: indexIn(String(ifIndex), 'ifIndex') ?? 0 }),
+    });
+    return JSON.parse(body);
+  } catch (error) {
+    throw error instanceof HttpError ? new ActorCallFailed(error) : error;
+  }
 }

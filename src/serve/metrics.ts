@@ -42,6 +42,17 @@ export function createMetrics(node: ServedNode, streams: () => number): Metrics 
   gauge('healthy', '0 if the node has failed', () => (status().failure === null ? 1 : 0));
   gauge('open_requests', 'Requests of clients that have no answer yet', () => node.openRequests);
   gauge('watchers', 'Clients that watch changes', streams);
+  gauge(
+    'clock_skew_seconds',
+    "How far the leader's clock is ahead of this node's",
+    () => node.clockSkewMs / 1000,
+  );
+  const failures = new Counter({
+    name: 'actorum_actor_failures_total',
+    help: 'Steps that have failed, actors that the code cannot read, and errors that no code has handled',
+    registers: [registry],
+  });
+  node.notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
   /** A value of each connection to another node: one that goes up and down, or a count since the start. */
   const ofPeers = (
     Kind: typeof Gauge | typeof Counter,

@@ -4,138 +4,103 @@ import { type ClientOperation, ERROR } from '../../machines/operations.ts';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { matchOf } from '../../machines/raft/members-reply.ts';
 import { isVoter } from '../../machines/raft/membership.ts';
-import type { RaftSettings } from '../../machines/raft/settings.ts';
-import { emit, listen } from '../actors/cell.ts';
+import { type CellStep, emit, listen } from '../actors/cell.ts';
 import { KEY } from '../actors/key-registers.ts';
-import type { MachineType } from '../actors/machine-type.ts';
 import { Member } from '../actors/member.ts';
 import type { Notice } from '../actors/notices.ts';
-import { JUDGES_OF_SILENCE } from '../actors/ports.ts';
+import type { Ports } from '../actors/ports.ts';
 import { RaftReplica } from '../actors/raft-replica.ts';
 import type { RegisterChange } from '../actors/registers.ts';
-import { type LeaderChange, type Memory, Streams } from '../actors/replica.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
-import { freshLife, freshSeed } from '../host/entropy.ts';
-import type { Line } from '../host/lines.ts';
-import { decode, encodeForPipe, LIN_KV } from '../maelstrom/codec.ts';
-import type { Tracer } from '../trace/tracer.ts';
-import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
+import type { LeaderChange, Memory, NodeCore, NodeOptions, Streams } from '../actors/replica.ts';
+import type { ActorTypes } from '../durable/actor-types.ts';
+import type { Sandbox } from '../durable/ports.ts';
+import { RaftActors } from '../durable/raft-actors.ts';
+import { titleOf } from '../durable/step.ts';
+import { ClockSkew } from './clock-skew.ts';
 import { copyOfItems, itemOf, KeyIndex, keyOf } from './key-index.ts';
 import { NodeActors } from './node-actors.ts';
-import type { Answer, Change, Invitation, NodeStatus, ServedNode, StoredItem } from './served-node.ts';
-import { timed } from './timed-disk.ts';
+import type { Answer, Change, NodeStatus, StoredItem } from './served-node.ts';
 
-export type ClusterNodeOptions = {
-  readonly id: string;
-  /** The first members of the cluster. */
-  readonly voters: readonly string[];
-  /** The node belongs to no cluster until a leader adds it. */
-  readonly joins: boolean;
-  readonly memory: Memory;
-  readonly transport: PeerTransport;
-  readonly clusterName: string;
-  /** The user's machines, by the names of their types. */
-  readonly machines?: ReadonlyMap<string, MachineType>;
-  readonly settings?: Partial<RaftSettings>;
-  /** The longest time for a request, in milliseconds. */
-  readonly requestMs?: number;
-  readonly seed?: number;
+/** What a node needs beyond the ports of its replica. */
+export type ClusterPorts = Omit<Ports, 'disk'> & {
+  /** Calls back when all input that has arrived by now was passed to the node. */
+  defer(run: () => void): void;
+  readonly sandbox: Sandbox;
 };
 
-/** Requests wait for a new leader, so that clients notice no election. */
-const REQUEST_MS = 5000;
-/** A node on a slow network waits up to 10 s for the end of a long message before it calls the others silent. */
-const LONGEST_TRANSFER_DELAYS = 1000;
+export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
+
 /** How long the first outcomes of repeatable requests are kept, at least. */
 const REPEATS_MS = 60 * 60 * 1000;
 const MINUTE_MS = 60 * 1000;
-/** How long a leader that stops waits for its successor. */
+/** How long a leader that stops waits for its open commits, and then for its successor. */
+const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
-/** The name of this process's requests in a node. */
-const CLIENT = 'application';
+const POLL_MS = 5;
+/** The name of this process's own requests. */
+export const CLIENT = 'application';
 
-/** A node of `actorum serve`, without its doors: it holds the replica, and talks to the other nodes. */
-export class ClusterNode implements ServedNode {
+/**
+ * A node with keys and durable actors. It uses only its ports, so `actorum serve`, `sim --actors` and `test --actors` run
+ * this same code. `network-node.ts` connects it to real clocks and sockets.
+ */
+export class ClusterNode implements NodeCore {
   readonly id: string;
+  readonly replica: RaftReplica;
   readonly actors: NodeActors;
   readonly changes: Observable<Change | null>;
-  readonly syncs: Observable<number>;
+  /** The answers to the requests of `submit`. */
+  readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly leaderChanges: Observable<LeaderChange>;
   readonly notices: Observable<Notice>;
   /** Why the node refuses all requests, such as a failed disk; null if it serves them. `failures` emits it once. */
   failure: string | null = null;
   readonly failures: Observable<string>;
-  readonly #transport: PeerTransport;
-  readonly #clusterName: string;
-  readonly #streams = new Streams();
+  readonly #ports: ClusterPorts;
   readonly #changes = new Subject<RegisterChange | null>();
-  readonly #syncs = new Subject<number>();
-  readonly #tracers = new Set<Tracer>();
-  readonly #timers = new NamedTimers(
-    (name, delays) => JUDGES_OF_SILENCE.has(name) && (delays === 0 || this.#transport.isTransferring),
-    LONGEST_TRANSFER_DELAYS,
-  );
+  readonly #notify: (notice: Notice) => void;
   readonly #member: Member;
-  readonly #replica: RaftReplica;
+  readonly #durable: RaftActors;
+  readonly #skew: ClockSkew;
   readonly #open = new Map<number, (answer: Answer) => void>();
   /** Requests and messages that have arrived since the last turn. */
   #requests: ClientRequest[] = [];
   #messages: NodeMessage[] = [];
   #isTurnDue = false;
+  #isStopped = false;
   #lastId = 0;
-  #keys: KeyIndex;
-  /** Calls that wait until an index is applied. */
-  readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
+  #keys = new KeyIndex(new Map(), keyOf);
   /** What was applied at the end of each of the last minutes. */
   readonly #minutes: { readonly ms: number; readonly index: number }[] = [];
 
-  constructor(options: ClusterNodeOptions) {
-    const {
-      id,
-      voters,
-      joins,
-      memory,
-      transport,
-      settings,
-      seed = freshSeed(),
-      requestMs = REQUEST_MS,
-    } = options;
+  /** @param voters the first members of the cluster */
+  constructor(
+    id: string,
+    voters: readonly string[],
+    memory: Memory,
+    ports: ClusterPorts,
+    options: ClusterNodeOptions,
+    streams: Streams,
+  ) {
+    const { types } = options;
+    const notify = (notice: Notice) => emit(streams.notices, notice);
     this.id = id;
-    this.#transport = transport;
-    this.#clusterName = options.clusterName;
-    const wire = {
-      send: (src: string, to: string, body: Parameters<typeof encodeForPipe>[2]) => {
-        for (const tracer of this.#tracers) tracer.sent(src, to, body as { readonly type: string });
-        const message = encodeForPipe(src, to, body);
-        // A heartbeat must not overtake entries, and a short copy must not overtake its chunk.
-        transport.send(to, message, body.type === 'append.request' || body.type === 'snapshot.request');
-      },
-    };
-    this.#member = new Member(
-      id,
-      voters,
-      { ...memory, disk: timed(memory.disk, (ms) => this.#syncs.next(ms)) },
-      { nowMs: monotonicMs, wallMs, timers: this.#timers, wire },
-      {
-        workload: 'ryw-kv',
-        joins,
-        seed,
-        nonce: freshSeed(),
-        requests: { deadlineMs: requestMs },
-        rywWaitMs: requestMs / 5,
-        ...(settings === undefined ? {} : { settings }),
-        ...(options.machines === undefined ? {} : { machines: options.machines }),
-        store: { mode: 'lww', life: freshLife(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
-        open: () => {},
-      },
-      this.#streams,
-    );
+    this.#ports = ports;
+    this.#notify = notify;
+    this.#skew = new ClockSkew(ports, notify);
+    const send: Ports['wire']['send'] = (src, to, body) =>
+      ports.wire.send(src, to, this.#skew.stamp(to, body));
+    this.#member = new Member(id, voters, memory, { ...ports, wire: { send } }, options, streams);
     const { replica } = this.#member;
-    if (!(replica instanceof RaftReplica)) throw new Error('actorum serve runs a log');
-    this.#replica = replica;
-    this.syncs = this.#syncs.asObservable();
-    this.leaderChanges = this.#streams.leaderChanges.asObservable();
-    this.notices = this.#streams.notices.asObservable();
+    if (!(replica instanceof RaftReplica)) throw new Error('durable actors need a log');
+    this.replica = replica;
+    const observe = (step: CellStep) => emit(streams.steps, step);
+    const observer = () => (streams.steps.observed ? observe : null);
+    const host = { ...ports, types, notify, observer, wake: () => this.#endTurnSoon() };
+    const nonce = (options.nonce ?? options.seed).toString(36).padStart(7, '0');
+    this.#durable = new RaftActors(id, replica, streams, host, nonce);
+    this.leaderChanges = streams.leaderChanges.asObservable();
+    this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
     this.changes = this.#changes.pipe(
       filter((change) => change === null || keyOf(change.name) !== null),
@@ -144,20 +109,23 @@ export class ClusterNode implements ServedNode {
           change && { key: keyOf(change.name) ?? '', index: change.index, value: change.stored?.[1] },
       ),
     );
-    this.actors = new NodeActors([...(options.machines?.keys() ?? [])], replica.registers, this.#changes);
+    this.actors = new NodeActors(types, replica.registers, this.#durable, this.#changes);
     replica.registers.onChange = (change) => {
       this.#keys.change(change);
       this.actors.follow(change);
       if (this.#changes.observed) emit(this.#changes, change);
     };
-    listen(this.#streams.applied, ({ index, entries }) => this.#applied(index, entries.length === 0));
+    listen(streams.applied, ({ entries }) => (entries.length === 0 ? this.#followSnapshot() : undefined));
     listen(replica.answers, (answers) => this.#answer(answers));
     listen(replica.failures, ({ text }) => {
       this.failure = text;
     });
+  }
+
+  start(): void {
     this.#member.start();
     // A million keys take seconds, so this happens before the first election, and never at a leader.
-    this.#keys = new KeyIndex(replica.registers.entries(), keyOf);
+    this.#keys = new KeyIndex(this.replica.registers.entries(), keyOf);
     this.#endMinute();
   }
 
@@ -165,67 +133,54 @@ export class ClusterNode implements ServedNode {
     return this.#open.size;
   }
 
-  request(op: ClientOperation, bytes: number): Promise<Answer> {
-    if (this.failure !== null) {
-      const text = `${this.id} accepts no more requests: ${this.failure}`;
-      const outcome = { type: 'error', code: ERROR.temporarilyUnavailable, text } as const;
-      return Promise.resolve({ outcome, index: null });
-    }
-    this.#lastId += 1;
-    const msgId = this.#lastId;
-    for (const tracer of this.#tracers) tracer.heard(CLIENT, this.id, op);
-    return new Promise((resolve) => {
-      this.#open.set(msgId, resolve);
-      this.#requests.push({ client: CLIENT, msgId, op, bytes });
-      this.#endTurnSoon();
-    });
+  /** How far the clock of the leader is ahead of this node's, in milliseconds. */
+  get clockSkewMs(): number {
+    return this.status().role === 'leader' ? 0 : this.#skew.ms;
   }
 
-  /** Takes messages that have arrived together from another node. */
-  receive(lines: readonly Line[], from: string): void {
-    for (const { text, bytes, strings } of lines) {
-      const decoded = decode(text, bytes, LIN_KV, strings);
-      if (decoded.type !== 'peer' || decoded.message === null || decoded.src !== from) continue;
-      for (const tracer of this.#tracers) {
-        const { from: _, ...body } = decoded.message;
-        tracer.heard(from, this.id, body);
-      }
-      this.#messages.push(decoded.message);
+  /** Carries out an operation of this process on the cluster. Calls back exactly once, with the outcome or an error. */
+  ask(op: ClientOperation, bytes: number, done: (answer: Answer) => void): void {
+    if (this.failure !== null) {
+      const text = `${this.id} accepts no more requests: ${this.failure}`;
+      return done({ outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null });
+    }
+    this.#lastId += 1;
+    this.#open.set(this.#lastId, done);
+    this.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes }]);
+  }
+
+  submit(requests: readonly ClientRequest[]): void {
+    for (const request of requests) this.#requests.push(request);
+    this.#endTurnSoon();
+  }
+
+  deliver(messages: readonly NodeMessage[]): void {
+    for (const message of messages) {
+      this.#skew.hear(message);
+      this.#messages.push(message);
     }
     this.#endTurnSoon();
   }
 
-  reaches(index: number, timeoutMs: number): Promise<boolean> {
-    if (this.#replica.registers.appliedIndex >= index) return Promise.resolve(true);
-    return new Promise((resolve) => {
-      const waiting = { index, resolve };
-      this.#waiting.add(waiting);
-      void pause(timeoutMs).then(() => {
-        if (this.#waiting.delete(waiting)) resolve(false);
-      });
-    });
-  }
+  /** This node ends its turns by itself. */
+  endTurn(): void {}
 
   list(prefix: string, after: string | null, limit: number): readonly StoredItem[] {
     return this.#keys.page(prefix, after, limit);
   }
 
-  wallMs(): number {
-    return wallMs();
-  }
-
   get(key: string): StoredItem | null {
     const name = KEY + JSON.stringify(key);
-    return itemOf(name, this.#replica.registers.entries().get(name));
+    return itemOf(name, this.replica.registers.entries().get(name));
   }
 
   snapshot(): { readonly index: number; readonly items: Iterable<StoredItem> } {
-    const { registers } = this.#replica;
+    const { registers } = this.replica;
     return { index: registers.appliedIndex, items: copyOfItems(registers.entries()) };
   }
 
   status(): NodeStatus {
-    const { registers, raft } = this.#replica;
+    const { registers, raft } = this.replica;
     const { context, value } = raft.snapshot;
     const { leader, term, membership, log, commitIndex } = context;
     const name = typeof value === 'string' ? value : Object.keys(value)[0];
@@ -244,53 +199,40 @@ export class ClusterNode implements ServedNode {
     };
   }
 
-  trace(tracer: Tracer): () => void {
-    const steps = this.#streams.steps.subscribe((step) => tracer.step(this.id, step));
-    this.#tracers.add(tracer);
-    return () => {
-      steps.unsubscribe();
-      this.#tracers.delete(tracer);
+  /** Logs an error of the user's code that nothing has handled. @param actor null if it is not known */
+  reportStray(actor: string | null, text: string): void {
+    this.#notify({
+      kind: 'failed actor',
+      text: `${actor === null ? 'a module of --actors' : titleOf(actor)}: ${text}`,
+    });
+  }
+
+  /** Prepares a planned stop. If this node leads, it makes the most up-to-date follower the leader. Calls back once. */
+  handOver(done: () => void): void {
+    if (this.failure !== null) return done();
+    const { timers, nowMs } = this.#ports;
+    const endMs = nowMs() + RELEASE_MS;
+    this.#durable.release();
+    const transfer = () => {
+      if (!this.#durable.isIdle && nowMs() < endMs) return timers.set('handover', POLL_MS, transfer);
+      const { role, match, membership } = this.status();
+      const others = role === 'leader' ? membership.voters.filter((voter) => voter !== this.id) : [];
+      const [successor] = others.toSorted((a, b) => (match[b] ?? 0) - (match[a] ?? 0));
+      if (successor === undefined) return done();
+      timers.set('handover', HANDOVER_MS, done);
+      const late = nowMs() + HANDOVER_MS;
+      this.ask({ type: 'transfer_leadership', to: successor }, 0, () =>
+        nowMs() < late ? timers.set('handover', 0, done) : undefined,
+      );
     };
+    transfer();
   }
 
-  peers(): readonly PeerState[] {
-    return this.#transport.peers();
-  }
-
-  invitation(): Invitation {
-    const others = this.peers().flatMap(({ id, address }) => (address === null ? [] : [[id, address]]));
-    const addresses = { ...Object.fromEntries(others), [this.id]: this.#transport.address };
-    return { cluster: this.#clusterName, addresses };
-  }
-
-  /** Resolves when a leader has confirmed that this node can serve requests. */
-  async ready(): Promise<void> {
-    while (
-      (await this.request({ type: 'read', key: null }, 0)).outcome.type === 'error' &&
-      this.failure === null
-    )
-      await pause(100);
-    const { versions } = this.#replica.registers;
-    while (this.failure === null && versions.declarationOf(this.id) !== null) await pause(10);
-  }
-
-  /** Makes the most up-to-date follower the leader, if this node leads. Resolves when it does not lead any more. */
-  async handOver(): Promise<void> {
-    if (this.status().role !== 'leader') return;
-    const { match, membership } = this.status();
-    const others = membership.voters.filter((voter) => voter !== this.id);
-    const [successor] = others.toSorted((a, b) => (match[b] ?? 0) - (match[a] ?? 0));
-    if (successor === undefined) return;
-    await Promise.race([this.request({ type: 'transfer_leadership', to: successor }, 0), pause(HANDOVER_MS)]);
-  }
-
-  /** Stops after the messages and requests that have arrived. */
-  async close(): Promise<void> {
-    // A node that has failed answers nothing more.
-    if (this.failure === null) await new Promise<void>((resolve) => this.#replica.drain(resolve));
-    this.#timers.clearAll();
+  /** Ends all invocations and streams. The node takes no more turns. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#durable.close();
     this.failure ??= 'it has stopped';
-    this.#streams.complete();
     this.#changes.complete();
   }
 
@@ -298,37 +240,42 @@ export class ClusterNode implements ServedNode {
   #endTurnSoon(): void {
     if (this.#isTurnDue) return;
     this.#isTurnDue = true;
-    afterThisTurn(() => {
-      this.#isTurnDue = false;
+    this.#ports.defer(() => {
+      if (this.#isStopped) return;
       const [messages, requests] = [this.#messages, this.#requests];
       this.#messages = [];
       this.#requests = [];
       if (messages.length > 0) this.#member.deliver(messages);
-      if (requests.length > 0) this.#replica.submit(requests);
-      this.#replica.endTurn();
+      if (requests.length > 0) this.replica.submit(requests);
+      // The owner works next, so only what happens from here on needs another turn.
+      this.#isTurnDue = false;
+      if (this.#messages.length + this.#requests.length > 0) this.#endTurnSoon();
+      this.#durable.work();
+      this.replica.endTurn();
     });
   }
 
   #answer(answers: readonly ClientAnswer[]): void {
-    for (const { msgId, outcome, index } of answers) {
-      const resolve = this.#open.get(msgId ?? 0);
+    let others: ClientAnswer[] | null = null;
+    for (const answer of answers) {
+      const { client, msgId, outcome, index } = answer;
+      if (client !== CLIENT) {
+        others ??= [];
+        others.push(answer);
+        continue;
+      }
+      const done = this.#open.get(msgId ?? 0);
       this.#open.delete(msgId ?? 0);
-      for (const tracer of this.#tracers) tracer.sent(this.id, CLIENT, outcome);
-      resolve?.({ outcome, index });
+      done?.({ outcome, index });
     }
+    if (others !== null) emit(this.answers, others);
   }
 
-  #applied(index: number, isReplaced: boolean): void {
-    if (isReplaced) {
-      this.#keys = new KeyIndex(this.#replica.registers.entries(), keyOf);
-      this.actors.follow(null);
-      emit(this.#changes, null);
-    }
-    for (const waiting of this.#waiting) {
-      if (waiting.index > index) continue;
-      this.#waiting.delete(waiting);
-      waiting.resolve(true);
-    }
+  /** A snapshot of the leader has replaced the state. */
+  #followSnapshot(): void {
+    this.#keys = new KeyIndex(this.replica.registers.entries(), keyOf);
+    this.actors.follow(null);
+    emit(this.#changes, null);
   }
 
   /**
@@ -336,12 +283,12 @@ export class ClusterNode implements ServedNode {
    * monotonic clock, so no wrong clock can shorten it.
    */
   #endMinute(): void {
-    this.#timers.set('minute', MINUTE_MS, () => this.#endMinute());
-    const ms = monotonicMs();
-    this.#minutes.push({ ms, index: this.#replica.registers.appliedIndex });
+    this.#ports.timers.set('minute', MINUTE_MS, () => this.#endMinute());
+    const ms = this.#ports.nowMs();
+    this.#minutes.push({ ms, index: this.replica.registers.appliedIndex });
     const old = this.#minutes.filter((minute) => minute.ms <= ms - REPEATS_MS);
     this.#minutes.splice(0, old.length);
     const through = old.at(-1)?.index ?? 0;
-    if (through > 0 && this.status().role === 'leader') void this.request({ type: 'forget', through }, 0);
+    if (through > 0 && this.status().role === 'leader') this.ask({ type: 'forget', through }, 0, () => {});
   }
 }

@@ -94,7 +94,7 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
       // So the backup has everything that was acknowledged before the request.
       await catchUp(node, await latestIndex(node));
       if (socket.destroyed) return reply.hijack();
-      if (node.actors.types.length > 0) reply.header(OMITS_HEADER, 'actors');
+      if (node.actors.types.names.length > 0) reply.header(OMITS_HEADER, 'actors');
       return reply.type('application/jsonl').send(Readable.from(backupOf(node)));
     },
   });

@@ -47,6 +47,7 @@ Less common:
   --log-format FORMAT         text or json (default text)
   --election-timeout-ms N     shortest time without a leader before an election; the longest is twice that (default ${DEFAULT_LIMITS.electionTimeoutMs})
   --heartbeat-ms N            interval between heartbeats of the leader (default ${DEFAULT_LIMITS.heartbeatMs})
+  --step-timeout-ms N         deadline for one step of an actor; at most 3/4 of the election timeout (default 5/8 of it: 250)
   -h, --help                  print this text
 `;
 
@@ -69,6 +70,7 @@ const OPTIONS = {
   'rate-limit': { type: 'string' },
   'log-level': { type: 'string', default: 'info' },
   'log-format': { type: 'string', default: 'text' },
+  'step-timeout-ms': { type: 'string' },
   'election-timeout-ms': { type: 'string', default: String(DEFAULT_LIMITS.electionTimeoutMs) },
   'heartbeat-ms': { type: 'string', default: String(DEFAULT_LIMITS.heartbeatMs) },
   config: { type: 'string' },
@@ -149,6 +151,7 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
     joinUrl: joinUrl === undefined ? null : urlOption('--join', joinUrl),
     dataDir: given['data-dir'] ?? join('actorum-data', id),
     actors: given.actors ?? [],
+    stepTimeoutMs: stepTimeoutOf(given['step-timeout-ms'], electionTimeoutMs),
     http,
     nats: isNats ? { url: transport, credentials: textOf('--nats-creds', given['nats-creds']) } : null,
     listen,
@@ -174,6 +177,18 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
       }),
     },
   };
+}
+
+/** A leader sends no heartbeat during a step. If that deposed it, the step would block one leader after the other. */
+function stepTimeoutOf(text: string | undefined, electionTimeoutMs: number): number {
+  if (text === undefined) return Math.ceil((electionTimeoutMs * 5) / 8);
+  const ms = numberOption('--step-timeout-ms', text, { min: 1, max: 45_000, whole: true });
+  const neededMs = Math.ceil((ms * 4) / 3);
+  if (electionTimeoutMs >= neededMs) return ms;
+  throw new UsageError(
+    `--step-timeout-ms ${ms} is too long for the election timeout of ${electionTimeoutMs} ms`,
+    `lower it, or add --election-timeout-ms ${neededMs} on all nodes`,
+  );
 }
 
 /** `ACTORUM_DATA_DIR=x` stands for `--data-dir=x`. */

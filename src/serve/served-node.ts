@@ -1,7 +1,9 @@
 import type { Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import type { ClientOperation, ClientOutcome, JsonEvent } from '../../machines/operations.ts';
+import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import type { Membership } from '../../machines/raft/types.ts';
+import type { Notice } from '../actors/notices.ts';
+import type { ActorTypes } from '../durable/actor-types.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Addresses, PeerState } from '../transport/peer-transport.ts';
 
@@ -17,7 +19,13 @@ export type StoredItem = {
 };
 
 /** The latest write to a key has changed or deleted it. */
-export type Change = { readonly key: string; readonly index: number; readonly value: Json | undefined };
+export type Change = {
+  readonly key: string;
+  readonly index: number;
+  readonly value: Json | undefined;
+  /** The value as JSON, in place of `value`. */
+  readonly text?: string;
+};
 
 /** What a node knows about itself and its cluster. */
 export type NodeStatus = {
@@ -45,11 +53,9 @@ export type ListedActor = {
 
 /** The actors of the user's machines, in this node's own state. */
 export type ServedActors = {
-  /** The names of the machines. */
-  readonly types: readonly string[];
-  /** Why an event cannot go to an actor, because its machine would do other things on other nodes; null if it can. */
-  faultOf(type: string, id: string, event: JsonEvent): Promise<string | null>;
-  look(type: string, id: string): ClientOutcome;
+  readonly types: ActorTypes;
+  /** Null if only the owner can show the actor, because that takes a migration. */
+  look(type: string, id: string): ClientOutcome | null;
   /** The latest event of an actor, by its name `type/id`; null if it never had one. */
   get(name: string): { readonly index: number } | null;
   /**
@@ -90,8 +96,9 @@ export type ServedNode = {
    */
   readonly changes: Observable<Change | null>;
   readonly actors: ServedActors;
-  /** The wall clock of this node, in milliseconds since 1970. */
-  wallMs(): number;
+  /** How far the clock of the leader is ahead of this node's, in milliseconds. */
+  readonly clockSkewMs: number;
+  readonly notices: Observable<Notice>;
   status(): NodeStatus;
   /** How long each sync of the disk has taken, in milliseconds. */
   readonly syncs: Observable<number>;

@@ -1,9 +1,10 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { MachineType } from '../actors/machine-type.ts';
 import type { Memory } from '../actors/replica.ts';
+import type { ActorTypes } from '../durable/actor-types.ts';
 import { pause } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
+import { openSandbox } from '../host/user-code.ts';
 import { UsageError } from '../kit/usage.ts';
 import { type NodeMemory, openMemory } from '../node/memory.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
@@ -11,7 +12,7 @@ import { spellHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { openHttp } from './http.ts';
 import { fetchInvitation, joinCluster } from './joining.ts';
-import { ClusterNode } from './node.ts';
+import { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
 import type { Invitation } from './served-node.ts';
 
@@ -22,7 +23,7 @@ const LISTENING_MS = 1000;
 
 /** A node with its doors. */
 export type Serving = {
-  readonly node: ClusterNode;
+  readonly node: NetworkNode;
   /** The address of the HTTP interface. */
   readonly url: string;
   /** Hands the leadership over, finishes the open requests, and stops. */
@@ -31,13 +32,15 @@ export type Serving = {
 
 /**
  * Starts a node of `actorum serve`.
+ * @param ownsProcess false for a node inside another program, whose own errors it must not handle
  * @returns null if the data is damaged or belongs to another node; the log says what to do
  * @throws UsageError when an address or the directory cannot be used
  */
 export async function serve(
   options: ServeOptions,
-  machines: ReadonlyMap<string, MachineType>,
+  types: ActorTypes,
   log: Logger,
+  ownsProcess = true,
 ): Promise<Serving | null> {
   const storage = await openMemory(options.dataDir, 'ryw-kv', log);
   if (storage === null) return null;
@@ -54,7 +57,7 @@ export async function serve(
   const remembered = joinUrl === null ? null : invitationIn(options.dataDir);
   const clusterName = invitation?.cluster ?? remembered?.cluster ?? options.clusterName;
 
-  let node: ClusterNode | null = null;
+  let node: NetworkNode | null = null;
   const transport = await openTransport(
     options,
     { ...invitation?.addresses, ...members },
@@ -66,14 +69,20 @@ export async function serve(
       onInfo: log.info,
     },
   );
-  const running = new ClusterNode({
+  const sandbox = openSandbox({
+    deadlineMs: options.stepTimeoutMs,
+    ownsProcess: ownsProcess && types.names.length > 0,
+    warn: (actor, text) => node?.reportStray(actor, text),
+  });
+  const running = new NetworkNode({
     id,
     voters,
     joins: voters.length === 0,
     memory,
     transport,
     clusterName,
-    machines,
+    types,
+    sandbox,
     settings,
   });
   node = running;
@@ -92,6 +101,7 @@ export async function serve(
     await running.close();
     await transport.close();
     await storage.close();
+    sandbox.close();
   };
   if (running.failure !== null) {
     log.error(running.failure);
@@ -115,7 +125,7 @@ export async function serve(
     url: door.url,
     async close() {
       // First the leadership, so that the next leader serves what still arrives here.
-      await running.handOver();
+      await new Promise<void>((resolve) => running.handOver(resolve));
       await door.close();
       await stop();
     },
@@ -149,7 +159,7 @@ function namesOf(members: Addresses, id: string): readonly string[] {
   return names.length === 0 ? [id] : names.toSorted();
 }
 
-function isMember(node: ClusterNode): boolean {
+function isMember(node: NetworkNode): boolean {
   const { voters, learners } = node.status().membership;
   return voters.includes(node.id) || learners.includes(node.id);
 }

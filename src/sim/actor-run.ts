@@ -1,10 +1,14 @@
 import { invariant } from '../../machines/assert.ts';
+import type { ActorRow } from '../../machines/durable/changes.ts';
 import { sameJson } from '../../machines/json.ts';
+import { ACTOR } from '../actors/registers.ts';
+import type { NodeOptions } from '../actors/replica.ts';
+import { NO_SANDBOX } from '../durable/ports.ts';
 import { counted } from '../page/numbers.ts';
-import { judgeActors } from '../scenario/judge.ts';
 import { SETTLE_MS } from '../scenario/replay.ts';
 import type { Scenario } from '../scenario/scenario.ts';
 import { actorsWorkload } from '../scenario/workload.ts';
+import { ClusterNode } from '../serve/node.ts';
 import type { TraceSink } from '../trace/format.ts';
 import type { Figure } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
@@ -14,12 +18,31 @@ import { type Course, until } from './run.ts';
 import { LogRun } from './simulation.ts';
 import { Subscribers } from './subscribers.ts';
 
+/** The time between the arrival of input at a node and its turn. */
+const TURN_MS = 0.2;
+
+/** Creates the node of `actorum serve` on a simulated machine. */
+export function simulatedCore(
+  typesOf: (node: () => ClusterNode, build: number) => ClusterNode['actors']['types'],
+): NonNullable<NodeOptions['createCore']> {
+  return (id, ids, memory, ports, options, streams) => {
+    const defer = (run: () => void) => ports.timers.set('turn', TURN_MS, run);
+    const types = typesOf(() => node, options.build ?? 0);
+    const node: ClusterNode = new ClusterNode(
+      id,
+      ids,
+      memory,
+      { ...ports, defer, sandbox: NO_SANDBOX },
+      { ...options, types },
+      streams,
+    );
+    return node;
+  };
+}
+
 /** A run of Raft with the user's machines: clients send the events of a scenario, and subscribers follow the actors. */
 export class ActorRun extends LogRun {
   readonly #subscribers: Subscribers;
-  readonly #scenario: Scenario;
-  /** The most detailed log line of nodes whose results differ; empty for none. */
-  #disagreement = '';
 
   constructor(
     scenario: Scenario,
@@ -27,8 +50,10 @@ export class ActorRun extends LogRun {
     observe: (line: string) => void = () => {},
     records: TraceSink | null = null,
   ) {
-    super(options, observe, records, { workload: actorsWorkload(scenario), machines: scenario.types });
-    this.#scenario = scenario;
+    const createCore = simulatedCore((node, build) =>
+      scenario.typesOf(build, (name, key) => checkCommitted(node(), name, key)),
+    );
+    super(options, observe, records, { workload: actorsWorkload(scenario), createCore });
     this.#subscribers = new Subscribers(this.schedule, this.dice.fork(), (key, value) =>
       this.clients.observe({ f: 'watch', key }, value),
     );
@@ -37,9 +62,6 @@ export class ActorRun extends LogRun {
   override onStart(host: SimulatedHost): void {
     super.onStart(host);
     this.#subscribers.serve(host);
-    host.node?.notices.subscribe(({ kind, text }) => {
-      if (kind === 'disagreement' && text.length > this.#disagreement.length) this.#disagreement = text;
-    });
   }
 
   protected override onEnd(ended: EndedCall): void {
@@ -52,9 +74,7 @@ export class ActorRun extends LogRun {
   protected override *recover(): Course {
     yield until(this.schedule.nowMs + SETTLE_MS);
     yield* super.recover();
-    this.recoveryMs = (this.recoveryMs ?? 0) + SETTLE_MS;
     this.#subscribers.end();
-    if (this.#disagreement !== '') throw new Error(this.#disagreement);
     this.#compareNodes();
   }
 
@@ -80,11 +100,14 @@ export class ActorRun extends LogRun {
       const first = all.find(({ appliedIndex }) => appliedIndex === one.appliedIndex) ?? one;
       for (const name of new Set([...first.entries().keys(), ...one.entries().keys()])) {
         const [a = null, b = null] = [first, one].map((registers) => registers.entries().get(name));
-        if (sameJson(a, b)) continue;
-        // The checker can name the cause, if it finds one.
-        if (judgeActors(this.#scenario, this.clients.history).valid === false) return;
-        invariant(false, 'all nodes have the same actors', () => ({ name, states: [a, b] }));
+        invariant(sameJson(a, b), 'all nodes have the same actors', () => ({ name, states: [a, b] }));
       }
     }
   }
+}
+
+function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {
+  const row = replica.registers.entries().get(ACTOR + name)?.[1] as ActorRow | undefined;
+  const isCommitted = row?.[1].includes(JSON.stringify(key)) ?? false;
+  invariant(isCommitted, 'an invocation starts after its commit', () => ({ node: id, key }));
 }

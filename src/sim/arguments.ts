@@ -59,7 +59,7 @@ export function readArguments(args: readonly string[]) {
   }
   return {
     /** The options that were given. The seed draws the others. */
-    fixed: { ...readFixed(given), ...(actors === undefined ? {} : { actors, workload: 'ryw-kv' as const }) },
+    fixed: readFixed(given),
     /** The first seed; null for a random one. */
     seed: whole('--seed', given.seed, 0, 2 ** 32 - 1),
     runs,

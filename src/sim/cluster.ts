@@ -23,7 +23,7 @@ export type ClusterWatcher = HostWatcher & {
   onLoss?(host: SimulatedHost): void;
 };
 
-export type ClusterOptions = Pick<NodeOptions, 'machines'> & {
+export type ClusterOptions = Pick<NodeOptions, 'createCore'> & {
   readonly options: SimulationOptions;
   readonly schedule: Schedule;
   readonly network: Network;
@@ -94,6 +94,12 @@ export class Cluster {
     tracer?.fault({ fault: 'recovery', text: 'all faults end, and every node runs' });
     this.faults.heal();
     record('heal', [], '');
+    // A deploy that has begun is completed.
+    const build = Math.max(...this.hosts.flatMap((host) => [host.build, host.latestBuild]));
+    for (const host of this.hosts) {
+      host.build = build;
+      if (host.node !== null && host.startedBuild !== build) this.#crash(host, 'lost');
+    }
     for (const host of this.hosts) if (host.hasRun) this.#revive(host);
     for (const { name, isDown, hasRun } of this.hosts) {
       invariant(
@@ -131,7 +137,7 @@ export class Cluster {
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries },
       joins,
-      machines: this.#options.machines,
+      createCore: this.#options.createCore,
       ...(store === undefined ? {} : { store }),
       syncMs: () => this.#syncMs,
       watcher,

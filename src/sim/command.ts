@@ -11,6 +11,7 @@ import { explanationLines } from '../play/explanation-text.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import { guessNote, loadScenario } from '../scenario/load.ts';
 import type { Scenario } from '../scenario/scenario.ts';
+import { requestsOf } from '../scenario/world.ts';
 import { ActorRun } from './actor-run.ts';
 import { readArguments, type SimArguments } from './arguments.ts';
 import { Seeds } from './coverage.ts';
@@ -69,7 +70,8 @@ export async function simCommand(args: readonly string[], hire?: Hire): Promise<
     return 0;
   }
   const { actors } = given.fixed;
-  if (actors !== undefined && (await loadActors(actors)).isGuessed) warn(guessNote(actors));
+  const scenario = actors === undefined ? null : await loadActors(actors);
+  if (scenario?.guess) warn(guessNote(String(actors), scenario));
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
   if (given.runs === 1) return runOne(given, seed);
@@ -86,6 +88,7 @@ export async function simCommand(args: readonly string[], hire?: Hire): Promise<
 /** Lets this process perform runs with the machines of a module. */
 async function loadActors(file: string): Promise<Scenario> {
   const scenario = await loadScenario(file);
+  requestsOf(scenario);
   ACTOR_RUNS.set(file, (...given) => new ActorRun(scenario, ...given));
   return scenario;
 }

@@ -43,7 +43,8 @@ type Given = { readonly [option: string]: string | boolean | undefined };
 export function readFixed(given: Given): Fixed {
   const fixed: Fixed = {};
   const textOf = (name: string) => given[name] as string | undefined;
-  const workload = textOf('workload');
+  const [workload, actors] = ['workload', 'actors'].map(textOf);
+  if (actors !== undefined) Object.assign(fixed, { actors, workload: 'ryw-kv' });
   if (workload !== undefined) fixed.workload = oneOf('--workload', workload, WORKLOADS);
   for (const [name, { field, only, ...range }] of Object.entries(NUMBERS)) {
     const text = textOf(name);
@@ -57,7 +58,8 @@ export function readFixed(given: Given): Fixed {
     fixed.mode = oneOf('--mode', mode, MODES);
   }
   const nemesis = textOf('nemesis');
-  if (nemesis !== undefined) fixed.nemesis = readNemesis(nemesis, faultsFor(fixed.workload ?? 'lin-kv'));
+  if (nemesis !== undefined)
+    fixed.nemesis = readNemesis(nemesis, faultsFor(fixed.workload ?? 'lin-kv', fixed.actors !== undefined));
   const crashAt = textOf('crash-at');
   if (crashAt !== undefined) fixed.crashAt = readCrashPoint(crashAt);
   const [crashRate, strikes, moves, bug] = ['crash-rate', 'strikes', 'moves', 'bug'].map(textOf);
@@ -86,7 +88,7 @@ function refuseOthers(name: string, only: readonly string[], workload: string | 
 /** The options of the run with this seed: those that were given, and those that the seed draws. */
 export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): SimulationOptions {
   const { crashRate, ...others } = fixed;
-  const options = { ...drawOptions(seed, fixed.workload), ...others };
+  const options = { ...drawOptions(seed, fixed.workload, fixed.actors !== undefined), ...others };
   if (crashRate !== undefined) {
     const kills = crashRate === 0 ? [] : readNemesis(`kill@${crashRate}`);
     options.nemesis = [...kills, ...options.nemesis.filter(({ fault }) => fault !== 'kill')];

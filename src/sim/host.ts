@@ -40,7 +40,7 @@ export type HostWatcher = {
 };
 
 /** What a simulated machine needs from the simulation. */
-export type Surroundings = Pick<NodeOptions, 'raftGate' | 'machines'> & {
+export type Surroundings = Pick<NodeOptions, 'raftGate' | 'createCore'> & {
   readonly schedule: Schedule;
   readonly dice: Dice;
   send(src: string, dest: string, body: Body): void;
@@ -80,6 +80,11 @@ export class SimulatedHost implements FaultyNode {
   slowMs: readonly [least: number, most: number] = [0, 0];
   /** The error of its wall clock, in milliseconds. */
   clockOffsetMs = 0;
+  /** The build of the user's machines with which the node starts next. */
+  build = 0;
+  /** The build with which it has started last, and the highest one so far. */
+  startedBuild = 0;
+  latestBuild = 0;
   /** Whether the machine is off. When it is on, its node may still be starting. */
   isDown = true;
   /** The running node; null while it is down. */
@@ -143,6 +148,10 @@ export class SimulatedHost implements FaultyNode {
     this.node?.raftReplica?.transferLeadership(to);
   }
 
+  handOver(): void {
+    this.#run(() => this.node?.core?.handOver?.(() => {}));
+  }
+
   /** Replaces its disk by one with these records. */
   replaceDisk(records: DiskCopy): void {
     this.drive.replace(records);
@@ -202,13 +211,15 @@ export class SimulatedHost implements FaultyNode {
   }
 
   #begin(disk: Disk, restored: Restored): void {
-    const { schedule, dice, settings, joins, machines, watcher, workload } = this.#world;
+    const { schedule, dice, settings, joins, createCore, watcher, workload } = this.#world;
     const life = this.life;
     const warn = (text: string) => {
       throw new Error(`${this.name} could not read a message of its own cluster: ${text}`);
     };
     const wallMs = () => this.#wallMs();
-    this.#receiver = createReceiver(warn, workload, SOLUTIONS[workload]?.requests, machines && wallMs);
+    this.startedBuild = this.build;
+    this.latestBuild = Math.max(this.latestBuild, this.build);
+    this.#receiver = createReceiver(warn, workload, SOLUTIONS[workload]?.requests, createCore && wallMs);
     this.node = new Node(
       {
         nowMs: () => schedule.nowMs,
@@ -233,7 +244,8 @@ export class SimulatedHost implements FaultyNode {
         open: (_node, _cluster, opened) => opened({ disk, restored, isDurable: true }),
         ...(settings === undefined ? {} : { settings }),
         ...(joins === undefined ? {} : { joins }),
-        machines,
+        createCore,
+        build: this.build,
       },
     );
     const { steps, leaderChanges, failures, notices } = this.node;

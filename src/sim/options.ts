@@ -168,8 +168,8 @@ export function spareNodes({ nodes, nemesis }: SimulationOptions): string[] {
 }
 
 /** The faults that make sense for a workload. */
-export function faultsFor(workload: Workload): readonly Fault[] {
-  if (hasLog(workload)) return FAULTS;
+export function faultsFor(workload: Workload, hasActors = false): readonly Fault[] {
+  if (hasLog(workload)) return FAULTS.filter(({ needsActors }) => hasActors || !needsActors);
   // A damaged disk loses the writes that no other node has yet. Only the judge of lww-kv can leave those out.
   return FAULTS.filter(
     ({ name, needsLog }) => needsLog !== true && (workload === 'lww-kv' || name !== 'bit-flip'),
@@ -177,12 +177,12 @@ export function faultsFor(workload: Workload): readonly Fault[] {
 }
 
 /** The options that a seed draws. @param given the workload; if absent, the seed draws lin-kv or ryw-kv */
-export function drawOptions(seed: number, given?: Workload): SimulationOptions {
+export function drawOptions(seed: number, given?: Workload, hasActors = false): SimulationOptions {
   const dice = new Dice(seed ^ 0x5eed);
   // Clients of ryw-kv also do everything that those of lin-kv do.
   const drawn = dice.pick(['lin-kv', 'ryw-kv', 'ryw-kv', 'ryw-kv'] as const);
   const workload = given ?? drawn;
-  const nemesis = drawInjections(seed, faultsFor(workload));
+  const nemesis = drawInjections(seed, faultsFor(workload, hasActors));
   const [minDelayMs, maxDelayMs] = dice.pick([
     [0.5, 3],
     [1, 30],
@@ -226,7 +226,7 @@ export function drawOptions(seed: number, given?: Workload): SimulationOptions {
 /** The seed, and the options that it does not draw: names of the command line, each with its value. */
 export function givenOf(options: SimulationOptions): (readonly [name: string, text: string])[] {
   const { seed, workload, mode, crashAt, strikes, moves = [], bug } = options;
-  const drawn = drawOptions(seed, workload);
+  const drawn = drawOptions(seed, workload, options.actors !== undefined);
   const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
   const all = {
     actors: options.actors,

@@ -32,7 +32,7 @@ export type Period = { readonly untilMs: number; readonly isDone: () => boolean 
 export type Course<Result = void> = Generator<Period, Result, undefined>;
 
 /** The user's machines, and the workload that uses them. */
-export type OwnActors = Pick<NodeOptions, 'machines'> & { readonly workload: Workload };
+export type OwnActors = Pick<NodeOptions, 'createCore'> & { readonly workload: Workload };
 
 const NEVER = () => false;
 
@@ -94,7 +94,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       dice,
       tracer: this.#tracer,
       ...(hasLog(workload) ? {} : { store: options }),
-      machines: actors?.machines,
+      createCore: actors?.createCore,
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
     });

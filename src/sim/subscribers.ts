@@ -1,11 +1,9 @@
-import { Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import { listen } from '../actors/cell.ts';
-import type { RegisterChange, Registers } from '../actors/registers.ts';
+import type { Registers } from '../actors/registers.ts';
 import type { Dice } from '../kit/dice.ts';
 import type { Watched } from '../scenario/judge.ts';
 import { ChangeStreams, type EventSink } from '../serve/change-streams.ts';
-import { NodeActors } from '../serve/node-actors.ts';
+import { ClusterNode } from '../serve/node.ts';
 import type { SimulatedHost } from './host.ts';
 import { type Schedule, simulatedTimers } from './schedule.ts';
 
@@ -56,19 +54,15 @@ export class Subscribers {
 
   /** Opens the streams of a node that has started. */
   serve(host: SimulatedHost): void {
-    const { node, life } = host;
-    const registers = node?.raftReplica?.registers;
-    if (node === null || registers === undefined) return;
-    const changes = new Subject<RegisterChange | null>();
-    registers.onChange = (change) => changes.next(change);
-    listen(node.applied, ({ entries }) => (entries.length === 0 ? changes.next(null) : undefined));
-    const actors = new NodeActors([], registers, changes);
-    const status = () => ({
-      appliedIndex: registers.appliedIndex,
-      leader: host.raft?.context.leader ?? null,
-    });
+    const { life } = host;
+    const node = host.node?.core;
+    if (!(node instanceof ClusterNode) || node.failure !== null) return;
+    const {
+      actors,
+      replica: { registers },
+    } = node;
     const streams = new ChangeStreams(
-      { changes: actors.changes, status, get: (name) => actors.get(name) },
+      { changes: actors.changes, status: () => node.status(), get: (name) => actors.get(name) },
       {
         timers: simulatedTimers(this.#schedule, (run) => (host.life === life ? run() : undefined)),
         historyBytes: 1024 * 1024,

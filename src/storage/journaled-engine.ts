@@ -71,14 +71,17 @@ export class JournaledEngine implements Engine<Bytes> {
   /**
    * Moves the batches in existing journals to the inner engine, and starts new journals.
    * @param opened called with the engine, or with the failure of a write
+   * @param accept sees the data before anything is written, and may throw
    * @throws StorageError when a batch is damaged or missing
    */
   static open(
     files: JournalFiles,
     inner: Engine<Bytes>,
     opened: (result: JournaledEngine | DiskFailure) => void,
+    accept: (view: Engine<Bytes>) => void = () => {},
   ): void {
     const { layer, number } = replay(files, inner);
+    accept(readOnly(layer, inner));
     const then =
       (next: () => void): Done =>
       (failure) =>
@@ -101,13 +104,7 @@ export class JournaledEngine implements Engine<Bytes> {
    * @throws StorageError as `open` does
    */
   static view(files: JournalFiles, inner: Engine<Bytes>): Engine<Bytes> {
-    const { layer } = replay(files, inner);
-    const reads = new Layered(() => [layer.records, inner]);
-    return Object.assign(reads, {
-      commit: () => {
-        throw new Error('this engine was opened for reading only');
-      },
-    });
+    return readOnly(replay(files, inner).layer, inner);
   }
 
   get(key: Key): Bytes | null {
@@ -182,6 +179,14 @@ export class JournaledEngine implements Engine<Bytes> {
     };
     this.#files.clear(path, this.#afterWrite(cleared));
   }
+}
+
+function readOnly(layer: Layer, inner: Engine<Bytes>): Engine<Bytes> {
+  return Object.assign(new Layered(() => [layer.records, inner]), {
+    commit: () => {
+      throw new Error('this engine was opened for reading only');
+    },
+  });
 }
 
 const MISSING_ADVICE = `acknowledged data is lost; ${RESTORE}`;

@@ -5,8 +5,13 @@ import { type Slot, superblockKey } from './keys.ts';
 import type { Codec } from './records.ts';
 import { damaged, StorageError } from './storage-error.ts';
 
-/** The version of the storage format. The node refuses a directory with another version, and does not change it. */
-export const FORMAT = 3;
+/**
+ * The version of the storage format. `test/storage/formats/` has a directory of each, which all later builds must open. The
+ * node refuses one that it cannot read, and does not change it.
+ */
+export const FORMAT = 4;
+/** Differs only in its actors, which were a log of events. Without actors, the next write converts it. */
+export const FORMAT_WITH_EVENTS = 3;
 
 /** The owner of a directory: a node, and the cluster in which it first started. */
 export type Identity = { readonly node: string; readonly cluster: readonly string[] };
@@ -153,7 +158,7 @@ export function readSuperblocks<V>(
     COPIES.map((copy) => readCopy(engine, codec, slot, copy)),
   );
   const intact = copies.flatMap((copy) => (copy.is === 'intact' ? [copy.superblock] : []));
-  const foreign = intact.find(({ format }) => format !== FORMAT);
+  const foreign = intact.find(({ format }) => format !== FORMAT && format !== FORMAT_WITH_EVENTS);
   if (foreign !== undefined) throw unknownFormat(foreign.format);
   const newest = intact.reduce<Superblock | null>(
     (best, one) => (best === null || one.batch > best.batch ? one : best),

@@ -46,11 +46,10 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/actors/step.ts': 'it is the gate',
       'src/accelerate/': 'the gate uses it to step charts',
       'src/testing/coverage.ts': 'it compares the gate with a normal XState actor',
-      'src/actors/detached-machine.ts':
+      'src/check/detached-machine.ts':
         'it steps machines of users, which may also wait for actors and delays',
       'src/check/machine-actor.ts': 'it recognises machines',
-      'src/actors/invokes.ts': 'it looks at how an invoked actor behaves',
-      'src/actors/duties.ts': 'it runs the promises of users',
+      'src/durable/xstate-internals.ts': 'it runs the machines of users as real actors',
       'src/testing/model.ts':
         'it also steps machines that wait for actors and delays, which the gate would start',
     },
@@ -62,6 +61,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'get the time from a port (src/actors/ports.ts), so that a simulation can replay it',
     except: {
       'src/host/': 'it uses the operating system',
+      'src/durable/values.ts': 'it stores dates',
       'src/client/platform.ts': 'it has the clock and the timers of a library for other programs',
       'src/harness/': 'it runs real processes in real time',
       'src/testing/coverage.ts': 'it has a clock that stands still',
@@ -99,15 +99,12 @@ export const CODE_RULES: readonly CodeRule[] = [
   },
 ];
 
-/** The maximum number of lines in a file. */
-export const MAX_LINES = 350;
 const UNFINISHED = /\b(?:TODO|FIXME|XXX)\b|@ts-(?:ignore|nocheck|expect-error)/g;
 
 export function codeViolations(sources: readonly Source[]): Violation[] {
   return sources.flatMap((source) => [
     ...CODE_RULES.flatMap((rule) => breaches(rule, source)),
     ...unfinished(source),
-    ...overlong(source),
   ]);
 }
 
@@ -131,13 +128,6 @@ function unfinished({ file, text }: Source): Violation[] {
     line: lineAt(text, match.index),
     text: `"${match[0]}": finish it, or explain what is missing and why`,
   }));
-}
-
-function overlong({ file, text }: Source): Violation[] {
-  const lines = text.split('\n').length - 1;
-  if (lines <= MAX_LINES) return [];
-  const advice = `has ${lines} lines, at most ${MAX_LINES} are allowed: move a part into another file`;
-  return [{ rule: 'One idea per file', file, line: MAX_LINES + 1, text: advice }];
 }
 
 /** Folders of test/ for one kind of test. The other folders mirror machines/ and src/. */

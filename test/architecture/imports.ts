@@ -48,8 +48,14 @@ export const FOLDERS: readonly Folder[] = [
   { path: 'src/accelerate/', folders: [], packages: ['xstate'] },
   {
     path: 'src/actors/',
-    folders: ['machines/', 'src/accelerate/', 'src/kit/due-queue.ts', 'src/kit/usage.ts'],
+    folders: ['machines/', 'src/accelerate/', 'src/kit/due-queue.ts'],
     packages: ['rxjs', 'xstate'],
+  },
+  // Uses no modules of Node, because the simulator runs it, too.
+  {
+    path: 'src/durable/',
+    folders: ['machines/', 'src/actors/', 'src/kit/'],
+    packages: ['devalue', 'xstate'],
   },
   { path: 'src/maelstrom/', folders: ['machines/'], packages: ['valibot'], runsNoChart: true },
   // Solutions reach the node only through one file.
@@ -68,7 +74,13 @@ export const FOLDERS: readonly Folder[] = [
   // Implements the storage engine and other ports.
   {
     path: 'src/host/',
-    folders: ['src/storage/', 'src/kit/', 'src/actors/ports.ts', 'machines/long-strings.ts'],
+    folders: [
+      'src/storage/',
+      'src/kit/',
+      'src/actors/ports.ts',
+      'src/durable/ports.ts',
+      'machines/long-strings.ts',
+    ],
     packages: ['*', 'node:'],
   },
   // Uses no modules of Node, because browsers read traces, too. It needs one type of `src/actors/`.
@@ -91,7 +103,7 @@ export const FOLDERS: readonly Folder[] = [
     path,
     folders: [
       'machines/',
-      ...['sim', 'actors', 'scenario', 'serve', 'kit', 'page', 'trace', 'workloads'].map(
+      ...['sim', 'actors', 'durable', 'scenario', 'serve', 'kit', 'page', 'trace', 'workloads'].map(
         (name) => `src/${name}/`,
       ),
     ],
@@ -145,10 +157,12 @@ export const FOLDERS: readonly Folder[] = [
       'src/page/',
       'src/verify/',
       'src/workloads/',
-      'src/host/clock.ts',
-      'src/host/load-module.ts',
+      'src/durable/',
+      'src/faults/deploy.ts',
+      'src/host/',
+      'src/serve/node.ts',
     ],
-    packages: ['xstate', 'node:path'],
+    packages: ['xstate', 'node:'],
   },
   // Simulates seeds on other machines.
   {
@@ -198,6 +212,7 @@ export const FOLDERS: readonly Folder[] = [
       'src/accelerate/',
       'src/actors/',
       'src/charts/words.ts',
+      'src/durable/',
       'src/verify/',
       'src/host/clock.ts',
       'src/host/load-module.ts',

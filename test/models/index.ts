@@ -1,5 +1,6 @@
 import { broadcastTests } from './broadcast.model.ts';
 import { counterTests } from './counter.model.ts';
+import { durableActorTests } from './durable-actor.model.ts';
 import { gSetTests } from './g-set.model.ts';
 import { gossipTests } from './gossip.model.ts';
 import { kafkaLogTests } from './kafka-log.model.ts';
@@ -33,6 +34,7 @@ export const MODELS: readonly ChartTests[] = [
   gSetTests,
   kafkaLogTests,
   transactionTests,
+  durableActorTests,
   uniqueIdsTests,
 ];
 

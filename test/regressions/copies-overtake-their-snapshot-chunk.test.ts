@@ -1,7 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
 import type { Memory } from '../../src/actors/replica.ts';
+import { ActorTypes } from '../../src/durable/actor-types.ts';
+import { NO_SANDBOX } from '../../src/durable/ports.ts';
 import { passingMemory } from '../../src/node/memory.ts';
-import { ClusterNode } from '../../src/serve/node.ts';
+import { NetworkNode } from '../../src/serve/network-node.ts';
 import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transport.ts';
 
 /**
@@ -13,10 +15,10 @@ import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transp
 
 it('a snapshot takes few large chunks when the connection for large messages is slow', async () => {
   const voters = ['n1', 'n2', 'n3'];
-  const nodes = new Map<string, ClusterNode>();
+  const nodes = new Map<string, NetworkNode>();
   let largeChunks = 0;
 
-  async function start(id: string): Promise<ClusterNode> {
+  async function start(id: string): Promise<NetworkNode> {
     const transport: PeerTransport = {
       address: '',
       isTransferring: false,
@@ -35,7 +37,9 @@ it('a snapshot takes few large chunks when the connection for large messages is 
       passingMemory().open(id, voters, (opened) => resolve(opened as Memory));
     });
     const settings = { checkpointEntries: 10, trailingEntries: 0 };
-    const node = new ClusterNode({
+    const node = new NetworkNode({
+      types: new ActorTypes([]),
+      sandbox: NO_SANDBOX,
       id,
       voters,
       joins: false,

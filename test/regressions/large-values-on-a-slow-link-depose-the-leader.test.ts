@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest';
 import type { Memory } from '../../src/actors/replica.ts';
+import { ActorTypes } from '../../src/durable/actor-types.ts';
+import { NO_SANDBOX } from '../../src/durable/ports.ts';
 import { passingMemory } from '../../src/node/memory.ts';
-import { ClusterNode } from '../../src/serve/node.ts';
+import { NetworkNode } from '../../src/serve/network-node.ts';
 
 // The bug: a value of 1 MB takes half a second on a link of 20 Mbit/s. Heartbeats waited behind it, so the followers
 // elected another leader, which sent the value again.
@@ -24,7 +26,9 @@ it('a follower starts no election while a long message arrives', async () => {
   const memory = await new Promise<Memory>((resolve) => {
     passingMemory().open('n1', voters, (opened) => resolve(opened as Memory));
   });
-  const node = new ClusterNode({
+  const node = new NetworkNode({
+    types: new ActorTypes([]),
+    sandbox: NO_SANDBOX,
     id: 'n1',
     voters,
     joins: false,

@@ -11,7 +11,7 @@ const MALFORMED = [
   ['origin/n2', 7],
   ['origin/n2', [1, 1, 7]],
   ['once/a', [1, 1, [7]]],
-  ['versions', {}],
+  ['outbox/1', [1, [0, {}]]],
   ['key/"x"', null],
   ['actor/order/1', [1, null]],
   ['actor/order/1', [1, '{"value":']],

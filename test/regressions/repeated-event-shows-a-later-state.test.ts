@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { MachineCluster } from '../actors/machine-cluster.ts';
+import { RaftCluster } from '../durable/raft-cluster.ts';
 
 /**
  * The cluster did not remember the state in the answer to an event. A client that repeated its event got the present
@@ -11,10 +11,12 @@ it('a repeated event gets its first answer', async () => {
     context: { token: 0 },
     on: { NEXT: { actions: assign({ token: ({ context }) => context.token + 1 }) } },
   });
-  const cluster = new MachineCluster(['n1'], () => machine);
+  const cluster = new RaftCluster(() => machine);
   await cluster.run();
   const once = { series: 'ann', number: 0, floor: 0 };
-  const first = await cluster.send('a', { type: 'NEXT' }, once);
-  expect(await cluster.send('a', { type: 'NEXT' })).toMatchObject({ context: { token: 2 } });
-  expect(await cluster.send('a', { type: 'NEXT' }, once)).toEqual(first);
+  const first = await cluster.send('a', 'NEXT', once);
+  expect(await cluster.send('a', 'NEXT')).toMatchObject({
+    outcome: { view: expect.stringContaining('"token":2') },
+  });
+  expect(await cluster.send('a', 'NEXT', once)).toEqual(first);
 });

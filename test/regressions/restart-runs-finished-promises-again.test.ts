@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
-import { MachineCluster } from '../actors/machine-cluster.ts';
+import { RaftCluster } from '../durable/raft-cluster.ts';
 
 /**
  * After a restart of all nodes, the new leader applied its log again, and did its duties for each old entry. So every
@@ -19,10 +19,10 @@ it('a leader that applies old entries runs only the promises that have not ended
       working: { invoke: { src: work, onDone: { target: 'idle', actions: () => calls.push('mail') } } },
     },
   });
-  const cluster = new MachineCluster(['n1', 'n2', 'n3'], () => machine);
+  const cluster = new RaftCluster(() => machine);
   await cluster.run();
-  await cluster.send('quick', { type: 'GO' });
-  await cluster.send('slow', { type: 'GO' });
+  await cluster.send('quick', 'GO');
+  await cluster.send('slow', 'GO');
   const [, mail, slow] = calls.splice(0);
   expect(mail).toBe('mail');
   await cluster.restart();

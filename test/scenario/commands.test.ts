@@ -27,8 +27,12 @@ writeFileSync(
 
 it('check shows the fewest events that book a seat twice', () => {
   const { status, stdout } = actorum('check', '--actors', 'seats.ts', '--json', '--jobs', '1');
-  const trace = ['ann', 'ben', 'ben'].map((actor) => ({ actor, event: { type: 'HOLD' } }));
-  expect([status, JSON.parse(stdout)]).toMatchObject([1, { property: 'no seat is booked twice', trace }]);
+  const { property, trace } = JSON.parse(stdout) as {
+    property: string;
+    trace: { event: { type: string } }[];
+  };
+  const ofClients = trace.map(({ event }) => event.type).filter((type) => type !== 'actorum.message');
+  expect([status, property, ofClients]).toEqual([1, 'no seat is booked twice', ['HOLD', 'HOLD', 'HOLD']]);
 });
 
 it('sim finds the same bug in its worker processes, and prints a command that repeats it', () => {

@@ -1,6 +1,7 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import order from '../../examples/order/order.ts';
-import type { TrailEntry, TrailPage } from '../../src/actors/trail.ts';
+import seats from '../../examples/seats/seats.ts';
+import { hashOf, type RecordedCause, type TrailEntry, type TrailPage } from '../../src/durable/trail.ts';
 import { judgeActors, type Sent, type Watched } from '../../src/scenario/judge.ts';
 import type { HistoryEvent } from '../../src/verify/history.ts';
 import { CALM, simulateActors } from './simulate.ts';
@@ -9,13 +10,13 @@ import { CALM, simulateActors } from './simulate.ts';
 const { scenario, history } = simulateActors(order, 1, CALM);
 const pageIn = ({ f, type, value }: HistoryEvent) =>
   f === 'trail' && type === 'ok' ? (value as TrailPage) : null;
-const trail = history
-  .flatMap((event) => pageIn(event)?.entries ?? [])
-  .map((text) => JSON.parse(text) as TrailEntry);
-const taken = trail.filter(([, , changes]) => changes.length > 0);
-const timer = taken.findLast(([, op]) => op.type === 'settle' && 'timer' in op.what) as TrailEntry;
-const result = taken.find(([, op]) => op.type === 'settle' && 'promise' in op.what) as TrailEntry;
-const sent = taken[0] as TrailEntry;
+const trailIn = (events: readonly HistoryEvent[]) =>
+  events.flatMap((event) => pageIn(event)?.entries ?? []).map((text) => JSON.parse(text) as TrailEntry);
+const trail = trailIn(history);
+const causeOf = ([, { cause }]: TrailEntry) => JSON.parse(cause) as RecordedCause;
+const timer = trail.findLast((entry) => causeOf(entry).type === 'timer') as TrailEntry;
+const result = trail.find((entry) => causeOf(entry).type === 'invocation') as TrailEntry;
+const sent = trail.find(([, { row, request }]) => row && request) as TrailEntry;
 
 function withTrail(entries: readonly TrailEntry[], events = history): readonly HistoryEvent[] {
   const texts = entries.map((entry) => JSON.stringify(entry));
@@ -40,10 +41,16 @@ function withAnswer(
   return history.with(place, { ...event, ...change(event.value as never) });
 }
 
-const again = ([, ...rest]: TrailEntry) => withTrail([...trail, [99_999, ...rest]]);
+/** The step once more, on the last state of its actor. */
+function again(entry: TrailEntry, all = trail, events = history) {
+  const [, change] = entry;
+  const last = all.findLast(([, { name, row }]) => name === change.name && row)?.[1].row ?? null;
+  const cause = JSON.stringify({ ...causeOf(entry), before: hashOf(last) });
+  return withTrail([...all, [99_999, { ...change, cause }]], events);
+}
 const endingBefore = (entry: TrailEntry) =>
   withTrail(
-    trail.filter(([index, { id }]) => id === entry[1].id && index < entry[0]),
+    trail.filter(([index, { name }]) => name === entry[1].name && index < entry[0]),
     history.filter(({ f }) => f === 'trail'),
   );
 const isSnapshot = (value: unknown) => typeof value === 'object' && value !== null;
@@ -78,17 +85,17 @@ it.each([
     'an answered event that is gone',
     'LOST EVENT',
     withTrail(
-      trail.filter(([, { id }]) => id !== sent[1].id),
+      trail.filter(([, { name }]) => name !== sent[1].name),
       history.filter(({ f }) => f !== 'read'),
     ),
   ],
+  ['a step on a state that was lost', 'WRONG STATE', withTrail(trail.filter((entry) => entry !== sent))],
   [
-    'a state that the machine does not give',
-    'WRONG STATE',
-    withTrail(trail.with(trail.indexOf(sent), [sent[0], sent[1], []])),
+    'a wrong refusal',
+    'but the cluster has committed',
+    withAnswer('send', isSnapshot, () => ({ value: 'refused' })),
   ],
-  ['a wrong refusal', 'but the machine gives', withAnswer('send', isSnapshot, () => ({ value: 'refused' }))],
-  ['a wrong read', 'but the machine gives', withAnswer('read', isSnapshot, () => ({ value: null }))],
+  ['a wrong read', 'but the cluster has committed', withAnswer('read', isSnapshot, () => ({ value: null }))],
   ['a stale read', 'but began after', withAnswer('read', isSnapshot, () => ({ value: null, shownIndex: 1 }))],
   [
     'an event that no client has sent',
@@ -112,4 +119,28 @@ it.each([
   const { valid, headlines } = judgeActors(scenario, spoiled);
   expect(headlines.map(({ mark, text }) => `${mark}: ${text}`).join()).toContain(words);
   expect(valid).toBe(false);
+});
+
+describe('events between actors', () => {
+  const run = simulateActors(seats, 1, CALM);
+  const all = trailIn(run.history);
+  const marks = (spoiled: readonly HistoryEvent[]) => judgeActors(run.scenario, spoiled).headlines[0]?.mark;
+  const message = all.find((entry) => causeOf(entry).type === 'message') as TrailEntry;
+  const [index, change] = all.find(([, { sent }]) =>
+    sent?.some(({ id }) => id === causeOf(message).key),
+  ) as TrailEntry;
+  const [first] = change.sent ?? [];
+  const withSent = (sent: unknown[]) =>
+    withTrail(
+      all.map((entry) => (entry[0] === index ? ([index, { ...change, sent }] as TrailEntry) : entry)),
+      run.history,
+    );
+
+  it('arrive once', () => expect(marks(again(message, all, run.history))).toBe('DELIVERED TWICE'));
+  it('arrive in order', () =>
+    expect(marks(withSent([{ ...first, id: 'x' }, ...(change.sent ?? [])]))).toBe('REORDERED'));
+  it('all arrive', () =>
+    expect(marks(withSent([...(change.sent ?? []), { ...first, id: 'x', from: 'booking/x' }]))).toBe(
+      'LOST MESSAGE',
+    ));
 });

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
 import { order } from '../../examples/order/order.ts';
-import { MachineType } from '../../src/actors/machine-type.ts';
 import { always, check, eventually, replay, scenario } from '../../src/check/index.ts';
+import { modelOf } from '../../src/check/scenario.ts';
 import { guessScenario } from '../../src/scenario/guess.ts';
 import { CALM, simulateActors } from './simulate.ts';
 
@@ -47,25 +47,50 @@ describe.each([
     }),
   ],
   [
-    'random numbers',
-    /order is not deterministic: after PAY.*were \{"value":.* and \{"value":.*stamp/,
-    paying(computing(() => Math.random())),
-  ],
-  [
-    'the day of the week',
-    /order is not deterministic: after PAY.*stamp/,
-    paying(computing(() => new Date().getDay())),
-  ],
-  [
-    'a context that is no JSON',
-    /fails on PAY: the context.value is a Map/,
-    paying(computing(() => new Map())),
+    'a value that cannot be stored',
+    /fails on PAY: context.value cannot be stored/,
+    paying(computing(() => () => {})),
   ],
 ])('one scenario shows %s', (_, message, model) => {
   it('in a check', () => expect(check(model).property).toMatch(message));
   it.each(['1', '3'])('in a simulation of %s nodes', (nodes) => {
     expect(simulateActors(model, 1, { ...CALM, nodes }).failure).toMatch(message);
   });
+});
+
+it('clocks and random ids are virtual, so that a seed repeats its run', () => {
+  const model = paying(
+    computing(() => [Date.now(), new Date(), Math.random(), crypto.randomUUID(), performance.now()]),
+  );
+  const [one, again] = [1, 2].map(() => simulateActors(model, 1, CALM));
+  expect([one?.failure, one?.history]).toEqual([null, again?.history]);
+  expect(new Set(JSON.stringify(one?.history).match(/[\da-f]{8}-[\da-f]{4}-4/g)).size).toBeGreaterThan(20);
+  expect(check(model)).toMatchObject({ verdict: 'holds', states: 7 });
+  expect(Date.now()).toBeGreaterThan(1_750_000_000_000);
+});
+
+it('an actor begins by itself with its input, and its child gets errors with their fields', () => {
+  const guard = ({ event }: { event: { error: unknown } }) =>
+    event.error instanceof Error && 'status' in event.error;
+  const child = setup({ actors: { call: fromPromise(async () => 1) } }).createMachine({
+    initial: 'calling',
+    states: {
+      calling: { invoke: { src: 'call', onError: { guard, target: 'over' } } },
+      over: { type: 'final' },
+    },
+  });
+  const job = setup({ actors: { child } }).createMachine({
+    context: ({ input }) => ({ year: (input as Date).getUTCFullYear() }),
+    initial: 'busy',
+    states: { busy: { invoke: { src: 'child', onDone: 'sent' } }, sent: {} },
+  });
+  const model = scenario({
+    actors: { job: { machine: job, input: new Date(0) } },
+    results: { call: [{ error: Object.assign(new Error('busy'), { status: 503 }) }] },
+    properties: [eventually('sent', ({ job }) => job.matches('sent') && job.context.year === 1970)],
+  });
+  expect(check(model).verdict).toBe('holds');
+  expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, judgement: { valid: true } });
 });
 
 it('a trace of a check can be replayed', () => {
@@ -92,9 +117,11 @@ it('no tool runs a promise or an action of the machine', () => {
     judgement: { details: { unseen: [] } },
   });
   expect(calls).toEqual([]);
+  check(scenario({ ...model.scenario, runsActions: true }));
+  expect(new Set(calls)).toEqual(new Set(['action']));
 });
 
-it('properties see an actor with a fixed id, which changes together with the sender', () => {
+it('properties see an actor with a fixed id, and the events that are under way to it', () => {
   const count = assign({ n: ({ context }) => context.n + 1 });
   const till = createMachine({ id: 'till', context: { n: 0 }, on: { RING: { actions: count as never } } });
   const ring = sendTo(({ system }) => system.get('till/main'), { type: 'RING' });
@@ -106,14 +133,16 @@ it('properties see an actor with a fixed id, which changes together with the sen
   const model = scenario({
     actors: { order: shop, till: { machine: till, id: 'main' } },
     events: PAY,
-    properties: [always('equal', ({ order, till }) => order.context.n === till.context.n)],
+    properties: [
+      always('equal', ({ order, till }, underWay) => order.context.n === till.context.n + underWay.length),
+    ],
   });
-  expect(check(model)).toMatchObject({ verdict: 'holds', states: 7 });
+  expect(check(model)).toMatchObject({ verdict: 'holds', states: 28 });
   expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, judgement: { valid: true } });
 });
 
 it('without a scenario, the fields of events and outputs are guessed, and lead to every state', () => {
-  const guessed = guessScenario([new MachineType('order', order)]);
+  const guessed = guessScenario([{ name: 'order', machine: order }]);
   expect(guessed.copy(null).events.map(({ event }) => event)).toContainEqual({ type: 'PAY', amount: 2 });
   expect(simulateActors(guessed, 1, { ...CALM, seconds: '20' })).toMatchObject({
     failure: null,
@@ -121,31 +150,61 @@ it('without a scenario, the fields of events and outputs are guessed, and lead t
   });
 });
 
-it('guessed events pass a guard that compares with a string, and show a date in the context', () => {
+it('guessed events pass a guard that compares with a string, and show a function in the context', () => {
   const PAY = {
     guard: ({ event }: { event: object }) => (event as { by?: string }).by === 'card',
-    actions: assign({ at: () => new Date() }),
+    actions: assign({ at: () => () => {} }),
   };
-  const guessed = guessScenario([new MachineType('order', createMachine({ on: { PAY: PAY as never } }))]);
-  expect(simulateActors(guessed, 1, CALM).failure).toContain('the context.at is a Date');
+  const guessed = guessScenario([{ name: 'order', machine: createMachine({ on: { PAY: PAY as never } }) }]);
+  expect(simulateActors(guessed, 1, CALM).failure).toContain('context.at cannot be stored');
+});
+
+it('guesses the input of a machine that cannot start without one', () => {
+  const context = ({ input }: { input: { user: { name: { first: string } } } }) => ({
+    name: input.user.name.first,
+  });
+  const machine = createMachine({
+    context: context as never,
+    initial: 'a',
+    states: { a: { after: { 5: 'b' } }, b: {} },
+  });
+  expect(
+    simulateActors(guessScenario([{ name: 'job', machine: machine as unknown as AnyStateMachine }]), 1, CALM)
+      .judgement,
+  ).toMatchObject({
+    valid: true,
+    details: { unseen: [] },
+  });
+});
+
+it('says so if every guessed event throws', () => {
+  const guard = ({ context }: { context: { who: { score: number } } }) => context.who.score > 5;
+  const guessed = guessScenario([
+    { name: 'loan', machine: createMachine({ on: { GO: { guard, actions() {} } as never } }) },
+  ]);
+  const text = expect.stringMatching(/loan loan fails on GO: .*reading 'score'/);
+  expect([guessed.guess?.failures, check(modelOf(guessed)).property]).toEqual([[text], text]);
 });
 
 it('an event for a type that the scenario lacks is a finding', () => {
   const actions = sendTo(({ system }) => system.get('stock/apples'), { type: 'TAKE' }) as never;
   expect(check(paying(createMachine({ on: { PAY: { actions } } }))).property).toContain(
-    'the type "stock", which the scenario lacks',
+    'there is no actor type "stock"',
   );
 });
 
 it.each([
   [{ events: { odrer: PAY.order } }, '"events" names "odrer"'],
   [{ events: { order: ['PAY'] } }, '"events" has "PAY" for "order"'],
-  [{ events: {} }, 'the actors get no events'],
+  [{ actors: {} }, 'the scenario has no actors'],
   [{ results: { pay: [{ output: 1 }] } }, '"results" names "pay"'],
   [{ results: { charge: [{ receipt: 1 }] } }, 'a result of charge is {"receipt":1}'],
   [{ actors: { order: {} } }, 'the actor "order" is no machine'],
   [{ actors: { order, other: careless } }, 'two machines "order"'],
-  [{ actors: { order: createMachine({ context: { log: () => {} } }) } }, 'the context.log is a function'],
+  [
+    { actors: { order: { machine: order, input: { log() {} } } } },
+    'log of the input of order cannot be stored',
+  ],
   [{ maxEvents: 0 }, '"maxEvents" of the scenario is 0'],
 ])('names the mistake in a scenario (%#)', (wrong, text) => {
   expect(() => scenario({ actors: { order }, events: PAY, ...wrong } as never)).toThrow(text);

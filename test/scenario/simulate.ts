@@ -12,6 +12,6 @@ export function simulateActors(
   options: { readonly [name: string]: string } = {},
 ) {
   const scenario = given instanceof Scenario ? given : new Scenario(given.scenario as ScenarioOptions);
-  const fixed = readFixed({ workload: 'ryw-kv', ...options });
+  const fixed = readFixed({ actors: 'module', ...options });
   return { scenario, ...new ActorRun(scenario, optionsFor({ fixed }, seed)).run() };
 }

@@ -1,6 +1,7 @@
 import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
+import { ActorTypes } from '../../src/durable/actor-types.ts';
 import type {
   Answer,
   Change,
@@ -19,17 +20,14 @@ export class MemoryNode implements ServedNode {
   readonly syncs = new Subject<number>();
   openRequests = 0;
   readonly actors: ServedActors = {
-    types: [],
-    faultOf: async () => null,
-    look: () => ({ type: 'look_ok', actor: null, takes: [] }),
+    types: new ActorTypes([]),
+    look: () => null,
     get: () => null,
     list: () => [],
     changes: NEVER,
   };
-
-  wallMs(): number {
-    return 0;
-  }
+  readonly clockSkewMs = 0;
+  readonly notices = NEVER;
   readonly items = new Map<string, StoredItem>();
   readonly requests: ClientOperation[] = [];
   readonly #once = new Map<string, Answer>();

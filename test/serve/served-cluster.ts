@@ -37,12 +37,18 @@ export class ServedCluster {
 
   /** Starts a cluster of these nodes, and waits until all of them are ready. */
   static async start(ids: readonly string[], ...options: readonly string[]): Promise<ServedCluster> {
+    const cluster = await ServedCluster.plan(ids);
+    for (const id of ids) cluster.run(id, ...options);
+    await Promise.all(ids.map((id) => cluster.ready(id)));
+    return cluster;
+  }
+
+  /** Finds addresses for these nodes, and starts none. */
+  static async plan(ids: readonly string[]): Promise<ServedCluster> {
     const cluster = new ServedCluster();
     const ports = await freePorts(2 * ids.length);
     cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
     for (const [i, id] of ids.entries()) cluster.#http.set(id, ports[ids.length + i] as number);
-    for (const id of ids) cluster.run(id, ...options);
-    await Promise.all(ids.map((id) => cluster.ready(id)));
     return cluster;
   }
 

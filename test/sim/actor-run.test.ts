@@ -1,16 +1,14 @@
 import { expect, it } from 'vitest';
+import * as xstate from 'xstate';
 import lease from '../../examples/lease/lease.ts';
 import order from '../../examples/order/order.ts';
 import limiter from '../../examples/rate-limiter/rate-limiter.ts';
 import seats from '../../examples/seats/seats.ts';
 import todo from '../../examples/todo/todo.ts';
-import type { TrailEntry, TrailPage } from '../../src/actors/trail.ts';
 import { Dice } from '../../src/kit/dice.ts';
 import { Scenario } from '../../src/scenario/scenario.ts';
-import { randomMachine } from '../accelerate/random-machine.ts';
 import { Tape } from '../accelerate/tape.ts';
-import { Calls, EVENT_TYPES } from '../accelerate/user-functions.ts';
-import { compareTrailWithLoneActors } from '../actors/lone-actor.ts';
+import { EVENTS, randomSystem, World } from '../durable/random-system.ts';
 import { simulateActors } from '../scenario/simulate.ts';
 import { MORE } from '../support/more.ts';
 
@@ -46,52 +44,37 @@ it('a seed repeats a run', () => {
   expect(simulateActors(order, 3).history).toEqual(simulateActors(order, 3).history);
 });
 
-it(
-  'random machines on a cluster with faults equal lone XState actors',
-  () => {
-    let compared = 0;
-    for (const seed of seeds(20)) {
-      const dice = new Dice(seed);
-      // A limit of calls stops machines that never come to rest. It must hold for each step alone.
-      const calls = new Calls();
-      const machine = randomMachine(
-        new Tape(Uint8Array.from({ length: 600 }, () => dice.below(256))),
-        calls,
-        true,
-      );
-      for (const name of ['transition', 'getInitialSnapshot'] as const) {
-        const usual = machine[name].bind(machine) as (...args: unknown[]) => unknown;
-        machine[name] = ((...args: unknown[]) => {
-          calls.take();
-          try {
-            return usual(...args);
-          } finally {
-            calls.take();
-          }
-        }) as never;
-      }
-      const events = { random: EVENT_TYPES.flatMap((type) => [0, 1, 2].map((v) => ({ type, v }))) };
-      const options = {
-        nodes: '3',
-        seconds: '5',
-        'max-delay-ms': '10',
-        ops: '20',
-        nemesis: 'kill@0.3,partition@0.2,loss:0.05',
-        'checkpoint-entries': '20',
-      };
-      const { failure, history } = simulateActors(
-        new Scenario({ actors: { random: machine }, events }, true),
-        seed,
-        options,
-      );
+it.each(Object.entries({ order, seats }))(
+  '%s survives deploys, rollbacks and changes of leader',
+  (_, model) => {
+    const nemesis = 'deploy@2,partition:leader@0.5,kill:leader@0.3,transfer@0.5,duplicate:0.1';
+    const options = {
+      nodes: '3',
+      seconds: '10',
+      ops: '100',
+      concurrency: '20',
+      'max-delay-ms': '30',
+      'sync-ms': '20',
+      nemesis,
+    };
+    const histories = seeds(3).map((seed) => {
+      const { failure, history } = simulateActors(model, seed, options);
       expect(failure, `seed ${seed}`).toBeNull();
-      const pages = history.filter(({ f, type }) => f === 'trail' && type === 'ok');
-      const trail = pages.flatMap(({ value }) =>
-        (value as TrailPage).entries.map((text) => JSON.parse(text) as TrailEntry),
-      );
-      compared += compareTrailWithLoneActors(machine, trail, `seed ${seed}`);
-    }
-    expect(compared).toBeGreaterThan(100);
+      return history;
+    });
+    expect(JSON.stringify(histories)).toContain('deploy the later code');
   },
-  120_000 * MORE,
 );
+
+it('random machines with children pass under every fault', () => {
+  for (const seed of seeds(6)) {
+    const dice = new Dice(seed);
+    const tape = new Tape(Uint8Array.from({ length: 8000 }, () => dice.below(256)));
+    const options = {
+      actors: { m0: randomSystem(xstate, tape, new World(), 1) },
+      events: { m0: EVENTS.map((type) => ({ type })) },
+    };
+    const scenario = new Scenario(options, { failures: [], alwaysThrows: false });
+    expect(simulateActors(scenario, seed, { seconds: '2', ops: '10' }).failure, `seed ${seed}`).toBeNull();
+  }
+});

@@ -80,7 +80,7 @@ export function isCut({ cut }: World, from: string, to: string): boolean {
   return cut.some(([a, b]) => a === from && b === to);
 }
 
-/** Whether a chart is one of the user's machines, as `machine-actors.ts` names them. */
+/** Whether a chart is one of the user's machines, as `src/durable/owner.ts` names them. */
 export function isDurable(chart: string): boolean {
   return chart.endsWith(' actor');
 }

@@ -1,0 +1,184 @@
+import { setup } from 'xstate';
+import { chartActions } from '../chart.ts';
+
+/**
+ * The life of a durable actor at its owner. The chart decides which causes run the user's machine, and what a failed step
+ * leads to. The owner carries out the effects: it commits them to its store, and only then answers or starts anything.
+ */
+
+/** Why an actor takes a step. */
+export type CauseType =
+  /** Requests of clients. They can be refused. */
+  | 'create'
+  | 'send'
+  | 'retry'
+  | 'remove'
+  /** An event of another actor. It stays in the outbox until this actor can take it. */
+  | 'message'
+  /** A timer is due, or an invocation has sent an event or has ended. */
+  | 'timer'
+  | 'invocation'
+  /** A new owner has found the actor with open invocations, or suspended. */
+  | 'recover';
+
+export type DurableActorContext = {
+  /** Only `create` creates actors of this type. */
+  readonly isExplicit: boolean;
+  /** The cause of the running step, and the state before it; null between steps. */
+  readonly step: { readonly cause: CauseType; readonly from: Resting } | null;
+};
+
+/** The states that a store can hold. */
+export type Resting = 'absent' | 'active' | 'done' | 'suspended';
+
+export type DurableActorEvent =
+  | { readonly type: 'create' }
+  | { readonly type: 'send' }
+  | { readonly type: 'retry' }
+  | { readonly type: 'remove' }
+  | { readonly type: 'message' }
+  | { readonly type: 'timer' }
+  | { readonly type: 'invocation' }
+  /** `isOutdated`: the actor was stored by an earlier version of its machine. */
+  | { readonly type: 'recover'; readonly isOutdated: boolean }
+  /** The machine has taken the event, and its new state can be stored. */
+  | { readonly type: 'step.taken'; readonly isFinal: boolean }
+  /** The machine has no enabled transition for the event. */
+  | { readonly type: 'step.ignored' }
+  /** The machine has thrown, has passed its deadline, or has a value that cannot be stored. */
+  | { readonly type: 'step.failed' }
+  /** The code cannot read the stored actor: a later version, a missing migration, or an unknown state. */
+  | { readonly type: 'step.unreadable' };
+
+export type DurableActorEffect =
+  /** Load the actor into XState, give it the event, and report the end with a `step` event. */
+  | { readonly type: 'run' }
+  /** Commit the new state, with its timers, invocations and outgoing events. */
+  | { readonly type: 'write' }
+  /** Commit the stored state again, marked as suspended, with the reason. */
+  | { readonly type: 'suspend' }
+  /** Commit the deletion of the actor and of the events that wait for it. */
+  | { readonly type: 'erase' }
+  /** Answer the client with an error. The actor stays as it is. */
+  | { readonly type: 'refuse' }
+  /** Leave the message in the outbox, and all later ones for this actor. */
+  | { readonly type: 'hold' };
+
+const { update, effects, guard } = chartActions<DurableActorContext, DurableActorEvent, DurableActorEffect>();
+
+const begin = (from: Resting) =>
+  update((_context, { type }) => ({ step: { cause: type as CauseType, from } }));
+const cameFrom = (from: Resting) => guard(({ step }) => step?.from === from);
+const REQUESTS: readonly (CauseType | undefined)[] = ['create', 'send', 'retry'];
+
+export const durableActorMachine = setup({
+  types: {
+    context: {} as DurableActorContext,
+    events: {} as DurableActorEvent,
+    emitted: {} as DurableActorEffect,
+    input: {} as { readonly isExplicit: boolean },
+  },
+  actions: {
+    beginFirstStep: begin('absent'),
+    beginStep: begin('active'),
+    beginRetry: begin('suspended'),
+    endStep: update(() => ({ step: null })),
+    run: effects(() => [{ type: 'run' }]),
+    write: effects(() => [{ type: 'write' }]),
+    suspend: effects(() => [{ type: 'suspend' }]),
+    erase: effects(() => [{ type: 'erase' }]),
+    refuse: effects(() => [{ type: 'refuse' }]),
+    hold: effects(() => [{ type: 'hold' }]),
+    refuseRequest: effects(({ step }) => (REQUESTS.includes(step?.cause) ? [{ type: 'refuse' }] : [])),
+    holdMessage: effects(({ step }) => (step?.cause === 'message' ? [{ type: 'hold' }] : [])),
+  },
+  guards: {
+    isImplicit: guard(({ isExplicit }) => !isExplicit),
+    isOutdated: guard('recover', (_context, { isOutdated }) => isOutdated),
+    isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
+    /** No client waits for this step of an active actor, so a refusal would lose its cause. */
+    hasNoClient: guard(({ step }) => step?.from === 'active' && !REQUESTS.includes(step.cause)),
+    wasAbsent: cameFrom('absent'),
+    wasSuspended: cameFrom('suspended'),
+  },
+}).createMachine({
+  id: 'durable-actor',
+  description: "One actor of a user's machine, from its creation to its deletion.",
+  context: ({ input }) => ({ isExplicit: input.isExplicit, step: null }),
+  initial: 'absent',
+  on: {
+    create: { actions: 'refuse' },
+    send: { actions: 'refuse' },
+    retry: { actions: 'refuse' },
+    remove: { target: '.absent', actions: 'erase' },
+  },
+  states: {
+    absent: {
+      description: 'The store has no such actor. A first step that does not succeed creates nothing.',
+      on: {
+        create: { target: 'stepping', actions: 'beginFirstStep' },
+        send: { guard: 'isImplicit', target: 'stepping', actions: 'beginFirstStep' },
+        message: [
+          { guard: 'isImplicit', target: 'stepping', actions: 'beginFirstStep' },
+          { actions: 'hold' },
+        ],
+      },
+    },
+    active: {
+      description: 'Takes events. Its timers and invocations run.',
+      on: {
+        send: { target: 'stepping', actions: 'beginStep' },
+        message: { target: 'stepping', actions: 'beginStep' },
+        timer: { target: 'stepping', actions: 'beginStep' },
+        invocation: { target: 'stepping', actions: 'beginStep' },
+        recover: { target: 'stepping', actions: 'beginStep' },
+      },
+    },
+    stepping: {
+      description: "The user's code runs, once, on a copy of the stored state.",
+      entry: 'run',
+      on: {
+        'step.taken': [
+          { guard: 'isFinal', target: 'done', actions: ['write', 'endStep'] },
+          { target: 'active', actions: ['write', 'endStep'] },
+        ],
+        'step.ignored': { target: 'unchanged', actions: 'refuseRequest' },
+        'step.failed': [
+          {
+            guard: 'hasNoClient',
+            target: 'suspended',
+            actions: ['suspend', 'holdMessage', 'endStep'],
+            description: 'The timer, the invocation or the message stays, so a retry meets it again.',
+          },
+          { target: 'unchanged', actions: ['refuseRequest', 'holdMessage'] },
+        ],
+        'step.unreadable': {
+          target: 'unchanged',
+          actions: ['refuseRequest', 'holdMessage'],
+          description: 'The actor works again under code that fits.',
+        },
+      },
+    },
+    unchanged: {
+      description: 'The copy is discarded, and the stored state stays as it is.',
+      exit: 'endStep',
+      always: [
+        { guard: 'wasAbsent', target: 'absent' },
+        { guard: 'wasSuspended', target: 'suspended' },
+        { target: 'active' },
+      ],
+    },
+    suspended: {
+      description: 'A step has failed. The actor keeps its state before that step, and its work waits.',
+      on: {
+        retry: { target: 'stepping', actions: 'beginRetry' },
+        recover: { guard: 'isOutdated', target: 'stepping', actions: 'beginRetry' },
+        message: { actions: 'hold' },
+      },
+    },
+    done: {
+      description:
+        'The machine has reached its final state. As in XState, it ignores events of other actors.',
+    },
+  },
+});

@@ -1,0 +1,83 @@
+import type { OutboxMessage } from '../../machines/durable/changes.ts';
+import { titleOf } from './step.ts';
+
+/** A sender fails while so many messages wait for its receiver. */
+const MAX_WAITING = 100_000;
+/** The most messages for one receiver that are passed on together. */
+const MAX_GROUP = 256;
+
+type Mailbox = {
+  waiting: OutboxMessage[];
+  /** The messages that were passed on and are not settled yet. */
+  open: number;
+  /** Those of them that the receiver could not take. */
+  held: OutboxMessage[];
+  isBlocked: boolean;
+};
+
+/**
+ * The committed events between top-level actors, by their receivers (the transactional outbox pattern). A message enters the
+ * store with the step of its sender, and leaves it with the step of its receiver. So it arrives once. Each receiver gets
+ * its messages in the order of their commits; if it cannot take one, all later ones wait.
+ */
+export class Outbox {
+  readonly #mailboxes = new Map<string, Mailbox>();
+  readonly #deliver: (message: OutboxMessage) => void;
+
+  /** @param deliver queues a step of the receiver. The steps of one group must follow each other directly */
+  constructor(deliver: (message: OutboxMessage) => void) {
+    this.#deliver = deliver;
+  }
+
+  /** Takes messages that are committed. */
+  add(messages: readonly OutboxMessage[]): void {
+    for (const message of messages) {
+      const mailbox = this.#mailboxes.get(message.to) ?? { waiting: [], open: 0, held: [], isBlocked: false };
+      this.#mailboxes.set(message.to, mailbox);
+      mailbox.waiting.push(message);
+    }
+    for (const { to } of messages) this.#advance(to);
+  }
+
+  /** Why a step cannot send these messages; null if it can. */
+  faultOf(messages: readonly OutboxMessage[]): string | null {
+    const full = messages.find(({ to }) => (this.#mailboxes.get(to)?.waiting.length ?? 0) >= MAX_WAITING);
+    return full === undefined ? null : `${MAX_WAITING} events already wait for ${titleOf(full.to)}`;
+  }
+
+  /** Takes the end of a delivery. @returns the message, if it leaves the store */
+  settle(message: OutboxMessage, isHeld: boolean): readonly OutboxMessage[] {
+    const mailbox = this.#mailboxes.get(message.to) as Mailbox;
+    mailbox.open -= 1;
+    if (isHeld) mailbox.held.push(message);
+    if (mailbox.open === 0 && mailbox.held.length > 0)
+      Object.assign(mailbox, { waiting: mailbox.held.concat(mailbox.waiting), held: [], isBlocked: true });
+    this.#advance(message.to);
+    return isHeld ? [] : [message];
+  }
+
+  /** Tries the messages for an actor again, because it has changed. */
+  resume(name: string): void {
+    const mailbox = this.#mailboxes.get(name);
+    if (mailbox === undefined) return;
+    mailbox.isBlocked = false;
+    this.#advance(name);
+  }
+
+  /** Removes the messages that an actor could not take, because it is deleted. @returns them */
+  drop(name: string): readonly OutboxMessage[] {
+    const mailbox = this.#mailboxes.get(name);
+    if (mailbox?.isBlocked !== true) return [];
+    this.#mailboxes.delete(name);
+    return mailbox.waiting;
+  }
+
+  #advance(name: string): void {
+    const mailbox = this.#mailboxes.get(name);
+    if (mailbox === undefined || mailbox.open > 0 || mailbox.isBlocked) return;
+    if (mailbox.waiting.length === 0) return void this.#mailboxes.delete(name);
+    const group = mailbox.waiting.splice(0, MAX_GROUP);
+    mailbox.open = group.length;
+    for (const message of group) this.#deliver(message);
+  }
+}

@@ -1,0 +1,365 @@
+import type { AnyActorLogic, AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { ActorRow } from '../../machines/durable/changes.ts';
+import type { Json } from '../../machines/json.ts';
+import type { LiveActor, LiveTimer } from './live-actor.ts';
+import { isActiveIn, migrated, reboundInvokes, reboundTimers } from './migration.ts';
+import {
+  type ChildRecord,
+  type Data,
+  type Details,
+  detailsOf,
+  type MachineRecord,
+  rowOf,
+  viewOf,
+  viewText,
+} from './record.ts';
+import { isJson, plainText, type Refs, Unstorable } from './values.ts';
+import type { Actor, Snapshot } from './xstate-internals.ts';
+import * as xstate from './xstate-internals.ts';
+
+/**
+ * Saves a live actor as a row, and loads it from one. XState's persisted snapshot does not suffice: it has no timers, loses
+ * refs other than those of direct children, and drops a child whose logic is missing.
+ */
+
+/** A row must fit into one message between nodes, also with escapes. */
+export const MAX_ROW_LENGTH = 4_000_000;
+/** Each step copies the timers and the children of its actor. If they multiply, they soon keep the owner busy. */
+const MAX_PARTS = 10_000;
+
+type Fields = { [name: string]: unknown };
+
+/** @throws Unstorable when a value cannot be stored, or the actor is too large */
+export function save(live: LiveActor): ActorRow {
+  const { root, types, type } = live;
+  const snapshot = xstate.snapshotOf(root);
+  const { value, status, context, output } = snapshot;
+  const runs = (actor: Actor | undefined) =>
+    status === 'active' && actor !== undefined && xstate.isRunning(actor);
+  const timers = live.timers.filter(({ to, from }) =>
+    to === undefined || to[0] === live.name
+      ? runs(live.actorOf(to === undefined ? from : to[1]))
+      : runs(root),
+  );
+  const kept = new Set<Actor>();
+  const keep = (actor: Actor | undefined): void => {
+    if (actor === undefined || !live.children.has(actor) || kept.has(actor)) return;
+    keep(xstate.parentOf(actor));
+    kept.add(actor);
+  };
+  for (const actor of live.children.size === 0 ? [] : [root, ...live.children.keys()]) {
+    if (!runs(actor)) continue;
+    keep(actor);
+    for (const child of Object.values(childrenOf(actor))) keep(child);
+  }
+  if (timers.length + kept.size > MAX_PARTS)
+    throw new Unstorable(
+      `it has more than ${MAX_PARTS} timers and children at once; split it into several actors`,
+    );
+  // A child that has ended stays as long as a value refers to it.
+  const refs: Refs = {
+    refOf: () => undefined,
+    addressOf(one) {
+      const address = live.addressOf(one);
+      if (address?.[0] === live.name) keep(live.actorOf(address[1]));
+      return address;
+    },
+  };
+  let children: readonly Actor[];
+  let text: string | undefined;
+  let isPlain: boolean;
+  do {
+    children = [...kept];
+    const data: Data = {};
+    if (output !== undefined) data.output = output;
+    if (children.length > 0) data.children = children.map((child) => dataOf(live, child, runs(child)));
+    if (timers.length > 0) data.events = timers.map(({ event }) => event);
+    const seen = new Set<object>();
+    isPlain = isJson(context, seen) && isJson(data, seen);
+    const pathOf = (path: string) => placeOf(path, children, timers);
+    if (!isPlain) text = types.codec.encode({ context, ...data }, pathOf, refs);
+    else text = Object.keys(data).length === 0 ? undefined : JSON.stringify(data);
+  } while (kept.size > children.length);
+
+  const details = {
+    version: type.version || undefined,
+    history: xstate.historyOf(snapshot),
+    children: children.length === 0 ? undefined : children.map((child) => recordOf(live, child, runs)),
+    timers: timers.length === 0 ? undefined : timers.map(({ event: _, ...timer }) => timer),
+    spawned: live.spawned || undefined,
+    data: text,
+  };
+  const textOf = isPlain ? JSON.stringify : plainText;
+  const row = rowOf(viewText(value, status, textOf(context), textOf(output ?? null)), details as Details);
+  if (row[0].length + row[1].length <= MAX_ROW_LENGTH) return row;
+  throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
+}
+
+function childrenOf(actor: Actor): { [slot: string]: Actor | undefined } {
+  return (xstate.snapshotOf(actor).children ?? {}) as never;
+}
+
+/** Turns a path within `Data` into words. */
+function placeOf(path: string, children: readonly Actor[], timers: readonly LiveTimer[]): string {
+  const [, list, place, rest = ''] = /^\.(children|events)\[(\d+)\]\.?(.*)$/s.exec(path) ?? [];
+  if (list === undefined) return path.slice(1);
+  if (list === 'children') return `${rest} of its child "${children[Number(place)]?.id}"`;
+  return `${rest} of its delayed event ${timers[Number(place)]?.event.type}`;
+}
+
+/** The fields of a child's snapshot that hold values of the user. */
+function dataOf(live: LiveActor, child: Actor, runs: boolean): Fields {
+  const snapshot = xstate.snapshotOf(child);
+  const { logic, invocation } = live.children.get(child) ?? {};
+  const { status, context, output, error } = snapshot;
+  const isMachine = xstate.machineOf(logic) !== null;
+  const all = isMachine ? { status, context, output, error } : logic?.getPersistedSnapshot(snapshot as never);
+  const data: Fields = Object.fromEntries(
+    Object.entries(all ?? {}).filter(([, field]) => field !== undefined),
+  );
+  const lost: Fields = { ...(snapshot.$lost as Fields | undefined) };
+  // The parent has had these values in an event. Most machines never ask the child for them again.
+  for (const name of [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])]) {
+    if (data[name] === undefined) continue;
+    delete lost[name];
+    try {
+      live.types.codec.encode(data[name], (path) => `${name}${path} of the child "${child.id}"`, live);
+    } catch (fault) {
+      if (!(fault instanceof Unstorable)) throw fault;
+      lost[name] = fault.message;
+      delete data[name];
+    }
+  }
+  delete data.$lost;
+  return Object.keys(lost).length === 0 ? data : { ...data, $lost: lost };
+}
+
+function recordOf(live: LiveActor, child: Actor, runs: (actor: Actor) => boolean): ChildRecord {
+  const parent = xstate.parentOf(child) as Actor;
+  const snapshot = xstate.snapshotOf(child);
+  const { logic, invocation } = live.children.get(child) as NonNullable<ReturnType<typeof live.children.get>>;
+  const src = typeof child.src === 'string' ? child.src : live.types.srcOf(live.machineAbove(child), logic);
+  if (src === undefined && runs(child)) {
+    const advice = 'add its logic to setup({ actors }), so that another node can find it';
+    throw new Unstorable(`its child "${child.id}" cannot be stored: ${advice}`);
+  }
+  const siblings = runs(parent) ? childrenOf(parent) : {};
+  const slot =
+    siblings[child.id] === child ? child.id : siblings.undefined === child ? 'undefined' : undefined;
+  const invokes = xstate.activeNodes(xstate.snapshotOf(parent)).flatMap(({ invoke }) => invoke);
+  const machine = xstate.machineOf(logic);
+  const { systemId, isSynced } = xstate.linksOf(child);
+  return {
+    key: child.sessionId,
+    id: child.id,
+    parent: live.keyOf(parent),
+    slot,
+    src: src ?? '',
+    systemId: runs(child) ? systemId : undefined,
+    isInvoked: invokes.some(({ id }) => id === slot) || undefined,
+    isSynced: isSynced || undefined,
+    hasEnded: !runs(child) || undefined,
+    value: snapshot.value,
+    version: (machine && live.types.versionsOf(machine).version) || undefined,
+    history: xstate.historyOf(snapshot),
+    invocation: runs(child) ? invocation : undefined,
+  } as ChildRecord;
+}
+
+/**
+ * Loads a row into a new live actor, and fits it to the present code. A suspended actor gets its state before the failure.
+ * @returns whether a migration has run
+ * @throws Error when the code cannot read the row; the message says why
+ */
+export function load(live: LiveActor, row: ActorRow): boolean {
+  live.phase = 'loading';
+  const { value, context, status } = viewOf(row);
+  const details = detailsOf(row);
+  const { children = [], timers = [] } = details;
+  // Values refer to actors, and a migration needs the values. So the actors exist first, and get their state last.
+  const actors = new Map<string | undefined, Actor>().set(undefined, live.root);
+  for (const { key, id, parent } of children) {
+    const child = xstate.createChild(actors.get(parent) as Actor);
+    xstate.identify(child, id, key);
+    live.children.set(child, { logic: child.logic });
+    actors.set(key, child);
+  }
+  const data = (details.data === undefined ? {} : live.types.codec.decode(details.data, live)) as Data;
+  live.spawned = details.spawned ?? 0;
+  live.timers = timers.map((timer, place) => ({ ...timer, event: data.events?.[place] as AnyEventObject }));
+
+  const fitting = new Fitting(live, children);
+  const own = {
+    status: status === 'error' ? 'active' : status,
+    context: data.context ?? context,
+    output: data.output,
+  };
+  fitting.machine(live.root, live.type.machine, { ...details, value }, own);
+  for (const [place, record] of children.entries())
+    fitting.child(actors.get(record.key) as Actor, record, data.children?.[place] as Snapshot);
+  for (const actor of actors.values()) if (!fitting.ended.has(actor)) actor.start();
+  live.phase = 'stepping';
+  for (const [actor, node] of fitting.entered) enter(live, actor, node);
+  return fitting.hasMigrated;
+}
+
+/** Gives the actors of a row their logic and their snapshots, parents first. */
+class Fitting {
+  hasMigrated = false;
+  readonly ended = new Set<Actor>();
+  /** States that are active only since a migration or a change of the code. */
+  readonly entered: (readonly [Actor, AnyStateNode])[] = [];
+  readonly #live: LiveActor;
+  readonly #records: readonly ChildRecord[];
+  readonly #invokes = new Map<ChildRecord, AnyStateNode['invoke'][number] | null>();
+
+  constructor(live: LiveActor, records: readonly ChildRecord[]) {
+    this.#live = live;
+    this.#records = records;
+  }
+
+  machine(
+    actor: Actor,
+    logic: AnyActorLogic,
+    record: MachineRecord & { value?: Json },
+    data: Snapshot,
+  ): void {
+    const live = this.#live;
+    const machine = xstate.machineOf(logic) as AnyStateMachine;
+    const { version, chain } = actor === live.root ? live.type : live.types.versionsOf(machine);
+    const isOutdated = (record.version ?? '') !== version;
+    let fitted = { value: record.value as unknown, context: data.context };
+    if (isOutdated) {
+      fitted = migrated(chain, fitted, record.version ?? '', version);
+      this.hasMigrated = true;
+    }
+    const resolved = resolve(machine, fitted.value);
+    const status = data.status === 'active' ? resolved.status : data.status;
+    const historyValue = historyIn(machine, record, isOutdated);
+    const snapshot = { ...resolved, ...data, status, context: fitted.context, children: {}, historyValue };
+    xstate.assume(actor, logic, snapshot);
+    if (status !== 'active') this.#end(actor);
+    if (this.ended.has(actor)) return;
+
+    const key = live.keyOf(actor);
+    const nodes = xstate.activeNodes(resolved);
+    const entered = nodes.filter(({ path }) => !isActiveIn(record.value, path));
+    for (const node of entered) this.entered.push([actor, node]);
+    if (live.timers.length > 0) this.#rebindTimers(key, nodes, entered);
+    const invoked = this.#records.filter(({ parent, isInvoked }) => isInvoked && parent === key);
+    if (invoked.length === 0) return;
+    for (const pair of reboundInvokes(nodes, invoked, isOutdated && entered.length > 0))
+      this.#invokes.set(...pair);
+  }
+
+  child(actor: Actor, record: ChildRecord, { $lost, ...data }: Snapshot): void {
+    const live = this.#live;
+    const parent = xstate.parentOf(actor) as Actor;
+    const invoke = this.#invokes.get(record);
+    if (record.hasEnded || invoke === null || this.#isCutOff(parent)) this.#end(actor);
+    const hasEnded = this.ended.has(actor);
+    const src = String(invoke?.src ?? record.src);
+    const logic = live.types.logicOf(live.machineAbove(actor), src);
+    actor.src = src;
+    if (invoke) xstate.identify(actor, invoke.id, record.key);
+    if (!hasEnded)
+      xstate.link(actor, record.systemId, invoke ? !!invoke.onSnapshot : record.isSynced === true);
+    if (record.slot !== undefined && invoke !== null) childrenOf(parent)[invoke?.id ?? record.slot] = actor;
+    try {
+      if (logic === undefined) throw new Error(`setup({ actors }) lacks "${src}"`);
+      if ((xstate.machineOf(logic) === null) !== (record.value === undefined))
+        throw new Error(`"${src}" has become another kind of actor`);
+      live.adopt(actor, logic, record.invocation);
+      if (record.value !== undefined) this.machine(actor, logic, record, data as Snapshot);
+      else xstate.assume(actor, actor.logic, xstate.restored(actor, logic, data as Snapshot));
+    } catch (error) {
+      if (!hasEnded) throw new Error(`its child "${record.id}" does not fit: ${(error as Error).message}`);
+      // A child that has ended runs no code, so its data suffice.
+      const remains = { getPersistedSnapshot: (snapshot: unknown) => snapshot } as AnyActorLogic;
+      live.children.set(actor, { logic: remains });
+      xstate.assume(actor, remains, { ...data, value: record.value } as never);
+    }
+    const snapshot = xstate.snapshotOf(actor);
+    if ($lost !== undefined) snapshot.$lost = $lost;
+    for (const [name, text] of Object.entries($lost ?? {})) {
+      const get = () => {
+        throw new Unstorable(text);
+      };
+      Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
+    }
+  }
+
+  /** Whether the present code has ended this actor. As in XState, the children of one that has failed go on. */
+  #isCutOff(actor: Actor): boolean {
+    return (
+      this.ended.has(actor) && !this.#records.some(({ key, hasEnded }) => hasEnded && key === actor.sessionId)
+    );
+  }
+
+  #end(actor: Actor): void {
+    this.ended.add(actor);
+    xstate.markEnded(actor);
+    this.#live.cancel(actor);
+  }
+
+  #rebindTimers(
+    from: string | undefined,
+    nodes: readonly AnyStateNode[],
+    entered: readonly AnyStateNode[],
+  ): void {
+    const live = this.#live;
+    const own = live.timers.filter((timer) => timer.from === from);
+    const rebound = reboundTimers(nodes, entered, own);
+    if (rebound.size === 0) return;
+    live.timers = live.timers.flatMap((timer) => {
+      const id = timer.from === from ? rebound.get(timer.id ?? '') : undefined;
+      return id === undefined ? [timer] : id === null ? [] : [{ ...timer, id, event: { type: id } }];
+    });
+  }
+}
+
+function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
+  try {
+    return xstate.resolveValue(machine, value) as unknown as Snapshot;
+  } catch {
+    const advice = 'bring the state back, or give the machine a later version with meta.migrate';
+    throw new Error(
+      `it is in the state ${JSON.stringify(value)}, which the machine ${machine.id} lacks: ${advice}`,
+    );
+  }
+}
+
+/** @param mayForget a migration has run. It cannot change the history, so states that are gone are forgotten */
+function historyIn(machine: AnyStateMachine, { history = {} }: MachineRecord, mayForget: boolean): object {
+  const entries = Object.entries(history).flatMap(([id, states]) => {
+    const nodes = states.map((state) => xstate.stateById(machine, state));
+    if (!nodes.includes(undefined)) return [[id, nodes] as const];
+    if (mayForget || xstate.stateById(machine, id) === undefined) return [];
+    const gone = states[nodes.indexOf(undefined)];
+    throw new Error(
+      `its history has the state ${gone}, which the machine lacks: give the machine a later version`,
+    );
+  });
+  return Object.fromEntries(entries);
+}
+
+/** Starts the timers and invocations of a state that became active without a transition, unless earlier ones stand for them. */
+function enter(live: LiveActor, actor: Actor, node: AnyStateNode): void {
+  const { machine } = node;
+  const args = { context: xstate.snapshotOf(actor).context, event: { type: 'xstate.init' }, self: actor };
+  const resultOf = (given: unknown) =>
+    typeof given === 'function' ? given({ ...args, system: actor.system }) : given;
+  for (const { eventType, delay } of node.after) {
+    if (live.timers.some(({ id, from }) => id === eventType && from === live.keyOf(actor))) continue;
+    const ms = resultOf(typeof delay === 'string' ? machine.implementations.delays[delay] : delay);
+    live.schedule(actor, actor, { type: eventType }, ms, eventType);
+  }
+  for (const { id, src, systemId, input, onSnapshot } of node.invoke) {
+    const logic = live.types.logicOf(machine, String(src));
+    if (logic === undefined || childrenOf(actor)[id] !== undefined) continue;
+    const options = { id, src, systemId, input: resultOf(input), syncSnapshot: !!onSnapshot };
+    const child = xstate.createChild(actor, logic, options);
+    childrenOf(actor)[id] = child;
+    child.start();
+  }
+}

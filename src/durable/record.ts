@@ -1,0 +1,163 @@
+import type { ActorRow } from '../../machines/durable/changes.ts';
+import type { Resting } from '../../machines/durable/durable-actor.machine.ts';
+import type { Json } from '../../machines/json.ts';
+import type { ActorView } from '../../machines/operations.ts';
+
+/**
+ * The format of a stored actor. A change that earlier builds cannot read needs a new `FORMAT` in
+ * `src/storage/superblock.ts`, and a fixture in `test/storage/formats/`.
+ */
+
+/** The kinds of children that do work outside of steps. */
+export type InvocationKind = 'promise' | 'observable' | 'callback' | 'custom';
+
+/** What the actor itself and its child machines have besides state value and context. */
+export type MachineRecord = {
+  /** The `version` of the machine; left out without one. */
+  readonly version?: string;
+  /** The ids of the states to which each history state returns. */
+  readonly history?: { readonly [id: string]: readonly string[] };
+};
+
+/** An invoked or spawned actor, at any depth. Parents come before their children. */
+export type ChildRecord = MachineRecord & {
+  /** Its `sessionId`, and the idempotency key of its work. No other child of any actor ever has the same. */
+  readonly key: string;
+  readonly id: string;
+  /** The key of its parent; left out for the actor itself. */
+  readonly parent?: string;
+  /** Its name in the `children` of its parent; left out if the parent no longer lists it. */
+  readonly slot?: string;
+  /** The name of its logic: see `ActorTypes.logicOf`. */
+  readonly src: string;
+  readonly systemId?: string;
+  /** It belongs to the `invoke` of a state. */
+  readonly isInvoked?: true;
+  /** Its parent gets its snapshots. */
+  readonly isSynced?: true;
+  /** It has ended, and takes no events. */
+  readonly hasEnded?: true;
+  /** The state value of a machine. */
+  readonly value?: Json;
+  readonly invocation?: Invocation;
+};
+
+/** The work of a child that has not ended. */
+export type Invocation = {
+  readonly kind: InvocationKind;
+  /** When the step began it, in milliseconds since 1970. */
+  readonly sinceMs: number;
+  /** The ownership that has started it last. */
+  readonly epoch: string;
+  /** How often it was started since a process last survived it. */
+  readonly attempts: number;
+};
+
+/** A delayed event. The event itself is part of `data`. */
+export type TimerRecord = {
+  /** Unique among the timers of its actor. */
+  readonly key: string;
+  /** The id by which its sender can cancel it. */
+  readonly id?: string;
+  /** In milliseconds since 1970. */
+  readonly dueMs: number;
+  /** The key of the child that has set it; left out for the actor itself. */
+  readonly from?: string;
+  /** The address of the receiver; left out for the sender itself. */
+  readonly to?: readonly string[];
+  /** A later timer has got the same id. XState then lets both fire, and can cancel only the later one. */
+  readonly isShadowed?: true;
+};
+
+/** The second text of an `ActorRow`. Empty fields are left out, because there may be millions of actors. */
+export type Details = MachineRecord & {
+  readonly children?: readonly ChildRecord[];
+  /** In the order in which they fire. */
+  readonly timers?: readonly TimerRecord[];
+  /** How many children without an id the actor has spawned. */
+  readonly spawned?: number;
+  /** Why the actor is suspended. */
+  readonly suspended?: string;
+  /** `Data`, encoded. It lacks the context if the view has that exactly. */
+  readonly data?: string;
+};
+
+/** The user's values. They are encoded together, so an object that occurs twice stays one object. */
+export type Data = {
+  context?: unknown;
+  output?: unknown;
+  /** The snapshot of each child, without what its record has. */
+  children?: { [field: string]: unknown }[];
+  /** The event of each timer. */
+  events?: unknown[];
+};
+
+export function viewOf(row: ActorRow): ActorView {
+  return JSON.parse(row[0]) as ActorView;
+}
+
+export function detailsOf(row: ActorRow): Details {
+  return row[1] === '' ? {} : (JSON.parse(row[1]) as Details);
+}
+
+/** @param view the view as JSON */
+export function rowOf(view: string, details: Details): ActorRow {
+  const text = JSON.stringify(details);
+  const isSuspended = details.suspended !== undefined;
+  const dueMs = isSuspended ? null : (details.timers?.[0]?.dueMs ?? null);
+  const isInvoking = details.children?.some(({ invocation }) => invocation !== undefined) ?? false;
+  return [view, text === '{}' ? '' : text, dueMs, isSuspended || isInvoking];
+}
+
+/** The JSON text of a view. It begins with value and status, so that lists need not parse the context. */
+export function viewText(value: unknown, status: string, context: string, output = 'null'): string {
+  return `{"value":${JSON.stringify(value)},"status":"${status}","context":${context},"output":${output}}`;
+}
+
+/** What a stream shows of an actor that was deleted. */
+export const DELETED_VIEW = viewText(null, 'stopped', 'null');
+
+/** The body of an answer: the index, the fields of a view, and one more field with its value as JSON. */
+export function answerText(index: number, view: string, field: string, value: string): string {
+  return `{"index":${index},${view.slice(1, -1)},"${field}":${value}}`;
+}
+
+/** The state value and the status of a view. */
+export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
+  const [, value, status] = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view) ?? [];
+  if (value !== undefined) return { value, status: status as ActorView['status'] };
+  const whole = JSON.parse(view) as ActorView;
+  return { value: whole.value, status: whole.status };
+}
+
+/** The view with the status `error`, and the reason as its output. */
+export function failedView(view: string, reason: string): string {
+  const { value, context } = JSON.parse(view) as ActorView;
+  return viewText(value, 'error', JSON.stringify(context), JSON.stringify(reason));
+}
+
+const RESTING = { active: 'active', done: 'done', stopped: 'done', error: 'suspended' } as const;
+
+export function restingStateOf(row: ActorRow | null): Resting {
+  return row === null ? 'absent' : RESTING[headOf(row[0]).status];
+}
+
+/** The children whose work should run. A suspended actor has none. */
+export function invocationsOf(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
+  if (row === null || !row[3]) return [];
+  const { children = [], suspended } = detailsOf(row);
+  return suspended === undefined
+    ? (children.filter(({ invocation }) => invocation !== undefined) as never)
+    : [];
+}
+
+/** The name of an actor: `order/o-17`. A slash in the type is escaped; the id may have slashes. */
+export function nameOf(type: string, id: string): string {
+  return `${type.replace(/[%/]/g, encodeURIComponent)}/${id}`;
+}
+
+export function partsOf(name: string): readonly [type: string, id: string] {
+  const cut = name.indexOf('/');
+  const type = name.slice(0, cut);
+  return [type.includes('%') ? type.replace(/%25|%2F/g, decodeURIComponent) : type, name.slice(cut + 1)];
+}

@@ -1,0 +1,351 @@
+import type { AnyEventObject, SnapshotFrom } from 'xstate';
+import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
+import {
+  type CauseType,
+  type DurableActorEvent,
+  durableActorMachine,
+  type Resting,
+} from '../../machines/durable/durable-actor.machine.ts';
+import { ERROR, type Outcome } from '../../machines/operations.ts';
+import { stateText } from '../actors/plain.ts';
+import { createGate } from '../actors/step.ts';
+import { type ActorType, type ActorTypes, takenBy } from './actor-types.ts';
+import { type Address, LiveActor, type StepContext } from './live-actor.ts';
+import { isLater } from './migration.ts';
+import { load, MAX_ROW_LENGTH, save } from './persistence.ts';
+import { detailsOf, failedView, headOf, partsOf, restingStateOf, rowOf, viewOf } from './record.ts';
+import { plainText, reasonOf, Unstorable } from './values.ts';
+import { isRunning, nodesOf } from './xstate-internals.ts';
+
+/**
+ * One step of a durable actor: a stored row and a cause give a new row. The owner, `actorum check` and the checker of
+ * histories share this function. It keeps nothing between calls, so no step can depend on an actor that stayed in memory.
+ */
+
+/** Why an actor takes a step. Events and inputs in texts are encoded by `values.ts`. */
+export type Cause =
+  | { readonly type: 'create'; readonly input?: string | undefined }
+  | { readonly type: 'send'; readonly event: string }
+  | { readonly type: 'retry' | 'remove' | 'recover' }
+  | { readonly type: 'message'; readonly message: OutboxMessage }
+  | { readonly type: 'timer'; readonly key: string }
+  /** @see StepContext.sendLater */
+  | {
+      readonly type: 'invocation';
+      readonly from: string | null;
+      readonly to: Address;
+      readonly event: AnyEventObject;
+    };
+
+/** Changes of a row that run no code of the user. */
+export type Edit =
+  /** Fires the first timer, if it is due at this time. It then becomes the cause `timer`. */
+  | { readonly type: 'due'; readonly untilMs: number }
+  /** Counts the starts of an invocation. */
+  | { readonly type: 'attempt'; readonly key: string; readonly attempts: number }
+  | { readonly type: 'suspend'; readonly reason: string };
+
+/** What a step has led to. It is empty for a cause that no longer concerns the actor. */
+export type StepResult = {
+  /** Null deletes the actor. Left out if it stays as it is. */
+  row?: ActorRow | null;
+  /** The emitted events as a JSON list; present with each row. */
+  emitted?: string;
+  sent?: readonly OutboxMessage[];
+  /** The error for the client. */
+  refusal?: Extract<Outcome, { type: 'error' }>;
+  /** The message stays in the outbox. */
+  isHeld?: true;
+  /** What has gone wrong, for the log. */
+  failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
+  /** Events for running callbacks, by their keys. */
+  forCallbacks?: LiveActor['forCallbacks'];
+  /** The event that the machine got. */
+  event?: AnyEventObject | undefined;
+};
+
+/** The end of the user's code, as an event of the chart. */
+type Ran = Pick<StepResult, 'event' | 'sent' | 'forCallbacks' | 'row' | 'emitted' | 'failure'> & {
+  readonly ended: DurableActorEvent;
+};
+
+const gate = createGate(durableActorMachine);
+const RESTING = new Map(
+  (['absent', 'active', 'done', 'suspended'] satisfies Resting[]).map((value) => [
+    value,
+    gate.machine.resolveState({ value, context: { isExplicit: false, step: null } }),
+  ]),
+);
+
+/**
+ * @param name the actor, as `type/id`
+ * @param row null for an actor that does not exist
+ * @param fault fails the step with this reason, without running the user's code
+ */
+export function step(
+  types: ActorTypes,
+  name: string,
+  row: ActorRow | null,
+  cause: Cause,
+  context: StepContext,
+  fault: string | null = null,
+): StepResult {
+  const type = types.get(partsOf(name)[0]);
+  if (type === undefined) return withoutType(name, cause);
+  const resting = restingStateOf(row);
+  const isExplicit = type.isExplicit && types.standIns === null;
+  const before = gate.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
+    isExplicit,
+    step: null,
+  });
+  const isOutdated = () => row !== null && isLater(type.version, detailsOf(row).version ?? '');
+  let { snapshot, effects } = gate.step(
+    before,
+    cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
+  );
+  let ran: Ran | null = null;
+  if (effects[0]?.type === 'run') {
+    const run = () => runMachine(types, type, name, row, cause, context, fault);
+    const seed = () => `${name} ${context.token} ${row?.[0]}`;
+    ran = types.standIns === null ? run() : types.standIns.isolate(context.nowMs, seed, run);
+    ({ effects } = gate.step(snapshot, ran.ended));
+  }
+  const result: StepResult = { event: ran?.event };
+  if (ran?.failure !== undefined) result.failure = ran.failure;
+  for (const effect of effects) {
+    if (effect.type === 'write') Object.assign(result, ran);
+    else if (effect.type === 'hold') result.isHeld = true;
+    else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
+    else if (effect.type === 'suspend')
+      Object.assign(result, suspended(row as ActorRow, ran?.failure?.text ?? ''));
+    else if (effect.type === 'refuse') result.refusal = refusalOf(type, name, row, cause.type, ran);
+  }
+  return result;
+}
+
+/** The actor as it was, with the status `error`. */
+function suspended(row: ActorRow, reason: string): Pick<StepResult, 'row' | 'emitted'> {
+  return { row: rowOf(failedView(row[0], reason), { ...detailsOf(row), suspended: reason }), emitted: '[]' };
+}
+
+/** An actor in messages: `order o-17`. */
+export function titleOf(name: string): string {
+  return partsOf(name).join(' ');
+}
+
+function withoutType(name: string, cause: Cause): StepResult {
+  const text = `${titleOf(name)} cannot be read: the leader has no machine "${partsOf(name)[0]}"; start it with that machine`;
+  const failure = { text, isUnreadable: true };
+  if (cause.type === 'message') return { failure, isHeld: true };
+  return { failure, refusal: { type: 'error', code: ERROR.keyDoesNotExist, text } };
+}
+
+const IGNORED = { type: 'step.ignored' } as const;
+const MAX_REASON_LENGTH = 2000;
+
+function runMachine(
+  types: ActorTypes,
+  type: ActorType,
+  name: string,
+  stored: ActorRow | null,
+  cause: Cause,
+  context: StepContext,
+  fault: string | null,
+): Ran {
+  const lives: LiveActor[] = [];
+  const begin = (own: StepContext) =>
+    lives[lives.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
+  let event: AnyEventObject | undefined;
+  let isReading = false;
+  try {
+    if (fault !== null) throw new Error(fault);
+    let row = stored;
+    if (row === null) {
+      // The first event meets the stored state. Otherwise it could change a context that the machine gives to all actors.
+      const first = begin({ ...context, token: context.token && `${context.token}c` });
+      first.create(inputOf(first, cause));
+      row = save(first);
+    }
+    if (cause.type !== 'create') {
+      const live = begin(context);
+      isReading = true;
+      const hasMigrated = load(live, row);
+      isReading = false;
+      const delivery = deliveryOf(live, cause);
+      event = delivery?.event;
+      const isResumed = restingStateOf(stored) === 'suspended';
+      if (isResumed) restartInvocations(live, context);
+      if (!(delivery?.run() ?? (isResumed || (hasMigrated && cause.type === 'recover'))))
+        return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
+      row = save(live);
+    }
+    const emitted = lives.flatMap((live) => live.emitted);
+    const ran: Ran = {
+      ended: { type: 'step.taken', isFinal: restingStateOf(row) === 'done' },
+      row,
+      event,
+      emitted: emitted.length === 0 ? '[]' : plainText(emitted),
+      sent: messagesOf(lives, context.token),
+      forCallbacks: lives.flatMap((live) => live.forCallbacks),
+    };
+    if (
+      (ran.sent?.reduce((sum, one) => sum + one.event.length + 200, ran.emitted?.length ?? 0) as number) >
+      MAX_ROW_LENGTH
+    )
+      throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
+    for (const live of lives.splice(0)) live.phase = 'ended';
+    return ran;
+  } catch (error) {
+    const what = isReading
+      ? 'cannot be read by this code'
+      : `fails on ${event?.type ?? nameOfCause(stored, cause)}`;
+    const text = `${titleOf(name)} ${what}: ${reasonOf(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
+    const isOwn = isReading || fault !== null || error instanceof Unstorable;
+    const stack = !isOwn && error instanceof Error ? error.stack : undefined;
+    const ended = { type: isReading ? 'step.unreadable' : 'step.failed' } as const;
+    return { ended, event, failure: { text, isUnreadable: isReading, stack } };
+  } finally {
+    for (const live of lives) live.phase = 'discarded';
+  }
+}
+
+function inputOf({ types, name }: LiveActor, cause: Cause): unknown {
+  if (cause.type === 'create' && cause.input !== undefined) return types.codec.decode(cause.input);
+  const [, id] = partsOf(name);
+  return types.standIns === null ? { id } : types.standIns.inputOf(name, id);
+}
+
+/** The event of a cause. `run` gives it to the actor, and returns whether the result counts. Null for a cause without one. */
+function deliveryOf(
+  live: LiveActor,
+  cause: Cause,
+): { readonly event: AnyEventObject; run(): boolean } | null {
+  const { codec, standIns } = live.types;
+  if (cause.type === 'timer') {
+    const timer = live.timers.find(({ key }) => key === cause.key);
+    // A deploy may have removed the `after` of the timer. The actor is then saved without it.
+    if (timer === undefined) return { event: { type: 'xstate.after' }, run: () => true };
+    return { event: timer.event, run: () => live.fire(timer) };
+  }
+  if (cause.type === 'invocation') {
+    const { from, to, event } = cause;
+    const source = live.actorOf(from ?? undefined);
+    if (source === undefined || !isRunning(source)) return null;
+    return {
+      event,
+      run: () => live.deliver(to, event),
+    };
+  }
+  if (cause.type !== 'send' && cause.type !== 'message') return null;
+  const { event: text, child } = cause.type === 'send' ? { ...cause, child: undefined } : cause.message;
+  const event = codec.decode(text, live) as AnyEventObject;
+  if (cause.type === 'send' && standIns?.refuses(event.type)) return { event, run: () => false };
+  const to: Address = child === undefined ? [live.name] : [live.name, child];
+  return { event, run: () => live.deliver(to, event) };
+}
+
+/** After a suspension, the invocations start again under their keys. */
+function restartInvocations(live: LiveActor, { epoch }: StepContext): void {
+  for (const child of live.children.values())
+    child.invocation &&= { ...child.invocation, epoch, attempts: 1 };
+}
+
+function messagesOf(lives: readonly LiveActor[], token: string): readonly OutboxMessage[] {
+  return lives
+    .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
+    .map(([live, [to, child], event], place) => ({
+      id: `${token}.${place}`,
+      from: live.name,
+      to,
+      ...(child === undefined ? {} : { child }),
+      event: live.types.codec.encode(event, (path) => `event${path} for ${to}`, live),
+    }));
+}
+
+function nameOfCause(row: ActorRow | null, cause: Cause): string {
+  if (cause.type === 'invocation') return cause.event.type;
+  const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
+  return type ?? (row === null ? 'its creation' : `a ${cause.type}`);
+}
+
+function refusalOf(
+  type: ActorType,
+  name: string,
+  row: ActorRow | null,
+  cause: CauseType,
+  ran: Ran | null,
+): Extract<Outcome, { type: 'error' }> {
+  const title = titleOf(name);
+  const shown = row ?? ran?.row;
+  if (shown == null && ran === null) {
+    const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
+    return { type: 'error', code: ERROR.keyDoesNotExist, text: `${title} does not exist${advice}` };
+  }
+  const { value = null, status = 'error' } = shown == null ? {} : headOf(shown[0]);
+  const takes = status === 'active' && ran?.failure === undefined ? takenBy(type.machine, value) : [];
+  const refused = (text: string) =>
+    ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
+  if (ran?.failure !== undefined) return refused(ran.failure.text);
+  if (cause === 'create') return refused(`${title} exists already`);
+  if (cause === 'retry') return refused(`${title} is not suspended, so there is nothing to retry`);
+  if (status === 'error')
+    return refused(`${viewOf(shown as ActorRow).output}. It is suspended until it is retried or deleted`);
+  const event = String(ran?.event?.type);
+  const where = status === 'active' ? stateText(value) || status : status;
+  const why = takes.includes(event)
+    ? `a condition refuses this ${event}`
+    : takes.length === 0
+      ? 'it takes no events'
+      : `it takes ${takes.join(', ')}, not ${event}`;
+  return refused(`${title} is ${where}: ${why}`);
+}
+
+/** An actor as a read shows it, and the types of events that it takes. */
+export type Shown = { readonly view: string; readonly takes: readonly string[] };
+
+/** Shows an actor without running the user's code; null if the row has another version, or an unknown state. */
+export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
+  const type = types.get(partsOf(name)[0]);
+  const { value, status } = headOf(row[0]);
+  if (type === undefined || (detailsOf(row).version ?? '') !== type.version) return null;
+  if (nodesOf(type.machine, value) === null) return null;
+  return { view: row[0], takes: status === 'active' ? takenBy(type.machine, value) : [] };
+}
+
+/** Shows an actor after its migrations. If the code cannot read it, it has the status `error` and the reason. Nothing is stored. */
+export function show(types: ActorTypes, name: string, row: ActorRow, context: StepContext): Shown {
+  const type = types.get(partsOf(name)[0]);
+  if (type === undefined) return { view: row[0], takes: [] };
+  const live = new LiveActor(types, type, name, context);
+  try {
+    const view = load(live, row) && restingStateOf(row) !== 'suspended' ? save(live)[0] : row[0];
+    const { value, status } = headOf(view);
+    return { view, takes: status === 'active' ? takenBy(type.machine, value) : [] };
+  } catch (error) {
+    return {
+      view: failedView(row[0], `${titleOf(name)} cannot be read by this code: ${reasonOf(error)}`),
+      takes: [],
+    };
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/** Carries out an edit. A suspended actor stays as it is. */
+export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' }>, epoch: string): StepResult {
+  const details = detailsOf(row);
+  if (details.suspended !== undefined) return {};
+  if (edit.type === 'suspend') {
+    const failure = { text: edit.reason, isUnreadable: false };
+    return row[3] ? { ...suspended(row, edit.reason), failure } : {};
+  }
+  const { children = [] } = details;
+  if (!children.some(({ key, invocation }) => key === edit.key && invocation !== undefined)) return {};
+  const counted = children.map((child) =>
+    child.key === edit.key && child.invocation !== undefined
+      ? { ...child, invocation: { ...child.invocation, epoch, attempts: edit.attempts } }
+      : child,
+  );
+  return { row: rowOf(row[0], { ...details, children: counted }) };
+}

@@ -1,0 +1,44 @@
+import type { ActorChange, ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
+import type { Once, Outcome } from '../../machines/operations.ts';
+
+/**
+ * Where an owner keeps its actors. One object serves one ownership, such as a term of a Raft leader. It shows everything
+ * that earlier owners have committed. When the ownership ends, it calls back no more.
+ *
+ * The callbacks of each method keep the order of the calls. Those of reads may come before the method returns.
+ */
+export type ActorStore = {
+  /** Differs from that of every other ownership, also in other clusters. */
+  readonly epoch: string;
+  /** Reads a committed actor, and the idempotency record of a request for it. */
+  load(name: string, once: Once | null, done: (loaded: Loaded) => void): void;
+  /**
+   * Commits changes in order. The commit is fenced: a change counts only if this ownership still holds, and only if all
+   * its earlier changes count.
+   * @param done called for each change when it is durable, with its index. Indexes grow with each change of an actor
+   */
+  commit(changes: readonly ActorChange[], done: (index: number) => void): void;
+  /** Finds the work that earlier owners have left: actors that need recovery, and the outbox in the order of its commits. */
+  scan(done: (names: readonly string[], outbox: readonly OutboxMessage[]) => void): void;
+  /**
+   * Finds at most `limit` actors with a timer that is due at `nowMs`. It names an actor once, until its row is written again.
+   * @param done also gets the time of the next timer; null without one
+   */
+  dueTimers(
+    nowMs: number,
+    limit: number,
+    done: (names: readonly string[], nextMs: number | null) => void,
+  ): void;
+};
+
+export type Loaded = {
+  /** Null if the actor does not exist. */
+  readonly row: ActorRow | null;
+  /** The index of its latest step; 0 if it does not exist. */
+  readonly index: number;
+  /** The first result of the request. `expired`: its client has declared it answered. Null for a new request. */
+  readonly first:
+    | { readonly index: number; readonly outcome: Outcome; readonly hash: number }
+    | 'expired'
+    | null;
+};

@@ -1,0 +1,86 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { inspect } from 'node:util';
+import { createContext, Script } from 'node:vm';
+import type { Sandbox } from '../durable/ports.ts';
+import { monotonicMs } from './clock.ts';
+
+/** A batch begins no step after this time, so that the node can send heartbeats and serve keys in between. */
+const BATCH_MS = 10;
+/** The folder with the code of this package: `dist/` or `src/`. */
+const OWN_CODE = dirname(fileURLToPath(import.meta.url)).replace(/(?<=[/\\]src)[/\\]host$/, '');
+
+/** The actor whose code has begun the present call or promise, and the log of its node. */
+type Blamed = { readonly actor: string; readonly warn: (actor: string | null, text: string) => void };
+
+const blame = new AsyncLocalStorage<Blamed | undefined>();
+/** The open sandboxes. The value is the log of one that also takes errors without an actor. */
+const open = new Map<object, Blamed['warn'] | null>();
+
+export type SandboxOptions = {
+  readonly deadlineMs: number;
+  /** Takes an exception or a rejection that no code has handled. The actor is null if it is not known. */
+  readonly warn: Blamed['warn'];
+  /** The process runs nothing but this node and the user's modules. Otherwise errors without an actor are the program's. */
+  readonly ownsProcess: boolean;
+};
+
+/**
+ * Opens the sandbox of a real node. It interrupts a step with the timeout of `node:vm`, which costs about 0.1 ms for each
+ * batch. It protects against bugs, and not against hostile code.
+ */
+export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): Sandbox & { close(): void } {
+  const scope = createContext({ batch() {} });
+  const script = new Script('batch()');
+  if (open.size === 0) process.on('uncaughtException', onUncaught);
+  open.set(scope, ownsProcess ? warn : null);
+  return {
+    deadlineMs,
+    run(batch) {
+      const cpu = process.cpuUsage();
+      const endMs = monotonicMs() + BATCH_MS;
+      scope.batch = () => batch(() => monotonicMs() < endMs);
+      try {
+        script.runInContext(scope, { timeout: deadlineMs + BATCH_MS });
+        return 'in time';
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
+        // The interrupted call could not give the blame back.
+        blame.enterWith(undefined);
+        const { user, system } = process.cpuUsage(cpu);
+        return (user + system) / 1000 < deadlineMs / 2 ? 'stalled' : 'overdue';
+      }
+    },
+    as: (actor, call) => blame.run(actor === null ? undefined : { actor, warn }, call),
+    close() {
+      if (open.delete(scope) && open.size === 0) process.off('uncaughtException', onUncaught);
+    },
+  };
+}
+
+/** Node also calls this for unhandled rejections, unless the program listens for those itself. */
+function onUncaught(error: unknown, origin: string): void {
+  const text = `${origin === 'uncaughtException' ? 'uncaught exception' : 'unhandled rejection'}: ${brief(error)}`;
+  const { name, stack } = error instanceof Error ? error : { name: '', stack: '' };
+  const blamed = blame.getStore();
+  if (name !== 'InvariantViolation') {
+    if (blamed !== undefined) return blamed.warn(blamed.actor, text);
+    const warn = [...open.values()].find((one) => one !== null);
+    if (warn && !String(stack).includes(OWN_CODE)) return warn(null, text);
+    if (!warn && process.listenerCount('uncaughtException') > 1) return;
+  }
+  // As Node does without a listener.
+  process.stderr.write(`${inspect(error)}\n`);
+  process.exit(1);
+}
+
+/** An error with its first frame, on one line. */
+function brief(error: unknown): string {
+  const lines = inspect(error, { depth: 1, breakLength: Number.POSITIVE_INFINITY }).split('\n');
+  return lines
+    .slice(0, 2)
+    .map((line) => line.trim())
+    .join(' ')
+    .slice(0, 1000);
+}

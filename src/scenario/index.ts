@@ -1,0 +1,36 @@
+import { Console } from 'node:console';
+import type { NodeOptions } from '../actors/replica.ts';
+import { afterThisTurn } from '../host/clock.ts';
+import { openSandbox } from '../host/user-code.ts';
+import { ClusterNode } from '../serve/node.ts';
+import { loadScenario } from './load.ts';
+
+/** Processes under test are paused and share their cores, so only an endless step should pass its deadline. */
+const DEADLINE_MS = 5000;
+
+/**
+ * Puts the node of `actorum serve` behind a process of `actorum test --actors`, with the machines of a module.
+ * @throws UsageError when the module cannot be loaded
+ */
+export async function coreUnderTest(
+  file: string,
+  warn: (text: string) => void,
+): Promise<NodeOptions['createCore']> {
+  // Stdout carries the messages of the node.
+  globalThis.console = new Console(process.stderr);
+  const { types } = await loadScenario(file);
+  const sandbox = openSandbox({
+    deadlineMs: DEADLINE_MS,
+    ownsProcess: true,
+    warn: (_actor, text) => warn(text),
+  });
+  return (id, ids, memory, ports, options, streams) =>
+    new ClusterNode(
+      id,
+      ids,
+      memory,
+      { ...ports, defer: afterThisTurn, sandbox },
+      { ...options, types },
+      streams,
+    );
+}
