@@ -18,6 +18,8 @@ const RUN =
 /** Each node answers reads from a cache, which writes through other nodes do not update. */
 const VIOLATION =
   '--bin test/harness/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
+const OVERTAKEN =
+  '-w broadcast --bin test/harness/nodes/overtaken.mjs --node-count 3 --rate 30 --time-limit 3 --settle-time 1 --nemesis partition --seed 1';
 const MOST_SEEDS = 50;
 /** For each page of docs/learn: the naive node in test/workloads/nodes, its variant, a part of the caption, options. */
 const LESSONS = {
@@ -28,12 +30,12 @@ const LESSONS = {
   'g-counter': ['counter.mjs', 'one-total', 'ends at', ''],
   'pn-counter': ['counter.mjs', 'one-entry-each', 'ends at', ''],
   kafka: ['kafka.mjs', 'local', 'two messages', ''],
-  'txn-list-append': ['txn.mjs', 'snapshot', '(G2)', '--rate 0 --concurrency 4n --max-txn-length 2'],
+  'txn-list-append': ['txn.mjs', 'snapshot', '(G2)', '--rate max --concurrency 4n --max-txn-length 2'],
   'txn-rw-register': [
     'txn.mjs',
     'interleaved',
     '(G1c)',
-    '--rate 0 --concurrency 2n --max-txn-length 3 --time-limit 10',
+    '--rate max --concurrency 2n --max-txn-length 3 --time-limit 10',
   ],
 };
 
@@ -47,6 +49,7 @@ try {
     const run = await open(reportOf(RUN), 1040, 1);
     await shoot(run, '[data-panel="elections"]', 'run.png');
     await shootViolation();
+    await shootMessages();
     await shootLiveView();
     await shootActors();
     await shootPlay();
@@ -95,6 +98,11 @@ async function shootViolation(): Promise<void> {
     await page.close();
   }
   throw new Error(`no violation of three operations in ${MOST_SEEDS} seeds`);
+}
+
+async function shootMessages(): Promise<void> {
+  const page = await open(reportOf(OVERTAKEN), 1180, 1);
+  await page.locator('figure.messages').screenshot({ path: 'docs/report/messages.png' });
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Fate, Fault, FaultBand, FaultyCluster, FaultyNode, Link, Strike } 
 import type { FixedStrike, Injection } from './grammar.ts';
 import { FAULTS } from './index.ts';
 import { kill, killed } from './kill.ts';
+import { type Load, steadyTurnsOf, type Turn, turnsOf } from './turns.ts';
 
 export type FaultSchedulerOptions = {
   /** Virtual or real time, in milliseconds. */
@@ -14,11 +15,8 @@ export type FaultSchedulerOptions = {
   };
   readonly dice: Dice;
   readonly cluster: Omit<FaultyCluster, 'dice' | 'draw'>;
-  /**
-   * Faults without a rate are off for this many milliseconds, then on for as many, and so on. If absent, they strike at
-   * random moments, at their default rates.
-   */
-  readonly intervalMs?: number;
+  /** Faults without a rate take turns within this load. If absent, they strike at random, at their default rates. */
+  readonly load?: Load;
   /** Called when a fault begins, and as `<name>-end` when it ends. @param text details; empty at the end */
   record(fault: string, nodes: readonly string[], text: string): void;
   readonly tracer: Tracer | null;
@@ -40,6 +38,8 @@ const LASTS_MS = [500, 3000] as const;
 /** In the simulator, the share of faults whose first strike is early, and the time of that strike in milliseconds. */
 const EARLY_SHARE = 0.5;
 const EARLY_MS = [100, 1000] as const;
+/** A fault that cannot strike at the start of its turn, as without a leader, tries again after this time. */
+const RETRY_MS = 100;
 
 /** Starts the faults of a run, each at its own rate, and ends them. */
 export class FaultScheduler {
@@ -65,7 +65,7 @@ export class FaultScheduler {
 
   /** Starts the faults. Each has its own dice, so that a run without one of them has the same other faults. */
   begin(injections: readonly Injection[]): void {
-    const { dice, intervalMs } = this.#options;
+    const { dice, load } = this.#options;
     const byTurns = injections.filter(({ perSecond }) => perSecond === null);
     for (const fault of FAULTS) {
       const own = dice.fork();
@@ -74,13 +74,16 @@ export class FaultScheduler {
         const cluster = this.#clusterFor(fault, own.fork());
         const strike = () => this.#strike(fault, cluster, injection.parameter);
         const perSecond = injection.perSecond ?? fault.perSecond;
-        if (perSecond === null) this.#begin(fault, strike, null);
-        else if (injection.perSecond === null && intervalMs !== undefined) {
-          const firstMs = (intervalMs * (byTurns.indexOf(injection) + 1)) / byTurns.length;
-          this.#takeTurns(firstMs, intervalMs, fault, cluster.dice, strike);
-        } else {
+        if (injection.perSecond === null && load !== undefined) {
+          const turns =
+            perSecond === null
+              ? steadyTurnsOf(load)
+              : turnsOf(load, byTurns.indexOf(injection), cluster.dice);
+          for (const turn of turns) this.#takeTurn(turn, fault, strike);
+        } else if (perSecond === null) this.#begin(fault, strike, null);
+        else {
           // Many bugs need a fault during the first election, or before the first entries are on all disks.
-          const isEarly = intervalMs === undefined && cluster.dice.chance(EARLY_SHARE);
+          const isEarly = load === undefined && cluster.dice.chance(EARLY_SHARE);
           const firstMs = isEarly ? cluster.dice.between(...EARLY_MS) : cluster.dice.waitMs(perSecond);
           this.#often(perSecond, fault, cluster.dice, strike, firstMs);
         }
@@ -130,8 +133,7 @@ export class FaultScheduler {
 
   #strike(fault: Fault, cluster: FaultyCluster, parameter: Injection['parameter']): Strike | null {
     const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.dice.state };
-    const isFirst =
-      this.#options.intervalMs !== undefined && !this.strikes.some((one) => one.fault === fault.name);
+    const isFirst = this.#options.load !== undefined && !this.strikes.some((one) => one.fault === fault.name);
     const strike = fault.strike(cluster, parameter, isFirst);
     if (strike !== null) this.strikes.push(fixed);
     return strike;
@@ -155,16 +157,18 @@ export class FaultScheduler {
     );
   }
 
-  /**
-   * The random pauses let faults drift against each other, so that each also strikes while another is active, and while
-   * none is.
-   */
-  #takeTurns(waitMs: number, forMs: number, fault: Fault, dice: Dice, strike: () => Strike | null): void {
-    this.#options.clock.after(waitMs, () => {
+  /** @param turn its times count from now */
+  #takeTurn({ fromMs, toMs }: Turn, fault: Fault, strike: () => Strike | null): void {
+    const { clock } = this.#options;
+    const endMs = clock.nowMs + (toMs ?? Number.POSITIVE_INFINITY);
+    const attempt = (): void => {
       if (this.#isOver) return;
-      this.#begin(fault, strike, () => forMs);
-      this.#takeTurns(forMs * dice.between(1.5, 2.5), forMs, fault, dice, strike);
-    });
+      const before = this.bands.length;
+      this.#begin(fault, strike, toMs === null ? null : () => Math.max(0, endMs - clock.nowMs));
+      if (this.bands.length === before && clock.nowMs + RETRY_MS < endMs) clock.after(RETRY_MS, attempt);
+    };
+    if (fromMs === 0) attempt();
+    else clock.after(fromMs, attempt);
   }
 
   /** @param lasts returns the duration in milliseconds; null for a fault that lasts until `heal` */

@@ -1,4 +1,4 @@
-import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
+import { excerpt, type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import type { Call, Clients, Outcome, Reply, Request } from '../workloads/workload.ts';
 import type { Body } from './envelope.ts';
 import type { Network } from './network.ts';
@@ -14,6 +14,9 @@ export type ClientOptions = {
   /** Called for a reply that has none of the shapes (default: it is a violation of the protocol). */
   readonly onMalformed?: ((node: string, problem: string) => void) | undefined;
 };
+
+const NO_CODE =
+  'sent an error without an integer "code"; the outcome is unknown, as in Maelstrom, whose Go library writes a timeout so';
 
 type Waiting = { readonly msgId: number; readonly type: string; readonly resolve: (reply: Reply) => void };
 
@@ -48,11 +51,7 @@ export class Client {
       this.#waiting = { msgId, type: request.type, resolve };
       if (this.#timer === undefined) this.#timer = setTimeout(() => this.giveUp(), this.#options.timeoutMs);
       else this.#timer.refresh();
-      const body = JSON.stringify(request);
-      this.#network.request(
-        node,
-        `{"src":"${this.id}","dest":"${node}","body":${body.slice(0, -1)},"msg_id":${msgId}}}`,
-      );
+      this.#network.request({ src: this.id, dest: node, body: { ...request, msg_id: msgId } });
     });
   }
 
@@ -62,11 +61,13 @@ export class Client {
     if (waiting !== undefined && body.in_reply_to === waiting.msgId) {
       const problem = replyProblem(replies, waiting.type, body, src);
       if (problem !== undefined) onMalformed(src, problem);
+      if (body.type === 'error' && !Number.isInteger(body.code))
+        this.#network.onNote(src, `${NO_CODE}: ${excerpt(JSON.stringify(body))}`);
       this.#settle(waiting, problem === undefined ? body : 'malformed reply');
       return;
     }
     if (body.in_reply_to !== undefined && this.#late.delete(body.in_reply_to)) return;
-    const text = JSON.stringify({ dest: this.id, body });
+    const text = excerpt(JSON.stringify({ dest: this.id, body }));
     this.#network.onNote(
       src,
       body.in_reply_to === undefined

@@ -8,7 +8,7 @@ import { counted } from '../page/numbers.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import type { RunSource } from '../report/source.ts';
 import { summaryOf } from '../report/summary.ts';
-import type { Workload } from '../workloads/workload.ts';
+import type { Validity, Workload } from '../workloads/workload.ts';
 import { FULL_TEST_HELP, TEST_HELP } from './help.ts';
 import { Narrator, type Screen } from './narrator.ts';
 import { readOptions, type TestOptions } from './options.ts';
@@ -18,7 +18,8 @@ import { Run } from './run.ts';
 import type { RunOptions } from './run-options.ts';
 import type { TraceHost } from './run-trace.ts';
 import { Store } from './store.ts';
-import { coloured, formatPairs, plain, type Style } from './text.ts';
+import { writeIndex } from './store-index.ts';
+import { coloured, formatMoment, formatPairs, plain, type Style } from './text.ts';
 
 export { TEST_HELP } from './help.ts';
 
@@ -61,43 +62,79 @@ export async function testCommand(
   signals.once('SIGTERM', onSignal);
   try {
     if (typeof options.report === 'string') openReport(options.report);
+    const { testCount } = options;
     const [first] = options.runs as [RunOptions];
-    const command = commandOf(argv, first.seed);
-    const observers = await observersOf(options, first, command);
+    const observers = await observersOf(options, first, commandOf(argv, first.seed));
     const trace = observers && { sink: observers.sink, originMs: monotonicOriginMs() };
-    const store = new Store(options.store, wallMs());
-    const runs: Reported[] = [];
-    const results: Results[] = [];
-    for (const run of options.runs) {
-      if (interrupt.signal.aborted) break;
-      const performed = await perform(run, options, command, store, narrator, interrupt.signal, trace);
-      runs.push(performed);
-      results.push(resultsOf(performed, interrupt.signal.aborted));
+    const host = { narrator, interrupted: interrupt.signal, trace };
+    const tests: { seed: number; valid: Validity; directory: string }[] = [];
+    let valid: Validity = true;
+    while (valid === true && tests.length < testCount) {
+      const seed = (first.seed + tests.length) % 2 ** 32;
+      if (testCount > 1)
+        narrator?.say(`${tests.length === 0 ? '' : '\n'}test ${tests.length + 1} of ${testCount}`);
+      const { all, lines, directory } = await test(options, seed, commandOf(argv, seed), host, style);
+      valid =
+        all.valid === true && tests.length + 1 < testCount && host.interrupted.aborted
+          ? 'unknown'
+          : all.valid;
+      tests.push({ seed, valid: all.valid, directory });
+      const isLast = valid !== true || tests.length === testCount;
+      if (!options.json)
+        stdout.write(`${[...lines, ...(isLast ? tallyOf(tests, testCount) : [])].join('\n')}\n`);
+      else if (isLast)
+        stdout.write(`${JSON.stringify({ ...all, valid, ...(testCount > 1 && { tests }) }, null, 2)}\n`);
     }
-    const all = combined(results);
-    store.writeResults(all);
-    const sources = runs.map(({ source }) => source);
-    const page = await report(options.report, store, sources);
-    const lines = reportLines(
-      runs,
-      [
-        ['seed', String(first.seed)],
-        ...(all.valid === false ? [['run again', command] as const] : []),
-        ['written to', `${store.directory} (history, results.json, nodes/)`],
-        ...(page === null ? [] : [['report', page] as const]),
-      ],
-      style,
-    );
-    stdout.write(options.json ? `${JSON.stringify(all, null, 2)}\n` : `${lines.join('\n')}\n`);
     // After an interrupt, the command does not wait for viewers of the live page.
     if (!interrupt.signal.aborted) await observers?.linger(signals);
     await observers?.close();
-    return all.valid === true ? 0 : all.valid === false ? 1 : 2;
+    return valid === true ? 0 : valid === false ? 1 : 2;
   } finally {
     narrator?.stop();
     signals.off('SIGINT', onSignal);
     signals.off('SIGTERM', onSignal);
   }
+}
+
+/** What all runs of a command share. */
+type Host = {
+  readonly narrator: Narrator | null;
+  readonly interrupted: AbortSignal;
+  readonly trace: TraceHost | null;
+};
+
+/** Makes one test, with a run for each mode, in a new directory of the store. */
+async function test(options: TestOptions, seed: number, command: string, host: Host, style: Style) {
+  const store = new Store(options.store, wallMs());
+  const runs: Reported[] = [];
+  const results: Results[] = [];
+  for (const run of options.runs) {
+    if (host.interrupted.aborted) break;
+    const performed = await perform({ ...run, seed }, options, command, store, host);
+    runs.push(performed);
+    results.push(resultsOf(performed, host.interrupted.aborted));
+  }
+  const all = combined(results);
+  store.writeResults(all);
+  const sources = runs.map(({ source }) => source);
+  const page = await report(options.report, store, sources);
+  const index = writeIndex(options.store);
+  const written = [
+    ['seed', String(seed)],
+    ...(all.valid === false ? [['run again', command] as const] : []),
+    ['written to', `${store.directory} (history, results.json, node-logs/)`],
+    ...(page === null ? [] : [['report', page] as const]),
+    ...(index === null ? [] : [['all runs', index] as const]),
+  ] as const;
+  return { all, lines: reportLines(runs, written, style), directory: store.directory };
+}
+
+/** The last lines for `--test-count`. */
+function tallyOf(tests: readonly { readonly valid: Validity }[], testCount: number): string[] {
+  if (testCount === 1) return [];
+  const passed = tests.filter(({ valid }) => valid === true).length;
+  const left = testCount - tests.length;
+  return ['', `${passed} of ${testCount} tests were valid${left === 0 ? '' : `; ${left} did not run`}.`];
 }
 
 /** The workload of `--actors FILE`, on which other options depend; undefined without that option. */
@@ -123,9 +160,7 @@ async function perform(
   { runs, dataDir, keepsData, listen, checkBudgetMs, availability }: TestOptions,
   command: string,
   store: Store,
-  narrator: Narrator | null,
-  interrupted: AbortSignal,
-  trace: TraceHost | null,
+  { narrator, interrupted, trace }: Host,
 ): Promise<Reported> {
   const { workload } = run;
   const part = runs.length === 1 ? '' : (workload.mode ?? '');
@@ -138,6 +173,9 @@ async function perform(
     listen,
     interrupted,
     tell: (timeMs, text) => narrator?.tell(timeMs, text),
+    // With --json and --quiet, stdout is only for the result.
+    log: (timeMs, text) =>
+      narrator ? narrator.tell(timeMs, text) : process.stderr.write(`${formatMoment(timeMs)}  ${text}\n`),
     trace,
   });
   narrator?.showProgress(running.recorder.samples, () => running.sinceStartMs());
@@ -151,6 +189,7 @@ async function perform(
     isCancelled: () => monotonicMs() > untilMs,
     circumstances: running.circumstances,
     settings: run.settings,
+    isStrict: run.program.isOurs === true,
     messages: [...running.network.sent.totals.values()].reduce((sum, count) => sum + count, 0),
   });
   const source = sourceOf(running, judged, command);
@@ -176,7 +215,7 @@ function prologue(run: RunOptions): string[] {
     ['cluster', `${counted(nodes.length, 'process', 'processes')} of ${program.name}: ${nodes.join(' ')}`],
     [
       'clients',
-      `${concurrency}, ${workload.name}${mode}, ${rate === 0 ? 'as fast as they can' : `${rate} operations a second`} for ${timeMs / 1000} s`,
+      `${concurrency}, ${workload.name}${mode}, ${Number.isFinite(rate) ? `${rate} operations a second` : 'as fast as they can'} for ${timeMs / 1000} s`,
     ],
     ...(latency.meanMs === 0 ? [] : [['latency', `${latency.meanMs} ms (${latency.kind})`] as const]),
     ['faults', spellNemesis(nemesis)],
@@ -209,9 +248,10 @@ async function report(
 function commandOf(argv: readonly string[], seed: number): string {
   const end = argv.indexOf('--');
   const own = end < 0 ? argv : argv.slice(0, end);
-  const seeded = own.some((arg) => arg === '--seed' || arg.startsWith('--seed='));
+  const isReplaced = (arg: string, place: number) =>
+    /^--(seed|test-count)(=|$)/.test(arg) || /^--(seed|test-count)$/.test(own[place - 1] ?? '');
   const more = end < 0 ? [] : argv.slice(end);
-  const args = [...own, ...(seeded ? [] : ['--seed', String(seed)]), ...more];
+  const args = [...own.filter((arg, place) => !isReplaced(arg, place)), '--seed', String(seed), ...more];
   return ['npx actorum test', ...args.map((arg) => (/^\S+$/.test(arg) ? arg : JSON.stringify(arg)))].join(
     ' ',
   );

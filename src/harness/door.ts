@@ -1,6 +1,7 @@
 import { ERROR } from '../../machines/operations.ts';
 import { Operators } from '../admin/operators.ts';
 import type { Address } from '../host/line-server.ts';
+import type { Body } from './envelope.ts';
 import type { Network } from './network.ts';
 
 /**
@@ -25,7 +26,7 @@ export async function openDoor(
         const text = `there is no node ${dest}; the nodes are ${nodes.join(', ')}`;
         return { type: 'error', code: ERROR.abort, text };
       }
-      network.request(dest, JSON.stringify({ src, dest, body }));
+      network.request({ src, dest, body: body as Body });
       return null;
     },
     tell,

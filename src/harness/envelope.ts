@@ -13,30 +13,75 @@ export type Body = {
 /** Checkers and reports walk values recursively. */
 const MOST_LEVELS = 1000;
 
+/** A string, or a bracket outside of strings. */
+const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/gs;
+
+/** A message with its text as JSON. `oddity` says how the line differed from that text. */
+export type Read = { readonly message: Message; readonly text: string; readonly oddity?: string };
+
 /**
- * Reads a line that a node wrote, as strictly as Maelstrom.
- *
- * @param takesAnyBody whether a receiver is a node or a service. Maelstrom does not check the bodies that these get
+ * Reads a line that a node wrote, as strictly as Maelstrom. It checks the envelope; only clients check bodies.
  * @returns the message, or a sentence that says what is wrong with it
  */
-export function readMessage(
-  text: string,
-  takesAnyBody = (_dest: string) => false,
-): Message | { readonly problem: string } {
-  let message: unknown;
-  try {
-    message = JSON.parse(text);
-  } catch {
-    return { problem: `wrote a line that is not JSON: ${excerpt(text)} (write logs to stderr)` };
-  }
+export function readMessage(line: string): Read | { readonly problem: string } {
+  const { value, ...read } = parsed(line);
+  if (value === undefined)
+    return { problem: `wrote a line that is not JSON: ${excerpt(line)} (write logs to stderr)` };
   const problem =
-    text.length > 2 * MOST_LEVELS && isDeeper(message, MOST_LEVELS)
+    line.length > 2 * MOST_LEVELS && isDeeper(value, MOST_LEVELS)
       ? `wrote JSON that is nested deeper than ${MOST_LEVELS} levels`
-      : problemOf(message, takesAnyBody);
-  if (problem !== undefined) return { problem: `${problem}: ${excerpt(text)}` };
-  const valid = message as Message;
-  // Counts and traces need a type. The receiver gets the line as it was written.
-  return typeof valid.body.type === 'string' ? valid : { ...valid, body: { ...valid.body, type: 'untyped' } };
+      : problemOf(value);
+  if (problem !== undefined) return { problem: `${problem}: ${excerpt(line)}` };
+  const message = value as Message;
+  if (typeof message.body.type === 'string') return { message, ...read };
+  // Counts and traces need a type. The receiver gets the text as it was written.
+  return { message: { ...message, body: { ...message.body, type: 'untyped' } }, ...read };
+}
+
+/** Maelstrom's parser, Cheshire, takes raw control characters in strings, and stops after the first value. */
+function parsed(line: string): Omit<Read, 'message'> & { readonly value: unknown } {
+  const attempt = (text: string): unknown => {
+    try {
+      return JSON.parse(text);
+    } catch {
+      return undefined;
+    }
+  };
+  const value = attempt(line);
+  if (value !== undefined || !line.trimStart().startsWith('{')) return { value, text: line };
+  const end = outerTokens(line).find(({ 0: token }) => token === '}')?.index ?? line.length;
+  const text = line
+    .slice(0, end + 1)
+    .replace(TOKENS, (token) => token.replace(/[^ -\uffff]/g, (raw) => JSON.stringify(raw).slice(1, -1)));
+  const oddity =
+    line.slice(end + 1).trim() === ''
+      ? 'wrote a control character in a string without an escape; Maelstrom allows it'
+      : 'wrote more text after a message on the same line; that text was ignored, as in Maelstrom';
+  return { value: attempt(text), text, oddity: `${oddity}: ${excerpt(line)}` };
+}
+
+/** The strings directly within the outermost object of a text, and the bracket that closes this object. */
+function outerTokens(text: string): RegExpExecArray[] {
+  let depth = 0;
+  return [...text.matchAll(TOKENS)].filter(({ 0: token }) => {
+    if (token.startsWith('"')) return depth === 1;
+    depth += token === '{' || token === '[' ? 1 : -1;
+    return depth === 0;
+  });
+}
+
+/**
+ * The text of a message with the `id` that Maelstrom puts beside `src`, `dest` and `body`. All else keeps its text, so
+ * that no number is rounded.
+ * @param hasId whether the sender wrote an `id`, which is replaced
+ */
+export function withId(text: string, id: number, hasId: boolean): string {
+  for (const { 0: token, index } of hasId ? outerTokens(text) : []) {
+    const rest = text.slice(index + token.length);
+    if (/^\s*:/.test(rest) && JSON.parse(token) === 'id')
+      return `${text.slice(0, index)}"id":${id}${rest.replace(/^[^,}]*/, '')}`;
+  }
+  return `{"id":${id},${text.slice(text.indexOf('{') + 1)}`;
 }
 
 function isDeeper(value: unknown, levels: number): boolean {
@@ -44,7 +89,7 @@ function isDeeper(value: unknown, levels: number): boolean {
   return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
 }
 
-function problemOf(message: unknown, takesAnyBody: (dest: string) => boolean): string | undefined {
+function problemOf(message: unknown): string | undefined {
   if (!isObject(message)) return 'wrote a line that is JSON but not a message';
   for (const field in message) {
     if (field === 'src' || field === 'dest' || field === 'body' || field === 'id') continue;
@@ -52,16 +97,8 @@ function problemOf(message: unknown, takesAnyBody: (dest: string) => boolean): s
   }
   if (typeof message.dest !== 'string') return 'wrote a message whose "dest" is not a string';
   if (typeof message.src !== 'string') return 'wrote a message whose "src" is not a string';
-  const { body } = message;
-  if (!isObject(body)) return 'wrote a message whose "body" is not an object';
-  if (takesAnyBody(message.dest)) return undefined;
-  if (typeof body.type !== 'string') return 'wrote a message whose "body.type" is not a string';
-  // Some libraries write null for an absent id. Maelstrom delivers such messages.
-  if (!Number.isInteger(body.msg_id ?? 0)) return 'wrote a message whose "msg_id" is not an integer';
-  if (!Number.isInteger(body.in_reply_to ?? 0)) {
-    return 'wrote a message whose "in_reply_to" is not an integer';
-  }
-  return undefined;
+  if ('id' in message && !Number.isInteger(message.id)) return 'wrote a message whose "id" is not an integer';
+  return isObject(message.body) ? undefined : 'wrote a message whose "body" is not an object';
 }
 
 /**

@@ -49,8 +49,11 @@ export class Findings {
     if (!this.#tolerated.has(about)) this.#tolerated.set(about, finding);
   }
 
-  /** Adds a finding for each kind of operation that never succeeded, or whose final read was malformed. */
-  requireEachKind(history: readonly HistoryEvent[]): void {
+  /**
+   * Adds a finding for each kind of operation that never succeeded, or whose final read was malformed.
+   * @param always if false, only a kind with a malformed reply must succeed
+   */
+  requireEachKind(history: readonly HistoryEvent[], always: boolean): void {
     const best = new Map<string, HistoryEvent>();
     for (const event of history) {
       const kind = event.f.replace(/^final_/, '');
@@ -61,6 +64,7 @@ export class Findings {
     const isUnread = history.some(({ f, error }) => f === 'final_read' && error === 'malformed reply');
     for (const [kind, { type, node = '', timeMs, error }] of best) {
       const malformed = this.#tolerated.get(`answered ${kind}`);
+      if (!always && malformed === undefined) continue;
       const text = `served no ${kind}, nor did any other node; the last one ended with: ${error}`;
       if (type !== 'ok' || (kind === 'read' && isUnread))
         this.add(malformed ?? { kind: 'no-success', node, timeMs, text });

@@ -28,10 +28,12 @@ ${[...workloads].map(([name, help]) => `    ${name}`.padEnd(COLUMN) + help).join
                            ${SERVICE_NAMES.join(', ')}
   --actors FILE            test the XState machines of this module as durable actors (docs/test-your-actors.md)
   --nodes A,B,…            names of the nodes (default n1,n2,n3,n4,n5)
+  --node NAME              one more name, also as -n NAME; --nodes-file FILE has one on each line
   --node-count N           so many nodes instead: n0, n1, …
   --concurrency N          clients; 2n means two for each node (default 1n)
-  --rate R                 operations per second over all clients; 0: as many as possible (default 5)
+  --rate R                 operations per second over all clients; 0: none; max: as many as possible (default 5)
   --time-limit S           seconds of load and faults (default 60)
+  --test-count N           repeat the test with the next seeds, until one is not valid (default 1)
   --latency MS             mean latency between nodes (default 0)
   --latency-dist KIND      constant (default), uniform (0 to twice the mean) or exponential
   --key-count N            keys that are in use at a time
@@ -44,13 +46,14 @@ ${[...workloads].map(([name, help]) => `    ${name}`.padEnd(COLUMN) + help).join
   --mix A:B:…              how often clients do what, such as 50:20:30 for read:write:cas
   --availability F         fail unless this share of the operations is served; "total" for all
   --log-stderr             also print what the nodes write to stderr
+  --log-net-send           print each message when it is sent; --log-net-recv: when it arrives or is lost
   --mode MODE              of lww-kv: lww, vv or both (default both, one after the other)
   --clock-offset-ms LIST   wrong clocks, such as n1=500,n2=-300 (lww-kv)
 
   --nemesis LIST           faults, such as kill:leader,partition,loss:0.05; or none (default), or all. A number after @
                            says how many times per second a fault strikes: kill@0.5
 ${nemesisHelp(PROCESS_FAULTS, COLUMN)}
-  --nemesis-interval S     a fault without @ is off for S seconds, then on for S seconds, and so on (default 10)
+  --nemesis-interval S     a fault without @ is off and on by turns, S seconds on average; less in short runs (default 10)
   --recovery-timeout S     every node must answer within S seconds after the last fault (default 10)
   --data-dir DIR           keep the nodes' state in DIR (default: under --store, where a fault needs it)
   --keep-data              do not remove it after a valid run
@@ -58,7 +61,7 @@ ${nemesisHelp(PROCESS_FAULTS, COLUMN)}
 
   --seed N                 seed of load, faults and latencies (default: random, printed)
   --check-budget S         time limit of the checkers; what is undecided then is unknown (default 60)
-  --store DIR              where history.jsonl, results.json, report.html and the nodes' stderr go (default store)
+  --store DIR              where runs go, with history, results, report and logs; index.html lists them (default store)
   --report FILE            write the HTML report to FILE; --no-report writes none
 ${observerHelp(COLUMN)}
   --listen ADDRESS         accept "actorum admin" on a socket path or 127.0.0.1:PORT; see also --token-file FILE
@@ -69,6 +72,7 @@ Exit status: 0 valid, 1 not valid, 2 unknown or wrong usage.
 `;
 
 const RARE = [
+  'node',
   'latency-dist',
   'key-count',
   'max-txn-length',

@@ -1,9 +1,10 @@
 import { fateOf, Links } from '../faults/links.ts';
 import type { Dice } from '../kit/dice.ts';
+import { MessageLog } from '../kit/message-log.ts';
 import { Tally } from '../kit/tally.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import { DelayLine } from './delay-line.ts';
-import { type Body, exactBody, exactLine, type Message, readMessage } from './envelope.ts';
+import { type Body, exactBody, exactLine, type Message, readMessage, withId } from './envelope.ts';
 import type { NodeProcess } from './node-process.ts';
 import { createServices, type Service } from './services.ts';
 
@@ -27,6 +28,7 @@ export type Latency = {
 export type NetworkOptions = {
   readonly latency: Latency;
   readonly dice: Dice;
+  /** Milliseconds since the run began. */
   readonly nowMs: () => number;
   /** Called when a node does something that Maelstrom would reject. */
   readonly onViolation: (node: string, problem: string) => void;
@@ -34,6 +36,8 @@ export type NetworkOptions = {
   readonly onNote?: (node: string, text: string) => void;
   /** Called for every message between nodes when it is sent, also if it will be lost. */
   readonly onPeerMessage?: (message: Message) => void;
+  /** Called for every message when it is sent, when it arrives, and when it is lost; `text` has its envelope. */
+  readonly onTraffic?: ((event: 'send' | 'recv' | 'lost', text: string) => void) | undefined;
   /** Records every message, and whether it arrived; null without a trace. */
   readonly tracer?: Tracer | null;
 };
@@ -44,13 +48,17 @@ export type ClientInbox = { receive(src: string, body: Body): void };
 /** Clients outside of the run, through `--listen`. `reply` returns false if `dest` is none of them. */
 export type OutsideClients = { reply(src: string, dest: string, body: Body): boolean };
 
+/** A message on its way: its ids in the log and in the trace, and its text for the receiver. */
+type Transit = { readonly id: number; readonly traceId: number; readonly line: string };
+
 export class Network {
+  /** All messages, also those of clients. */
+  readonly log = new MessageLog();
   /** Messages between nodes, and from and to services, by type; lost ones included. */
   readonly sent = new Tally();
   /** Messages that were lost, and requests of clients to nodes that were down, by the reason. */
   readonly lost = { loss: 0, partition: 0, down: 0, overflow: 0 };
   readonly #options: NetworkOptions;
-  readonly #startMs: number;
   readonly #delayed: DelayLine;
   readonly #nodes = new Map<string, NodeProcess>();
   readonly #clients = new Map<string, ClientInbox>();
@@ -74,7 +82,6 @@ export class Network {
     this.#options = options;
     this.onViolation = options.onViolation;
     this.onNote = options.onNote ?? (() => {});
-    this.#startMs = options.nowMs();
     this.#delayed = new DelayLine(options.nowMs);
     this.#faultDice = options.dice.fork();
     this.#services = createServices(options.dice.fork());
@@ -105,80 +112,78 @@ export class Network {
     this.#delayed.clear();
   }
 
-  /** Sends the request of a client, as a line. @throws Error if there is no such node */
-  request(dest: string, line: string): void {
+  /** Sends the request of a client. @throws Error if there is no such node */
+  request(message: Message): void {
+    const { src, dest } = message;
     const node = this.#nodes.get(dest);
     if (node === undefined) throw new Error(`there is no node ${dest}`);
-    const { tracer } = this.#options;
-    let id = 0;
-    if (tracer) {
-      const { src, body } = JSON.parse(line) as Message;
-      id = tracer.sent(src, dest, body);
-    }
-    const only = this.#reserved.get(dest);
-    const isUp = node.running && (only === undefined || only === (JSON.parse(line) as Message).src);
+    const isUp = node.running && (this.#reserved.get(dest) ?? src) === src;
     // The client gets no error: it waits until its timeout, and cannot know the outcome.
-    this.#deliver(id, node, line, isUp ? null : 'down');
+    this.#deliver(this.#send(message, JSON.stringify(message)), node, isUp ? null : 'down');
   }
 
   /** Routes a line that a node wrote. */
   route(sender: string, line: string): void {
     for (const deliver of this.#early.get(sender)?.splice(0) ?? []) deliver();
-    const message = readMessage(line, (dest) => this.#nodes.has(dest) || this.#services.has(dest));
-    if ('problem' in message) return this.onViolation(sender, message.problem);
-    const { src } = message;
+    const read = readMessage(line);
+    if ('problem' in read) return this.onViolation(sender, read.problem);
+    const { message, text, oddity } = read;
+    if (oddity !== undefined) this.onNote(sender, oddity);
+    const { src, dest } = message;
     if (src !== sender) {
       // Maelstrom's own demo/python/raft.py forwards requests with the client as `src`.
-      if (!this.#nodes.has(src) && !this.#clients.has(src))
+      if (!this.#nodes.has(src) && !this.#clients.has(src) && !this.#services.has(src))
         return this.onViolation(sender, `wrote a message from "${src}", which does not exist: ${line}`);
       this.onNote(sender, 'sends messages whose "src" is another node or client; Maelstrom allows it');
     }
-    if (this.#nodes.has(message.dest)) {
-      this.#carry(message, line);
-      return;
-    }
-    const service = this.#services.get(message.dest);
-    if (service !== undefined) return this.#consult(service, { ...message, body: exactBody(message, line) });
-    const client = this.#clients.get(message.dest);
-    if (client === undefined && this.#operators?.reply(sender, message.dest, message.body) !== true) {
-      return this.onViolation(
-        sender,
-        `wrote to ${JSON.stringify(message.dest)}, which does not exist: ${line}`,
-      );
-    }
-    const { tracer } = this.#options;
-    tracer?.received(tracer.sent(sender, message.dest, message.body));
-    client?.receive(sender, exactBody(message, line));
+    if (this.#nodes.has(dest)) return this.#carry(sender, message, text);
+    const service = this.#services.get(dest);
+    const exact = { ...message, body: exactBody(message, text) };
+    if (service !== undefined) return this.#consult(sender, service, exact, text);
+    const client = this.#clients.get(dest);
+    if (client === undefined && this.#operators?.reply(sender, dest, message.body) !== true)
+      return this.onViolation(sender, `wrote to ${JSON.stringify(dest)}, which does not exist: ${line}`);
+    this.#receive(this.#send({ ...message, src: sender }, text));
+    client?.receive(sender, exact.body);
   }
 
   /** Carries a request to a service, and its reply back. */
-  #consult(service: Service, request: Message): void {
-    const { tracer } = this.#options;
+  #consult(sender: string, service: Service, request: Message, text: string): void {
     const { src, dest, body } = request;
     // A reply is for the process that asked. After a restart, another request may have the same id.
     const node = this.#nodes.get(src);
-    const id = this.#record(request);
+    const there = this.#count(request, text, sender);
     this.#after(this.#drawDelayMs(), () => {
-      tracer?.received(id);
+      this.#receive(there);
       const answer = {
         ...service(src, body),
         ...(body.msg_id === undefined ? {} : { in_reply_to: body.msg_id }),
       };
       const reply = { src: dest, dest: src, body: answer };
-      const replyId = this.#record(reply);
+      const back = this.#count(reply, exactLine(reply));
       this.#after(this.#drawDelayMs(), () => {
-        if (node !== undefined) return this.#deliver(replyId, node, exactLine(reply), obstacleAt(node));
+        if (node !== undefined) return this.#deliver(back, node, obstacleAt(node));
         // A node has forwarded the request in the name of a client.
-        tracer?.received(replyId);
+        this.#receive(back);
         this.#clients.get(src)?.receive(dest, answer);
       });
     });
   }
 
-  /** Counts a message. @returns its id in the trace */
-  #record({ src, dest, body }: Message): number {
-    this.sent.count(body.type, this.#options.nowMs() - this.#startMs);
-    return this.#options.tracer?.sent(src, dest, body) ?? 0;
+  /** Counts a message of a node or a service, and records it. */
+  #count(message: Message, text: string, sender?: string): Transit {
+    this.sent.count(message.body.type, this.#options.nowMs());
+    return this.#send(message, text, sender);
+  }
+
+  /** Records a message, and gives it its `id`. @param sender the process that wrote it, whatever its `src` is */
+  #send(message: Message, text: string, sender = message.src): Transit {
+    const { tracer, onTraffic, nowMs } = this.#options;
+    const { src, dest, body } = message;
+    const id = this.log.sent(sender, dest, body.type, text, nowMs());
+    const line = withId(text, id, 'id' in message);
+    onTraffic?.('send', line);
+    return { id, traceId: tracer?.sent(src, dest, body) ?? 0, line };
   }
 
   #after(delayMs: number, run: () => void): void {
@@ -186,36 +191,46 @@ export class Network {
     else this.#delayed.send(delayMs, run);
   }
 
-  #carry(message: Message, line: string): void {
+  #carry(sender: string, message: Message, text: string): void {
     this.#options.onPeerMessage?.(message);
     const { src, dest } = message;
-    const id = this.#record(message);
+    const transit = this.#count(message, text, sender);
     // As in Maelstrom, a message with a client as `src` is not delayed.
-    const delayMs = this.#nodes.has(src) ? this.#drawDelayMs() : 0;
+    const delayMs = this.#clients.has(src) ? 0 : this.#drawDelayMs();
     const copies = fateOf(this.links.troubleOf(src, dest), this.#faultDice);
-    if (copies.length === 0) this.#lose(id, 'loss');
-    for (const laterMs of copies) this.#after(delayMs + laterMs, () => this.#arrive(id, src, dest, line));
+    if (copies.length === 0) this.#lose(transit, 'loss');
+    for (const laterMs of copies) this.#after(delayMs + laterMs, () => this.#arrive(transit, src, dest));
   }
 
-  #arrive(id: number, src: string, dest: string, line: string): void {
+  #arrive(transit: Transit, src: string, dest: string): void {
     // The current process of the node: it may have restarted since the message was sent.
     const node = this.#nodes.get(dest) as NodeProcess;
     const state = this.#reserved.has(dest) ? 'down' : obstacleAt(node);
     const obstacle = this.links.isCut(src, dest) ? 'partition' : state;
-    if (obstacle !== null || node.hasSpoken) this.#deliver(id, node, line, obstacle);
-    else this.#early.get(dest)?.push(() => this.#deliver(id, node, line, null));
+    if (obstacle !== null || node.hasSpoken) this.#deliver(transit, node, obstacle);
+    else this.#early.get(dest)?.push(() => this.#deliver(transit, node, null));
   }
 
   /** @param obstacle why the message is lost; null if it arrives */
-  #deliver(id: number, node: NodeProcess, line: string, obstacle: keyof Network['lost'] | null): void {
-    if (obstacle !== null) return this.#lose(id, obstacle);
-    this.#options.tracer?.received(id);
-    node.send(line);
+  #deliver(transit: Transit, node: NodeProcess, obstacle: keyof Network['lost'] | null): void {
+    if (obstacle !== null) return this.#lose(transit, obstacle);
+    this.#receive(transit);
+    node.send(transit.line);
   }
 
-  #lose(id: number, reason: keyof Network['lost']): void {
+  #receive({ id, traceId, line }: Transit): void {
+    const { tracer, onTraffic, nowMs } = this.#options;
+    this.log.ended(id, nowMs());
+    tracer?.received(traceId);
+    onTraffic?.('recv', line);
+  }
+
+  #lose({ id, traceId, line }: Transit, reason: keyof Network['lost']): void {
+    const { tracer, onTraffic, nowMs } = this.#options;
     this.lost[reason] += 1;
-    this.#options.tracer?.lost(id, reason);
+    this.log.ended(id, nowMs(), reason);
+    tracer?.lost(traceId, reason);
+    onTraffic?.('lost', `${line} (${reason})`);
   }
 
   #drawDelayMs(): number {

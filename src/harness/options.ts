@@ -1,14 +1,15 @@
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { addressOption, TOKEN_OPTION } from '../admin/operators.ts';
 import type { Fault } from '../faults/fault.ts';
 import { type Injection, readNemesis } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
-import { numberOption, oneOf, parseOptions, UsageError } from '../host/command-line.ts';
+import { numberOption, oneOf, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
 import { OBSERVER_OPTIONS, readObservers, withInspectValue } from '../inspect/observers.ts';
-import { SERVICE_NAMES } from '../trace/format.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../workloads/index.ts';
 import type { Mix, Workload } from '../workloads/workload.ts';
 import { LATENCY_KINDS } from './network.ts';
+import { NODE_OPTIONS, readNodes } from './node-names.ts';
 import { TRACE_FD } from './node-process.ts';
 import { ownProgram, programOf } from './program.ts';
 import type { RunOptions } from './run-options.ts';
@@ -18,7 +19,6 @@ import { ignoredOptions, readSettings, SETTING_OPTIONS } from './settings.ts';
 export type TestOptions = Exclude<ReturnType<typeof readOptions>, 'help'>;
 
 const MAX_SECONDS = 24 * 60 * 60;
-const MOST_NODES = 99;
 const INIT_TIMEOUT_MS = 10_000;
 /** The number of spare nodes, for faults that change the membership. */
 const SPARES = 2;
@@ -36,18 +36,18 @@ export const PROCESS_FAULTS: readonly Fault[] = FAULTS.filter(({ needsSimulator 
 export function readOptions(argv: readonly string[], freshSeed: () => number, actors?: Workload) {
   const end = argv.indexOf('--');
   const [own, forNode] = end < 0 ? [argv, []] : [argv.slice(0, end), argv.slice(end + 1)];
-  const given = parseOptions('test', withInspectValue(bindDurableArgs(own)), {
+  const { values: given, names } = parseOptionsAndNames('test', withInspectValue(bindDurableArgs(own)), {
     workload: { type: 'string', short: 'w' },
     actors: { type: 'string' },
     mode: { type: 'string' },
     bin: { type: 'string' },
-    'node-count': { type: 'string' },
-    nodes: { type: 'string' },
+    ...NODE_OPTIONS,
     latency: { type: 'string', default: '0' },
     'latency-dist': { type: 'string', default: 'constant' },
     concurrency: { type: 'string', default: '1n' },
     rate: { type: 'string', default: '5' },
     'time-limit': { type: 'string', default: '60' },
+    'test-count': { type: 'string', default: '1' },
     'key-count': { type: 'string' },
     ...SETTING_OPTIONS,
     mix: { type: 'string' },
@@ -55,6 +55,8 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     'nemesis-interval': { type: 'string', default: '10' },
     availability: { type: 'string' },
     'log-stderr': { type: 'boolean', default: false },
+    'log-net-send': { type: 'boolean', default: false },
+    'log-net-recv': { type: 'boolean', default: false },
     'clock-offset-ms': { type: 'string', default: '' },
     'recovery-timeout': { type: 'string', default: '10' },
     'settle-time': { type: 'string', default: '10' },
@@ -84,22 +86,34 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
   }
   const workloads = actors === undefined ? readWorkloads(given.workload ?? 'lin-kv', given.mode) : [actors];
   const [workload] = workloads as [Workload];
-  const nodes = readNodes(given.nodes, given['node-count']);
+  const nodes = readNodes(given);
   const watched = readObservers(given);
   if (watched !== null && workloads.length > 1) {
     const modes = workloads.map(({ mode }) => `--mode ${mode}`).join(' or ');
     throw new UsageError('--trace and --inspect show one run, and this makes two', `add ${modes}`);
   }
+  const testCount = numberOption('--test-count', given['test-count'], { min: 1, max: 100_000, whole: true });
+  if (watched !== null && testCount > 1)
+    throw new UsageError(
+      `--trace and --inspect show one run, and --test-count is ${testCount}`,
+      'leave it out',
+    );
   const faults = PROCESS_FAULTS.filter(({ needsLog }) => !needsLog || workload.needs === 'majority');
   const nemesis = readNemesis(given.nemesis.join(','), faults);
   const struck = FAULTS.filter(({ name }) => nemesis.some(({ fault }) => fault === name));
-  const program = readProgram(given, workload, struck, watched !== null, forNode);
+  const program = readProgram(given, workload, struck, watched !== null, [
+    ...argumentsIn(names, given),
+    ...forNode,
+  ]);
   const run: Omit<RunOptions, 'workload'> = {
     program,
     nodes,
     spares: struck.some(({ needsSpares }) => needsSpares) ? freshNames(nodes, SPARES) : [],
     concurrency: readConcurrency(given.concurrency, nodes.length),
-    rate: numberOption('--rate', given.rate, { min: 0, max: 1_000_000 }),
+    rate:
+      given.rate === 'max'
+        ? Number.POSITIVE_INFINITY
+        : numberOption('--rate', given.rate, { min: 0, max: 1_000_000 }),
     timeMs: secondsMs('--time-limit', given['time-limit']),
     latency: {
       kind: oneOf('--latency-dist', given['latency-dist'], LATENCY_KINDS),
@@ -121,12 +135,18 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     settings: readSettings(given, workload),
     settleMs: Math.max(workload.leastSettleMs ?? 0, secondsMs('--settle-time', given['settle-time'])),
     initTimeoutMs: INIT_TIMEOUT_MS,
-    logStderr: given['log-stderr'],
+    logs: [
+      ...(given['log-stderr'] ? (['stderr'] as const) : []),
+      ...(given['log-net-send'] ? (['send'] as const) : []),
+      ...(given['log-net-recv'] ? (['recv', 'lost'] as const) : []),
+    ],
     recoveryTimeoutMs: secondsMs('--recovery-timeout', given['recovery-timeout']),
   };
   return {
     /** One run for each mode of the workload, with the same load and faults. */
     runs: workloads.map((one): RunOptions => ({ ...run, workload: one })),
+    /** How often the test is made, each time with the next seed, unless one is not valid. */
+    testCount,
     store: given.store,
     /** Where each run makes a directory for the data of its nodes; undefined: in its directory in the store. */
     dataDir: given['data-dir'],
@@ -157,35 +177,6 @@ function readWorkloads(name: string, mode: string | undefined): readonly Workloa
   }
   const chosen = oneOf('--mode', mode, modes, [...modes, 'both']);
   return all.filter((one) => one.mode === chosen);
-}
-
-function readNodes(names: string | undefined, count: string | undefined): string[] {
-  if (count !== undefined) {
-    if (names !== undefined)
-      throw new UsageError('--nodes and --node-count are both given', 'leave one of the two out');
-    // Maelstrom's names: from n0 with --node-count, from n1 without.
-    const size = numberOption('--node-count', count, { min: 1, max: MOST_NODES, whole: true });
-    return Array.from({ length: size }, (_, place) => `n${place}`);
-  }
-  if (names === undefined) return ['n1', 'n2', 'n3', 'n4', 'n5'];
-  const list = names.split(',').map((name) => name.trim());
-  if (/^\d+$/.test(names)) {
-    throw new UsageError(
-      `--nodes is "${names}"`,
-      `it takes names, such as n1,n2,n3; for a number write --node-count ${names}`,
-    );
-  }
-  const isBad = (name: string, place: number): boolean =>
-    !/^[\w.-]+$/.test(name) ||
-    /^c\d+$/.test(name) ||
-    SERVICE_NAMES.includes(name) ||
-    list.indexOf(name) !== place;
-  const bad = list.find(isBad);
-  if (bad === undefined && list.length <= MOST_NODES) return list;
-  throw new UsageError(
-    `--nodes is "${names}"`,
-    `it takes up to ${MOST_NODES} different names of letters and digits, such as n1,n2,n3; c1, c2, … are clients, and lin-kv is a service`,
-  );
 }
 
 /** Unused names for nodes. */
@@ -259,6 +250,16 @@ type Given = {
   readonly 'data-dir'?: string | undefined;
   readonly 'durable-args'?: string | undefined;
 };
+
+/** Maelstrom passes the words that belong to no option to the program. Without `--bin` they are a mistake. */
+function argumentsIn(names: readonly string[], { bin }: Given): readonly string[] {
+  const [name] = names;
+  if (name === undefined || bin !== undefined) return names;
+  const hint = existsSync(name)
+    ? `to test this program, write --bin ${name}`
+    : 'try: npx actorum test --help';
+  throw new UsageError(`unexpected argument "${name}"`, hint);
+}
 
 function readProgram(
   { bin, actors, 'no-accelerate': isPlain }: Given,

@@ -16,9 +16,9 @@ export class Pace {
   #nextMs: number;
   #over = false;
 
-  /** @param perSecond operations a second; 0 lets every operation begin at once */
+  /** @param perSecond operations a second; Infinity lets every operation begin at once, and 0 none */
   constructor(perSecond: number, dice: Dice, nowMs: () => number) {
-    this.#meanMs = perSecond === 0 ? 0 : 1000 / perSecond;
+    this.#meanMs = 1000 / perSecond;
     this.#dice = dice;
     this.#nowMs = nowMs;
     this.#nextMs = nowMs();
@@ -30,7 +30,7 @@ export class Pace {
     if (this.#meanMs === 0) return true;
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
-      this.#arm();
+      if (Number.isFinite(this.#meanMs)) this.#arm();
     });
   }
 

@@ -13,6 +13,8 @@ export type RecoveryOptions = {
   readonly abandoned: AbortSignal;
   /** Called if this is not complete within the limit. */
   readonly onLate: (node: string, problem: string) => void;
+  /** Called in place of `onLate` if the node has answered, but only with errors. */
+  readonly onRefused?: ((node: string, problem: string) => void) | undefined;
   /** Called if a node does not support the workload. */
   readonly onUnsupported: (node: string, problem: string) => void;
 };
@@ -52,13 +54,23 @@ export async function awaitAgreement(
  * @returns whether the node has answered all of them
  */
 export async function awaitAnswers(
-  { workload, clients, nowMs, limitMs, abandoned, onLate, onUnsupported }: RecoveryOptions,
+  {
+    workload,
+    clients,
+    nowMs,
+    limitMs,
+    abandoned,
+    onLate,
+    onRefused = onLate,
+    onUnsupported,
+  }: RecoveryOptions,
   node: string,
   perform: (call: Call) => Promise<Outcome>,
 ): Promise<boolean> {
   let leftMs = limitMs;
   for (const call of clients.finalCalls(node)) {
     const untilMs = nowMs() + leftMs;
+    let isSilent = true;
     for (let outcome = await perform(call); !isServed(outcome); outcome = await perform(call)) {
       // A reply that Maelstrom would reject is already a finding, and a retry would not help.
       if (abandoned.aborted || outcome.error === 'malformed reply') return false;
@@ -67,8 +79,11 @@ export async function awaitAnswers(
         onUnsupported(node, `answers code 10 (not supported) to ${f}: does it implement ${workload}?`);
         return false;
       }
+      isSilent &&= outcome.error === 'no answer';
       if (nowMs() > untilMs) {
-        onLate(node, `answered no ${key === undefined ? f : `${f} of key ${JSON.stringify(key)}`}`);
+        const what = key === undefined ? f : `${f} of key ${JSON.stringify(key)}`;
+        if (isSilent) onLate(node, `answered no ${what}`);
+        else onRefused(node, `served no ${what} (${outcome.error})`);
         return false;
       }
       await sleep(RETRY_MS, abandoned);
@@ -76,6 +91,28 @@ export async function awaitAnswers(
     }
   }
   return true;
+}
+
+/**
+ * Makes the final calls at all nodes.
+ * @param performer opens a client
+ * @param onExcused if given, a node may answer with errors as long as another one serves; called for such a node
+ * @returns whether every node has served them
+ */
+export async function awaitAllAnswers(
+  options: RecoveryOptions,
+  nodes: readonly string[],
+  performer: () => (call: Call) => Promise<Outcome>,
+  onExcused?: (node: string, problem: string) => void,
+): Promise<boolean> {
+  const refusals: [node: string, problem: string][] = [];
+  const onRefused = (node: string, problem: string) => refusals.push([node, problem]);
+  const served = await Promise.all(
+    nodes.map((node) => awaitAnswers({ ...options, onRefused }, node, performer())),
+  );
+  const report = (served.includes(true) && onExcused) || options.onLate;
+  for (const [node, problem] of refusals) report(node, problem);
+  return !served.includes(false);
 }
 
 /** Sorts the members of an object, so that equal objects have the same JSON text. */

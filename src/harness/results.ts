@@ -1,3 +1,4 @@
+import type { FaultBand } from '../faults/fault.ts';
 import { counted, formatMs, formatShare } from '../page/numbers.ts';
 import type { RunSource } from '../report/source.ts';
 import { isServed } from '../verify/index.ts';
@@ -42,7 +43,7 @@ export function sourceOf(run: Run, judgement: Judgement, command: string): RunSo
     nodes,
     facts: [
       ['', counted(concurrency, 'client')],
-      ['', rate === 0 ? 'as fast as possible' : `${rate} operations a second requested`],
+      ['', Number.isFinite(rate) ? `${rate} operations a second requested` : 'as fast as possible'],
       ['', latency.meanMs === 0 ? 'no added latency' : `${latency.meanMs} ms of latency (${latency.kind})`],
       ...Object.entries(clockOffsetsMs).map(([node, ms]) => ['clock of', clockText(node, ms)] as const),
     ],
@@ -53,7 +54,11 @@ export function sourceOf(run: Run, judgement: Judgement, command: string): RunSo
     messages: network.sent,
     lostMessages: Object.values(network.lost).reduce((sum, count) => sum + count, 0),
     leaderships: leaders.seen,
-    recoveryMs: recoveryMsOf(run),
+    messageLog: network.log,
+    // Clients wait during the settle time, so their first answers say nothing about the recovery.
+    recoveryMs: workload.settles ? null : recoveryMsOf(run),
+    ...(workload.settles ? { settleMs: options.settleMs ?? 0 } : {}),
+    notExercised: notExercised(run),
     judgement,
   };
 }
@@ -72,6 +77,31 @@ export function recoveryMsOf({
   return Number.isFinite(tookMs) ? tookMs : null;
 }
 
+/**
+ * The requested faults that did not begin and end under load, each with the reason. A fault did so if a client began an
+ * operation while it lasted, and another one after it.
+ */
+export function notExercised({
+  faults,
+  load,
+  options,
+  recorder,
+}: Pick<Run, 'faults' | 'load'> & {
+  readonly options: Pick<Run['options'], 'nemesis'>;
+  readonly recorder: Pick<Run['recorder'], 'events'>;
+}): string[] {
+  if (load === null) return [];
+  const calls = recorder.events.filter(({ type, timeMs }) => type === 'invoke' && timeMs < load.toMs);
+  const lastMs = calls.at(-1)?.timeMs ?? 0;
+  const hadLoad = ({ fromMs, toMs }: FaultBand) =>
+    toMs === fromMs || calls.some(({ timeMs }) => timeMs >= fromMs && timeMs <= (toMs ?? lastMs));
+  return [...new Set(options.nemesis.map(({ fault }) => fault))].flatMap((name) => {
+    const loaded = faults.filter((band) => band.fault === name && band.fromMs < lastMs && hadLoad(band));
+    if (loaded.length === 0) return [`no ${name} began under load`];
+    return loaded.some(({ toMs }) => toMs !== null && toMs < lastMs) ? [] : [`no ${name} ended under load`];
+  });
+}
+
 /** `n1 500 ms fast`: how far a node's clock is off. */
 export function clockText(node: string, offsetMs: number): string {
   return `${node} ${formatMs(Math.abs(offsetMs))} ${offsetMs < 0 ? 'slow' : 'fast'}`;
@@ -79,6 +109,17 @@ export function clockText(node: string, offsetMs: number): string {
 
 const NO_LEADER =
   'faults of the leader struck any node, because no leader was recognized: only its messages show it, such as append_entries with a term';
+
+const MORE_LOAD =
+  'to exercise every fault, raise --time-limit, --rate or the rate of the fault; a partition needs two nodes';
+
+/** The verdict with `--rate 0` where there are no final reads. */
+const WITHOUT_LOAD = {
+  valid: true,
+  headlines: [
+    { kind: 'fair', mark: 'VALID', text: 'the nodes started and kept running; --rate 0 sends no operation' },
+  ],
+} as const;
 
 const FAILURES = {
   start: 'a node did not start',
@@ -96,7 +137,7 @@ const FAILURES = {
  */
 export function judgeRun(
   run: Run,
-  judgement: Judgement,
+  checked: Judgement,
   servedShare: number | null,
   interrupted: boolean,
   availability: number | null,
@@ -104,11 +145,12 @@ export function judgeRun(
   const { findings, load, options } = run;
   const { nemesis, program } = options;
   const share = servedShare ?? 0;
-  const isTooLittle = availability !== null && share < availability;
+  const isTooLittle = availability !== null && share < availability && options.rate > 0;
+  const judgement =
+    options.rate === 0 && !options.workload.settles ? { ...checked, ...WITHOUT_LOAD } : checked;
   const kinds = [...new Set(findings.kept.map(({ kind }) => FAILURES[kind]))];
   const more = findings.count - findings.kept.length;
-  const struck = new Set(run.faults.map(({ fault }) => fault));
-  const absent = nemesis.map(({ fault }) => fault).filter((fault) => !struck.has(fault));
+  const missed = notExercised(run);
   const aimed = nemesis.some(({ parameter }) => parameter === 'leader');
   const beyond = nemesis.map(({ fault }) => fault).filter((fault) => fault !== 'partition');
   const overall: Headline[] =
@@ -126,18 +168,27 @@ export function judgeRun(
           ? []
           : interrupted
             ? [{ kind: 'fair', mark: 'UNKNOWN', text: 'interrupted before the end' }]
-            : share > 0
+            : share > 0 || options.rate === 0
               ? []
               : [{ kind: 'fair', mark: 'UNKNOWN', text: 'no operation was served under load' }];
   const valid = worstOf([
     judgement.valid,
     ...overall.map(({ kind }) => (kind === 'bad' ? false : 'unknown')),
   ]);
+  // A checker knows only the history, so its VALID must not stand above another verdict.
+  const headlines = [
+    ...judgement.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'),
+    ...overall,
+  ];
+  const isPartial = valid === true && missed.length > 0;
   return {
     ...judgement,
     valid,
-    // A checker knows only the history, so its VALID must not stand above another verdict.
-    headlines: [...judgement.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'), ...overall],
+    headlines: headlines.map((one) =>
+      isPartial && one === headlines.at(-1)
+        ? { ...one, kind: 'fair', text: `${one.text}; NOT EXERCISED: ${missed.join(', ')}` }
+        : one,
+    ),
     anomalies: [
       ...findings.kept.map((finding) => ({
         type: finding.kind,
@@ -156,11 +207,7 @@ export function judgeRun(
         : []),
     ],
     notes: [
-      ...(load !== null && !interrupted && absent.length > 0
-        ? [
-            `there was no ${absent.join(' and no ')} in this time; try a longer run, or a shorter --nemesis-interval`,
-          ]
-        : []),
+      ...(isPartial ? [MORE_LOAD] : []),
       ...(aimed && run.faults.length > 0 && run.leaders.seen.length === 0 ? [NO_LEADER] : []),
       ...(more > 0 ? [`${more} more findings like these`] : []),
       ...findings.notes,
@@ -182,6 +229,8 @@ export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
     workload,
     mode,
     seed,
+    /** The command that repeats the run. */
+    command: source.command,
     nodes,
     interrupted,
     /** The results of all checks, one line each; the last one is the verdict. */
@@ -189,6 +238,8 @@ export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
     /** What is wrong: the first few problems of each type. */
     anomalies,
     notes,
+    /** The requested faults that did not begin and end under load. */
+    notExercised: source.notExercised ?? [],
     ...summary,
     leaderships,
     faults,

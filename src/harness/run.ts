@@ -4,7 +4,6 @@ import type { Operators } from '../admin/operators.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
-import type { Address } from '../host/line-server.ts';
 import { Dice } from '../kit/dice.ts';
 import { counted } from '../page/numbers.ts';
 import type { RunSource } from '../report/source.ts';
@@ -19,33 +18,18 @@ import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
 import { Recorder } from './recorder.ts';
-import { awaitAgreement, awaitAnswers, type RecoveryOptions } from './recovery.ts';
-import { argsOf, type RunOptions, timeoutMsOf } from './run-options.ts';
-import { RunTrace, type TraceHost } from './run-trace.ts';
+import { awaitAgreement, awaitAllAnswers, type RecoveryOptions } from './recovery.ts';
+import { argsOf, type RunHost, type RunOptions, timeoutMsOf } from './run-options.ts';
+import { RunTrace } from './run-trace.ts';
 import { sleep } from './sleep.ts';
 import { WallClocks } from './wall-clocks.ts';
-
-export type RunHost = {
-  readonly nowMs: () => number;
-  /** An existing directory for the stderr of the nodes. */
-  readonly logDir: string;
-  /** An existing directory, in which each node has its own. If absent, nodes have none. */
-  readonly dataDir?: string | null;
-  /** The address for `actorum admin`; none if absent. */
-  readonly listen?: Address | null;
-  /** Ends the run early. */
-  readonly interrupted: AbortSignal;
-  /** Called with a description when something happens. */
-  readonly tell: (timeMs: number, text: string) => void;
-  /** Receives the trace; if absent, nothing is recorded. */
-  readonly trace?: TraceHost | null;
-};
 
 const ASK_TIMEOUT_MS = 1000;
 /** After the last fault, the cluster must report its members within this time. */
 const SETTLE_TIMEOUT_MS = 10_000;
 /** The number of the run's own first client, above those of the load and those that send `init`. */
 const FIRST_CLIENT = 2_000_001;
+const ONLY_ERRORS = 'answers only with errors after the load, which Maelstrom allows';
 const UNHOOKED =
   'has a correct clock, unless it reads $ACTORUM_CLOCK_FILE: clock-skew has hooks only for Node, Python and Ruby';
 
@@ -94,7 +78,9 @@ export class Run {
     this.network = new Network({
       latency: options.latency,
       dice: this.#dice.fork(),
-      nowMs,
+      nowMs: () => this.sinceStartMs(),
+      onTraffic: (event, text) =>
+        options.logs?.includes(event) && host.log?.(this.sinceStartMs(), `${event} ${text}`),
       onViolation: (node, problem) => this.#note('protocol', node, problem),
       onNote: (node, text) => this.findings.mention(node, text),
       onPeerMessage: (message) => this.leaders.watch(message),
@@ -111,7 +97,9 @@ export class Run {
       setup: options.workload.setup?.(options.nodes, options.settings),
       onExit: (node, how) => this.#lose(node, how),
       onTraceLine: this.trace?.takeLine,
-      onStderrLine: options.logStderr ? (node, line) => this.#tell(`${node}: ${line}`) : undefined,
+      onStderrLine: options.logs?.includes('stderr')
+        ? (node, line) => host.log?.(this.sinceStartMs(), `${node}: ${line}`)
+        : undefined,
       onStart: (node) => {
         this.trace?.started(node);
         this.leaders.started(node);
@@ -140,6 +128,11 @@ export class Run {
     };
   }
 
+  /** Whether mistakes that Maelstrom accepts are only notes. */
+  get #isLenient(): boolean {
+    return this.options.workload.isMaelstroms === true && !this.options.program.isOurs;
+  }
+
   sinceStartMs(): number {
     return this.#host.nowMs() - this.#startMs;
   }
@@ -147,7 +140,7 @@ export class Run {
   /** Starts the nodes, runs load and faults, ends all faults, and makes the final calls at every node. */
   async start(): Promise<void> {
     if (!(await this.#startNodes())) return;
-    const { workload, concurrency, mix, keys, nodes, settings } = this.options;
+    const { workload, concurrency, rate, mix, keys, nodes, settings } = this.options;
     const clients = workload.clients({
       dice: this.#dice.fork(),
       count: concurrency,
@@ -160,7 +153,7 @@ export class Run {
       network: this.network,
       timeoutMs: this.#timeoutMs,
       replies: workload.replies,
-      onMalformed: workload.eachKindMustSucceed
+      onMalformed: this.#isLenient
         ? (node, text) =>
             this.findings.tolerate({ kind: 'protocol', node, timeMs: this.sinceStartMs(), text })
         : undefined,
@@ -173,9 +166,10 @@ export class Run {
     try {
       if (listen) this.#door = await openDoor(listen, this.network, all, (text) => this.#tell(text));
       await this.#loadAndFaults(runner);
-      await this.#awaitRecovery(runner, clients);
-      if (workload.eachKindMustSucceed && !this.#abandoned.aborted)
-        this.findings.requireEachKind(this.recorder.events);
+      // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
+      if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);
+      if (!this.#abandoned.aborted)
+        this.findings.requireEachKind(this.recorder.events, workload.eachKindMustSucceed === true);
     } finally {
       runner.close();
       await this.#door?.close();
@@ -241,8 +235,7 @@ export class Run {
       },
       dice: this.#dice.fork(),
       cluster: faulty.target,
-      // Otherwise a short run would end before its first fault.
-      intervalMs: Math.min(this.options.nemesisIntervalMs, this.options.timeMs / 2),
+      load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
         this.recorder.nemesis(fault, nodes);
         this.#tell(text === '' ? fault.replace(/-end$/, ' ends') : `${fault}: ${text}`);
@@ -294,9 +287,12 @@ export class Run {
     if (this.#abandoned.aborted) return;
     const { events } = this.recorder;
     const before = events.length;
-    const answered = members.map((node) => awaitAnswers(options, node, runner.performer(-1)));
-    if (!(await Promise.all(answered)).includes(false) && events.length > before)
-      this.#tell('every node has answered the last reads');
+    // Maelstrom's lin-kv has no final reads. A follower there may answer every request with "not a leader".
+    const excuse = (node: string, problem: string) =>
+      this.findings.mention(node, `${ONLY_ERRORS}: it ${problem}`);
+    const onExcused = this.#isLenient && !workload.settles ? excuse : undefined;
+    const isServed = await awaitAllAnswers(options, members, () => runner.performer(-1), onExcused);
+    if (isServed && events.length > before) this.#tell('every node has answered the last reads');
   }
 
   #client(options: ConstructorParameters<typeof Client>[2]): Client {

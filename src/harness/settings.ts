@@ -3,14 +3,19 @@ import { CONSISTENCY_MODELS } from '../verify/index.ts';
 import { TOPOLOGIES } from '../workloads/topologies.ts';
 import type { Settings, Workload } from '../workloads/workload.ts';
 
-/** Options of Maelstrom that concern only some workloads, or logs that do not exist here. */
+/** Options of Maelstrom that concern only some workloads, and those that it inherits from Jepsen and that concern none. */
 export const SETTING_OPTIONS = {
   'consistency-models': { type: 'string' },
   'max-txn-length': { type: 'string' },
   'max-writes-per-key': { type: 'string' },
   topology: { type: 'string' },
-  'log-net-send': { type: 'boolean' },
-  'log-net-recv': { type: 'boolean' },
+  username: { type: 'string' },
+  password: { type: 'string' },
+  'ssh-private-key': { type: 'string' },
+  'strict-host-key-checking': { type: 'boolean' },
+  'no-ssh': { type: 'boolean' },
+  'leave-db-running': { type: 'boolean' },
+  'logging-json': { type: 'boolean' },
 } as const;
 
 type Given = { readonly [option in keyof typeof SETTING_OPTIONS]?: string | boolean | undefined };

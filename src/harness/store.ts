@@ -20,7 +20,7 @@ export class Store {
   constructor(root: string, wallMs: number) {
     const name = new Date(wallMs).toISOString().replaceAll(/[-:]/g, '');
     this.directory = join(root, name);
-    made('--store', root, () => makeDirectory(join(this.directory, 'nodes')));
+    made('--store', root, () => makeDirectory(join(this.directory, 'node-logs')));
     const latest = join(root, 'latest');
     try {
       rmSync(latest, { force: true });
@@ -37,7 +37,7 @@ export class Store {
 
   /** Makes a directory for the stderr of the nodes. @param part the part of the run; empty if there is only one */
   logDirOf(part: string): string {
-    const directory = join(this.directory, 'nodes', part);
+    const directory = join(this.directory, 'node-logs', part);
     makeDirectory(directory);
     return directory;
   }

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { UsageError } from '../kit/usage.ts';
 
@@ -35,10 +34,34 @@ export function parseOptionsAndNames<const T extends Options>(
   args: readonly string[],
   options: T,
 ): { readonly values: Values<T>; readonly names: readonly string[] } {
-  return explaining(command, () => {
-    const parsed = parseArgs({ args: bindNegatives(args), options, strict: true, allowPositionals: true });
-    return { values: parsed.values, names: parsed.positionals };
-  });
+  const { values, positionals } = explaining(command, () =>
+    parseArgs({ args: bindNegatives(args), options, strict: true, allowPositionals: true }),
+  );
+  for (const name of positionals) refuseTypographic(name);
+  return { values, names: positionals };
+}
+
+const DASHES: { readonly [dash: string]: string } = {
+  '\u2010': 'a typographic hyphen',
+  '\u2011': 'a non-breaking hyphen',
+  '\u2012': 'a figure dash',
+  '\u2013': 'an en dash',
+  '\u2014': 'an em dash',
+  '\u2212': 'a minus sign',
+};
+
+/** Web pages and word processors replace hyphens by dashes that look the same in a terminal. */
+function refuseTypographic(arg: string): void {
+  const [name = ''] = arg.split('=');
+  const dash = [...name].find((letter) => letter in DASHES);
+  const plain = [...name].map((letter) => (letter in DASHES ? '-' : letter)).join('');
+  if (dash === undefined || !plain.startsWith('-')) return;
+  const option = plain.replace(/^-+(?=..)/, '--');
+  const code = `U+${dash.charCodeAt(0).toString(16).toUpperCase()}`;
+  throw new UsageError(
+    `"${arg}" has ${DASHES[dash]} (${code}) in place of a hyphen`,
+    `type it again: ${option}`,
+  );
 }
 
 /** Turns `--offset -5` into `--offset=-5`. No option is named by a number, so `-5` must be a value. */
@@ -63,12 +86,10 @@ function explaining<T>(
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const name = /'(?:-\w, )?(.*?)(?: <value>)?'/.exec(message)?.[1] ?? '';
+    refuseTypographic(name);
     const needed = elsewhere[name];
     if (code === 'ERR_PARSE_ARGS_UNKNOWN_OPTION' && needed !== undefined) {
       throw new UsageError(`${name} needs ${needed}`, `add that, or leave out ${name}`);
-    }
-    if (code === 'ERR_PARSE_ARGS_UNEXPECTED_POSITIONAL' && command === 'test' && existsSync(name)) {
-      throw new UsageError(`unexpected argument "${name}"`, `to test this program, write --bin ${name}`);
     }
     throw new UsageError(inOurWords(error, name), `try: npx actorum ${command} --help`);
   }

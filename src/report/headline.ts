@@ -16,6 +16,8 @@ export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick
     const text = found === undefined ? sentenceOf(last) : `${found.title.replace(/\.$/, '')}.`;
     return { kind: 'bad', text };
   }
+  if (valid === true && source.notExercised?.length)
+    return { kind: 'fair', text: `No wrong answer was found, but ${source.notExercised.join(', and ')}.` };
   if (last?.kind !== 'good') return { kind: 'fair', text: sentenceOf(last) };
   if (!summary.servedShare) {
     return { kind: 'fair', text: 'No operation was served under load, so nothing is shown.' };

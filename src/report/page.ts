@@ -6,6 +6,7 @@ import type { Contradiction } from '../verify/index.ts';
 import { dataOf, packed, type RunData } from './data.ts';
 import { drawContradiction } from './draw/contradiction.ts';
 import { drawCycle } from './draw/cycle.ts';
+import { lamportFigure } from './draw/lamport.ts';
 import { PICTURES } from './draw/pictures.ts';
 import { headlineOf, headlineOfAll, verdictMarkup } from './headline.ts';
 import type { RunSource } from './source.ts';
@@ -87,10 +88,14 @@ function article(run: ReportedRun, isOnly: boolean): string {
   const { source, data } = run;
   const headline = headlineOf(run);
   const heading = { ...headline, text: `Mode ${source.mode}: ${headline.text}` };
+  const messages = lamportFigure(source, data.faults);
+  const isWrong = source.judgement.valid === false;
   return `<article class="run">
 ${isOnly ? '' : verdictMarkup(heading, run, 2)}
 ${failuresOfNodes(source)}${isOnly || source.mode !== 'lww' ? contradictions(source) : ''}
+${isWrong ? messages : ''}
 ${overTime(run)}
+${isWrong ? '' : messages}
 ${faultTable(data)}
 ${dataElement('class="run-data"', packed(data))}
 </article>`;

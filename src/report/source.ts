@@ -1,4 +1,5 @@
 import type { FaultBand } from '../faults/fault.ts';
+import type { MessageLog } from '../kit/message-log.ts';
 import type { Tallied } from '../kit/tally.ts';
 import type { Circumstances, HistoryEvent } from '../verify/index.ts';
 import type { Judgement } from '../workloads/workload.ts';
@@ -24,10 +25,16 @@ export type RunSource = {
   /** Messages between nodes by type, lost ones included. */
   readonly messages: Tallied;
   readonly lostMessages: number;
+  /** The single messages, also those of clients; absent if they were not recorded. */
+  readonly messageLog?: MessageLog | undefined;
   /** Empty for workloads without a leader. */
   readonly leaderships: readonly Leadership[];
   /** The time from the end of the last fault until every node had answered; null when it is not known. */
   readonly recoveryMs: number | null;
+  /** How long the clients waited before the final reads; absent if they did not. */
+  readonly settleMs?: number;
+  /** The requested faults that did not begin and end under load, such as `no kill ended under load`. */
+  readonly notExercised?: readonly string[];
   readonly judgement: Judgement;
 };
 

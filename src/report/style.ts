@@ -20,6 +20,10 @@ const COLOURS = `
 .type-7, .max { --c: #8b95a1; }
 .served, .reign { --c: var(--good); }
 .vain, .culprit { --c: var(--bad); }
+.witness { --c: light-dark(#2b6cb8, #6aa5e8); }
+.call { --c: light-dark(#007a59, #35c79a); }
+.peer { --c: var(--soft); }
+.dropped { --c: light-dark(#a86400, #f0a63c); }
 .fault { --c: light-dark(var(--fault), color-mix(in srgb, var(--fault) 64%, white)); }
 `;
 
@@ -50,6 +54,16 @@ svg .start { stroke: var(--c); stroke-opacity: 0.45; }
 .cycle .precedes { fill: none; stroke: var(--bad); stroke-width: 2; stroke-linejoin: round; }
 .cycle { margin-inline: auto; } .cycle .step { font-family: ui-monospace, monospace; }
 .scroll:has(.cycle) { max-height: none; }
+.lamport { display: block; }
+.lamport .life { stroke: var(--line); stroke-width: 2; }
+.lamport path { fill: none; stroke: var(--c); stroke-width: 1.4; }
+.lamport .dropped .shaft, .lamport .cut { stroke: var(--c); stroke-dasharray: 4 3; }
+.lamport .said { font-family: ui-monospace, monospace; fill: var(--c); }
+.lamport .later { font-style: italic; }
+.lamport :is(.culprit, .witness, .message:hover) path { stroke-width: 2.4; }
+.lamport :is(.culprit, .witness, .message:hover) .said { font-weight: 700; }
+figure.messages { margin: 1rem 0; border-top-width: 1px; } figure.messages .note { margin: 0.5rem 0 0; font-size: 0.9rem; }
+.scroll:has(.lamport) { max-height: none; }
 .contradiction .saw { fill: none; stroke: var(--soft); stroke-width: 1.6; }
 `;
 

@@ -109,7 +109,7 @@ export function summaryOf(source: RunSource): Summary {
  * The figures of a run as texts, those of the workload first. A name that begins with spaces belongs to the row above.
  */
 export function rowsOf(
-  { judgement, faults, leaderships, recoveryMs }: RunSource,
+  { judgement, faults, leaderships, recoveryMs, settleMs }: RunSource,
   summary: Summary,
 ): Figure[] {
   const { longestGap, messages } = summary;
@@ -133,6 +133,7 @@ export function rowsOf(
     ['faults', formatNumber(faults.length)],
     faults.length === 0 ? null : ['  by kind', kinds.join(', ')],
     faults.length === 0 || recoveryMs === null ? null : ['  every node answered after', formatMs(recoveryMs)],
+    settleMs === undefined ? null : ['settle time before the final reads', formatMs(settleMs)],
   ];
   return rows.filter((row) => row !== null);
 }

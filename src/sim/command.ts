@@ -96,7 +96,11 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   checkNames(options);
   const observers = await watch(given, options);
   if (!given.json) print(describeOptions(options));
-  const run = runTask(taskOf(given, options), { observe: print, records: observers?.sink });
+  const run = runTask(taskOf(given, options), {
+    observe: print,
+    records: observers?.sink,
+    logsMessages: given.report !== null,
+  });
   for (const line of run.outcome.lines) print(line);
   await report(given, run);
   followUp(given, options, run.outcome);
@@ -241,7 +245,10 @@ async function watchAgain(
   outcome: Outcome,
 ): Promise<boolean> {
   const observers = await watch(given, options);
-  const run = runTask({ ...taskOf(given, options), wanted: NOTHING }, { records: observers?.sink });
+  const run = runTask(
+    { ...taskOf(given, options), wanted: NOTHING },
+    { records: observers?.sink, logsMessages: given.report !== null },
+  );
   await observers?.close();
   await report(given, run);
   const isSame = run.outcome.traceHash === outcome.traceHash && run.outcome.failure === outcome.failure;

@@ -187,7 +187,12 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     const trace = this.#trace;
     const { circumstances, bands } = this.cluster.faults;
     const messages = [...this.network.sent.totals.values()].reduce((sum, count) => sum + count, 0);
-    const judgement = this.workload.judge(history, { isCancelled: () => false, circumstances, messages });
+    const judgement = this.workload.judge(history, {
+      isCancelled: () => false,
+      circumstances,
+      messages,
+      isStrict: true,
+    });
     // A run without anything to check does not fail: the cluster may have been down all the time.
     const broken = judgement.headlines.find(({ kind }) => kind === 'bad');
     const failure = failed ?? (broken === undefined ? null : `${broken.mark}: ${broken.text}`);

@@ -1,5 +1,6 @@
 import { hasLog } from '../../machines/operations.ts';
 import { stepWithStockXState } from '../actors/step.ts';
+import { MessageLog } from '../kit/message-log.ts';
 import type { RunSource } from '../report/source.ts';
 import type { TraceSink } from '../trace/format.ts';
 import type { SurvivalResult } from '../verify/index.ts';
@@ -47,6 +48,8 @@ export type Watchers = {
   /** Called for each line of `--verbose` at once; if absent, the lines are in the outcome. */
   readonly observe?: ((line: string) => void) | undefined;
   readonly records?: TraceSink | undefined;
+  /** Whether `source` has the single messages, for a report. */
+  readonly logsMessages?: boolean;
 };
 
 /** A run that was performed in this process. */
@@ -70,12 +73,13 @@ export function createRun(
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */
 export function runTask(
   { options, isStock, wanted }: Task,
-  { observe, records }: Watchers = {},
+  { observe, records, logsMessages }: Watchers = {},
   lines: string[] = [],
 ): Run {
   stepWithStockXState(isStock);
   const listen = wanted.verbose ? (observe ?? ((line: string) => lines.push(line))) : undefined;
-  const result = createRun(options, listen, records).run();
+  const messageLog = logsMessages ? new MessageLog() : undefined;
+  const result = createRun(options, listen, messageLog ? logging(messageLog, records) : records).run();
   const { failure, judgement, reached, traceHash, stats } = result;
   const survival = judgement.details.survival as SurvivalResult | undefined;
   return {
@@ -88,7 +92,21 @@ export function runTask(
       virtualSeconds: stats.virtualSeconds,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },
     },
-    source: () => sourceOf(result),
+    source: () => ({ ...sourceOf(result), messageLog }),
+  };
+}
+
+/** A sink that puts the messages of a trace into a log, and passes all records on. */
+function logging(log: MessageLog, next: TraceSink | undefined): TraceSink {
+  return (record) => {
+    // A tracer numbers its messages from 1.
+    if (record.kind === 'receive') log.ended(record.id - 1, record.t);
+    if (record.kind === 'lost') log.ended(record.id - 1, record.t, record.why);
+    if (record.kind === 'send') {
+      const { from, to, body, t } = record;
+      log.sent(from, to, body.type, JSON.stringify({ body }), t);
+    }
+    return next?.(record) ?? true;
   };
 }
 

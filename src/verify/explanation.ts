@@ -139,6 +139,7 @@ function obstacle(step: Step, state: string | undefined): string {
     case NEED.absent:
       return `needs the key to be absent, but ${held}`;
     case NEED.presentButNot:
+    case NEED.not:
       return `needs a value other than ${step.needed}, but ${held}`;
     case NEED.absentOr:
       return `needs ${step.needed} or no key, but ${held}`;

@@ -15,6 +15,8 @@ export type LinearizabilityOptions = {
    * with the results so far. Use it for a time limit. Without it, the result depends only on the history.
    */
   readonly cancelled?: () => boolean;
+  /** Whether a refused cas may have either error, for a missing key as for another value; false by default. */
+  readonly ignoresCasCodes?: boolean;
 };
 
 export type KeyResult = {
@@ -69,7 +71,7 @@ export function checkLinearizability(
   events: readonly HistoryEvent[],
   options: LinearizabilityOptions = {},
 ): LinearizabilityResult {
-  const registers = byKey(operations(events));
+  const registers = byKey(operations(events), options.ignoresCasCodes);
   const checked = registers.filter(({ steps }) => steps.some((step) => Number.isFinite(step.returnedAt)));
   const perKey = options.maxStatesPerKey ?? MAX_STATES_PER_KEY;
   let left = options.maxStates ?? MAX_STATES;
@@ -101,13 +103,13 @@ export function linearizableEvents(events: readonly HistoryEvent[]): HistoryEven
   return events.filter(({ f, process }) => process === 'nemesis' || f !== 'ryw_read');
 }
 
-function byKey(all: readonly Operation[]): Register[] {
+function byKey(all: readonly Operation[], ignoresCasCodes = false): Register[] {
   const registers = new Map<string, Register>();
   for (const operation of all) {
     const name = spelling(operation.key);
     const register = registers.get(name) ?? { key: operation.key, steps: [], states: 0 };
     registers.set(name, register);
-    const step = stepOf(operation);
+    const step = stepOf(operation, ignoresCasCodes);
     if (step !== undefined) register.steps.push(step);
   }
   return [...registers.values()];

@@ -24,6 +24,8 @@ export const NEED = {
   absentOr: 5,
   /** An impossible reply: a cas that may create the key was refused because the key was absent. */
   impossible: 6,
+  /** A refused cas whose error code does not count: the key is absent, or has another value. */
+  not: 7,
 } as const;
 export type Need = (typeof NEED)[keyof typeof NEED];
 
@@ -65,6 +67,8 @@ export function isEnabled(
       return state !== undefined && state !== needed;
     case NEED.absentOr:
       return state === undefined || state === needed;
+    case NEED.not:
+      return state !== needed;
     case NEED.impossible:
       return false;
   }
@@ -79,6 +83,7 @@ export function observes(step: Step, value: string): boolean {
     case NEED.nullOrAbsent:
       return value === 'null';
     case NEED.presentButNot:
+    case NEED.not:
       return step.needed !== value;
     default:
       return false;
@@ -89,16 +94,17 @@ export function observes(step: Step, value: string): boolean {
  * Converts an operation into a step. Returns undefined if it tells nothing about the register: a read without a
  * result, or an operation that did not happen and observed nothing.
  *
+ * @param ignoresCasCodes whether a refused cas shows only that the value was not `from`
  * @throws HistoryError when it is not an operation of a register, or its value is missing
  */
-export function stepOf(operation: Operation): Step | undefined {
+export function stepOf(operation: Operation, ignoresCasCodes = false): Step | undefined {
   switch (operation.f) {
     case 'read':
       return readStep(operation);
     case 'write':
       return writeStep(operation);
     case 'cas':
-      return casStep(operation);
+      return casStep(operation, ignoresCasCodes);
     default: {
       const problem = `is ${show(operation.f)}; a register knows "read", "write" and "cas"`;
       throw new HistoryError(placeOf(operation.invocation), 'f', problem);
@@ -123,7 +129,7 @@ function writeStep(operation: Operation): Step | undefined {
   return step(operation, NEED.nothing, '', spelling(value));
 }
 
-function casStep(operation: Operation): Step | undefined {
+function casStep(operation: Operation, ignoresCodes: boolean): Step | undefined {
   const value = requiredValue(operation.invocation, 'the pair [from, to]');
   if (!Array.isArray(value) || value.length !== 2) {
     const problem = `is ${show(value)}; a cas carries the pair [from, to]`;
@@ -132,7 +138,7 @@ function casStep(operation: Operation): Step | undefined {
   checkEcho(operation, value);
   const [from, to] = value.map(spelling) as [string, string];
   const creates = operation.invocation.createIfNotExists === true;
-  if (operation.outcome === 'fail') return refusalStep(operation, from, creates);
+  if (operation.outcome === 'fail') return refusalStep(operation, from, creates, ignoresCodes);
   if (creates) return step(operation, NEED.absentOr, from, to);
   // A cas from a value to itself changes nothing, so it counts as a read. As an `info` it tells nothing.
   if (from !== to) return step(operation, NEED.value, from, to);
@@ -140,8 +146,15 @@ function casStep(operation: Operation): Step | undefined {
 }
 
 /** A cas that the register refused is an observation. */
-function refusalStep(operation: Operation, from: string, creates: boolean): Step | undefined {
+function refusalStep(
+  operation: Operation,
+  from: string,
+  creates: boolean,
+  ignoresCodes: boolean,
+): Step | undefined {
   const error = operation.completion?.error;
+  if (ignoresCodes && !creates && (error === PRECONDITION_FAILED || error === KEY_DOES_NOT_EXIST))
+    return step(operation, NEED.not, from, undefined);
   if (error === PRECONDITION_FAILED) return step(operation, NEED.presentButNot, from, undefined);
   if (error !== KEY_DOES_NOT_EXIST) return undefined;
   return step(operation, creates ? NEED.impossible : NEED.absent, '', undefined);

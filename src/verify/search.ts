@@ -161,7 +161,7 @@ class Search {
   #index(node: Node): void {
     const { need, needed, written, returnedAt } = node.step;
     if (written !== undefined) this.#writers.add(written, node);
-    if (need === NEED.presentButNot) this.#refusals.add(undefined, node);
+    if (need === NEED.presentButNot || need === NEED.not) this.#refusals.add(undefined, node);
     const value = need === NEED.nullOrAbsent ? 'null' : need === NEED.absent ? undefined : needed;
     if (need !== NEED.nothing) this.#naming.add(value, node);
     const mustFindIt = need === NEED.value || need === NEED.nullOrAbsent || need === NEED.absent;

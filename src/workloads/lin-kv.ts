@@ -1,4 +1,4 @@
-import { ERROR, isDefinite } from '../../machines/operations.ts';
+import { ERROR } from '../../machines/operations.ts';
 import type { Dice } from '../kit/dice.ts';
 import { formatNumber } from '../page/numbers.ts';
 import {
@@ -10,6 +10,7 @@ import {
   linearizableEvents,
   PRECONDITION_FAILED,
 } from '../verify/index.ts';
+import { errorOutcome } from './maelstrom.ts';
 import { anything, type ReplyShapes } from './replies.ts';
 import {
   type Call,
@@ -38,6 +39,7 @@ export const linKv: Workload = {
   help: 'registers with read, write and compare-and-set; must be linearizable',
   replies: REPLIES,
   needs: 'majority',
+  isMaelstroms: true,
   mix: { read: 50, write: 20, cas: 30 },
   clients: (options) => new RegisterClients(options, linKv.mix),
   judge: judgeRegisters,
@@ -175,13 +177,21 @@ export function outcomeOf({ f }: Operation, reply: Reply): Outcome {
   if ((f === 'cas' || isRead) && code === ERROR.keyDoesNotExist)
     return { type: 'fail', error: KEY_DOES_NOT_EXIST };
   if (f === 'cas' && code === ERROR.preconditionFailed) return { type: 'fail', error: PRECONDITION_FAILED };
-  const text = typeof reply.text === 'string' ? `: ${reply.text}` : '';
-  return { type: isDefinite(code) ? 'fail' : open, error: `code ${code}${text}` };
+  return errorOutcome(reply, open);
 }
 
+const WRONG_CAS_CODE =
+  'allowed, as in Maelstrom: a refused cas had the wrong error code; answer 20 if the key does not exist, and 22 if its value is not "from"';
+
 /** Checks whether the history of registers is linearizable. */
-export function judgeRegisters(history: readonly HistoryEvent[], { isCancelled }: JudgeContext): Judgement {
-  const result = checkLinearizability(linearizableEvents(history), { cancelled: isCancelled });
+export function judgeRegisters(
+  history: readonly HistoryEvent[],
+  { isCancelled, isStrict }: JudgeContext,
+): Judgement {
+  const check = (ignoresCasCodes: boolean) =>
+    checkLinearizability(linearizableEvents(history), { cancelled: isCancelled, ignoresCasCodes });
+  const exact = check(false);
+  const result = exact.verdict === 'illegal' && !isStrict ? check(true) : exact;
   const { verdict, reason, operations, keys } = result;
   const count = `${formatNumber(operations)} operations`;
   const headline: { readonly [verdict in typeof result.verdict]: Headline } = {
@@ -196,6 +206,7 @@ export function judgeRegisters(history: readonly HistoryEvent[], { isCancelled }
       violation === undefined ? [] : [{ type: 'not-linearizable', key, text: violation.text }],
     ),
     contradictions: contradictionsIn(result, null, null),
+    notes: verdict === exact.verdict ? [] : [WRONG_CAS_CODE],
     figures: [],
     details: { linearizability: { verdict, reason, operations, keys: keys.length } },
   };

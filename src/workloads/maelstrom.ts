@@ -15,7 +15,7 @@ import type {
 import { draw, type Mix } from './workload.ts';
 
 /** What Maelstrom's workloads have in common, apart from the key-value stores. */
-export const MAELSTROM_RULES = { timeoutMs: 5000, eachKindMustSucceed: true } as const;
+export const MAELSTROM_RULES = { timeoutMs: 5000, eachKindMustSucceed: true, isMaelstroms: true } as const;
 
 /** As in Maelstrom, a client always uses the same node, unless the members change. */
 export function nodeOf(client: number, { nodes }: ClientsOptions): string {
@@ -31,12 +31,21 @@ export function nodeOf(client: number, { nodes }: ClientsOptions): string {
 export function outcomeBy(reply: Reply, isRead: boolean, resultOf: (reply: ReplyBody) => unknown): Outcome {
   const open = isRead ? 'fail' : 'info';
   if (typeof reply === 'string') return { type: open, error: reply };
-  if (reply.type === 'error') {
-    const text = typeof reply.text === 'string' ? `: ${reply.text}` : '';
-    return { type: isDefinite(reply.code as number) ? 'fail' : open, error: `code ${reply.code}${text}` };
-  }
+  if (reply.type === 'error') return errorOutcome(reply, open);
   const value = resultOf(reply) as Json | undefined;
   return value === undefined ? { type: 'ok' } : { type: 'ok', value };
+}
+
+/**
+ * The outcome of an error reply. An unknown or missing code is indefinite: Maelstrom's Go library leaves out code 0.
+ * @param open the type of the outcome for an indefinite error
+ */
+export function errorOutcome({ code, text }: ReplyBody, open: 'fail' | 'info'): Outcome {
+  const name = code === undefined ? 'no code' : `code ${JSON.stringify(code)}`;
+  return {
+    type: isDefinite(code as number) ? 'fail' : open,
+    error: typeof text === 'string' ? `${name}: ${text}` : name,
+  };
 }
 
 /**

@@ -47,8 +47,8 @@ const COMMON: ReplyShapes = {
 };
 
 /**
- * Checks a reply as strictly as Maelstrom: it must have all fields of its type, and no others. An error may have more
- * fields than `code` and `text`.
+ * Checks a reply as strictly as Maelstrom: it must have all fields of its type, and no others. An error and `init_ok`
+ * may have any fields.
  *
  * @param request the type of the request that it answers
  * @param node the node that sent the reply
@@ -60,17 +60,14 @@ export function replyProblem(
   reply: ReplyBody,
   node: string,
 ): string | undefined {
-  if (reply.type === 'error') {
-    return Number.isInteger(reply.code)
-      ? undefined
-      : `answered ${request} with an error without a code${show(reply)}`;
-  }
+  if (reply.type === 'error') return undefined;
   const allowed = Object.hasOwn(shapes, request) ? shapes[request] : COMMON[request];
   const [first] = allowed ?? [];
   if (allowed === undefined || first === undefined) throw new Error(`no reply is known for ${request}`);
   if (reply.type !== first.type) {
     return `answered ${request} with type "${excerpt(reply.type)}" instead of "${first.type}" or "error"`;
   }
+  if (request === 'init') return undefined;
   const problems = allowed.map((shape) => problemsOf(reply, shape, node));
   // If several forms are allowed, the reply was most likely meant to have the closest one.
   const [closest = []] = problems.sort((a, b) => a.length - b.length);
@@ -87,6 +84,8 @@ function problemsOf(reply: ReplyBody, { type, fields, rule }: Shape, node: strin
       if (allowed !== undefined) problems.push(`with a field "${field}" that is not ${allowed}`);
     }
   }
+  if (Object.hasOwn(reply, 'msg_id') && !Number.isInteger(reply.msg_id))
+    problems.push('with a field "msg_id" that is not an integer');
   for (const field in reply) {
     if (field === 'type' || field === 'in_reply_to' || field === 'msg_id') continue;
     if (!Object.hasOwn(fields, field))

@@ -25,11 +25,10 @@ export type Workload = {
   readonly leastSettleMs?: number;
   /** How long a client of real processes waits for a reply (default: 1 s, or ten times the latency). */
   readonly timeoutMs?: number;
-  /**
-   * Maelstrom's rule for real processes: a run is invalid if no operation of some kind succeeds. A malformed reply is
-   * then no failure by itself; its operation just does not succeed.
-   */
+  /** Maelstrom's rule for real processes: a run is invalid if no operation of some kind succeeds. */
   readonly eachKindMustSucceed?: boolean;
+  /** Maelstrom has this workload. A malformed reply is then no failure by itself; its operation just does not succeed. */
+  readonly isMaelstroms?: boolean;
   /** The settings that have an effect on this workload. */
   readonly settings?: readonly (keyof Settings)[];
   /** A request that a node gets after each `init`, before those of clients. */
@@ -120,6 +119,8 @@ export type JudgeContext = {
   readonly settings?: Settings | undefined;
   /** The number of messages between nodes, and between nodes and services, in the whole run. */
   readonly messages?: number;
+  /** The nodes are Actorum's own, so mistakes that Maelstrom accepts are anomalies, too. */
+  readonly isStrict?: boolean;
 };
 
 export type Validity = true | false | 'unknown';

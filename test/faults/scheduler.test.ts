@@ -1,7 +1,9 @@
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { FaultyCluster } from '../../src/faults/fault.ts';
 import { readNemesis } from '../../src/faults/grammar.ts';
 import { FaultScheduler } from '../../src/faults/scheduler.ts';
+import { turnsOf } from '../../src/faults/turns.ts';
 import { Dice } from '../../src/kit/dice.ts';
 import { CALM, drawOptions } from '../../src/sim/options.ts';
 import { simulate } from '../../src/sim/simulation.ts';
@@ -56,7 +58,7 @@ it('the first partition of real processes always splits the cluster; later ones 
         clock: { nowMs: 0, after: (_ms, run) => timers.push(run) },
         dice: new Dice(seed),
         cluster: { nodes, cut: () => () => {} } as unknown as FaultyCluster,
-        intervalMs: 10_000,
+        load: { loadMs: 60_000, intervalMs: 10_000 },
         record: () => {},
         tracer: null,
       });
@@ -66,4 +68,74 @@ it('the first partition of real processes always splits the cluster; later ones 
     });
   expect(new Set(namedNodes(0))).toEqual(new Set([3]));
   expect(namedNodes(1)).toContain(2);
+});
+
+describe('the turns of a fault of real processes', () => {
+  it('follow each other, and one of them ends well before the load does', () => {
+    const ms = fc.integer({ min: 100, max: 200_000 });
+    fc.assert(
+      fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, place, seed) => {
+        const turns = turnsOf({ loadMs, intervalMs }, place, new Dice(seed));
+        const edges = [0, ...turns.flatMap(({ fromMs, toMs }) => [fromMs, toMs ?? loadMs])];
+        expect(edges.every((edge, i) => i === 0 || edge > (edges[i - 1] as number))).toBe(true);
+        expect(turns[0]?.toMs).toBeLessThanOrEqual(0.9 * loadMs);
+        expect(turns.map(({ toMs }) => toMs === null)).toEqual(
+          turns.map((_, i) => i > 0 && i === turns.length - 1),
+        );
+      }),
+    );
+  });
+
+  it('are a long one, a second one that ends, and one to the end, with --time-limit 20', () => {
+    const turns = turnsOf({ loadMs: 20_000, intervalMs: 10_000 }, 0, new Dice(1));
+    expect(turns.map(({ fromMs, toMs }) => toMs && Math.round(toMs - fromMs))).toEqual([
+      9000,
+      expect.any(Number),
+      null,
+    ]);
+  });
+
+  /** The bands of a nemesis in a load of 10 s. The cluster has only one node until `growsAtMs`. */
+  function bandsOf(nemesis: string, growsAtMs = 0) {
+    const timers: [dueMs: number, run: () => void][] = [];
+    const clock = { nowMs: 0, after: (ms: number, run: () => void) => timers.push([clock.nowMs + ms, run]) };
+    const cluster = {
+      get nodes() {
+        return ['n1', 'n2']
+          .slice(0, clock.nowMs < growsAtMs ? 1 : 2)
+          .map((name) => ({ name, clockOffsetMs: 0 }));
+      },
+      cut: () => () => {},
+      disturb: () => () => {},
+    } as unknown as FaultyCluster;
+    const load = { loadMs: 10_000, intervalMs: 10_000 };
+    const scheduler = new FaultScheduler({
+      clock,
+      dice: new Dice(1),
+      cluster,
+      load,
+      record: () => {},
+      tracer: null,
+    });
+    scheduler.begin(readNemesis(nemesis));
+    while (timers.length > 0) {
+      const [dueMs, run] = timers.sort(([a], [b]) => a - b).shift() as (typeof timers)[number];
+      clock.nowMs = dueMs;
+      run();
+    }
+    return scheduler.bands.map(({ fromMs, toMs }) => [fromMs, toMs]);
+  }
+
+  it('have one break if the fault is always on', () => {
+    expect(bandsOf('loss')).toEqual([
+      [0, 6000],
+      [7500, null],
+    ]);
+  });
+
+  it('begin later if the fault cannot strike yet, and end as planned', () => {
+    const [[fromMs, toMs] = []] = bandsOf('partition', 4000);
+    expect(fromMs).toBeCloseTo(4050, -2);
+    expect(toMs).toBeCloseTo(bandsOf('partition')[0]?.[1] ?? 0);
+  });
 });

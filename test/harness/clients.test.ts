@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Client } from '../../src/harness/clients.ts';
+import type { Message } from '../../src/harness/envelope.ts';
 import type { ClientInbox } from '../../src/harness/network.ts';
 import { linKv } from '../../src/workloads/lin-kv.ts';
 
-let sent: { dest: string; line: string }[] = [];
+let sent: Message[] = [];
 let violations: string[] = [];
 let notes: string[] = [];
 let client: Client;
@@ -14,8 +15,8 @@ beforeEach(() => {
   violations = [];
   const network = {
     attachClient: (_id: string, _inbox: ClientInbox) => {},
-    request: (dest: string, line: string) => {
-      sent.push({ dest, line });
+    request: (message: Message) => {
+      sent.push(message);
     },
     onViolation: (node: string, problem: string) => violations.push(`${node} ${problem}`),
     onNote: (node: string, text: string) => notes.push(`${node} ${text}`),
@@ -29,8 +30,7 @@ afterEach(() => {
 
 test('a request is a message with a number of its own, and its reply settles it', async () => {
   const reply = client.call('n2', { type: 'read', key: 'a' });
-  expect(sent).toEqual([{ dest: 'n2', line: expect.any(String) }]);
-  expect(JSON.parse(sent[0]?.line ?? '')).toEqual({
+  expect(sent[0]).toEqual({
     src: 'c7',
     dest: 'n2',
     body: { type: 'read', key: 'a', msg_id: 1 },
@@ -39,7 +39,7 @@ test('a request is a message with a number of its own, and its reply settles it'
   client.receive('n2', body);
   expect(await reply).toEqual(body);
   void client.call('n2', { type: 'read', key: 'a' });
-  expect(JSON.parse(sent[1]?.line ?? '').body.msg_id).toBe(2);
+  expect(sent[1]?.body.msg_id).toBe(2);
   expect(violations).toEqual([]);
 });
 

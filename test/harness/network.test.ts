@@ -60,7 +60,7 @@ test('a request to a service is answered despite faults, with all digits of its 
     '{"src":"n1","dest":"lin-kv","body":{"type":"read","key":1,"msg_id":2,"in_reply_to":null}}',
   );
   expect(lines[1]).toBe(
-    `{"src":"lin-kv","dest":"n1","body":{"type":"read_ok","value":${value},"in_reply_to":2}}`,
+    `{"id":3,"src":"lin-kv","dest":"n1","body":{"type":"read_ok","value":${value},"in_reply_to":2}}`,
   );
   expect([...net.sent.totals.keys()]).toEqual(['write', 'write_ok', 'read', 'read_ok']);
 });
@@ -79,7 +79,7 @@ describe('messages between nodes', () => {
     const { net, heard, send } = network();
     net.reserve('n2', 'c9');
     send('n1', 'n2');
-    for (const number of [8, 9]) net.request('n2', JSON.stringify({ src: `c${number}`, body: { number } }));
+    for (const number of [8, 9]) net.request({ src: `c${number}`, dest: 'n2', body: { type: 'x', number } });
     net.reserve('n2', null);
     send('n1', 'n2');
     expect(heard('n2')).toEqual([9, 2]);
@@ -150,7 +150,7 @@ describe('messages between nodes', () => {
     if (down !== undefined) down.running = false;
     const replies: unknown[] = [];
     net.attachClient('c1', { receive: (_, body) => replies.push(body) });
-    net.request('n2', JSON.stringify({ src: 'c1', dest: 'n2', body: { type: 'read', key: 1, msg_id: 1 } }));
+    net.request({ src: 'c1', dest: 'n2', body: { type: 'read', key: 1, msg_id: 1 } });
     send('n1', 'n2');
     expect(heard('n2')).toEqual([]);
     expect(net.lost.down).toBe(2);

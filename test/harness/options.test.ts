@@ -23,17 +23,33 @@ describe('options of Maelstrom', () => {
     });
   });
 
+  // Together these lines have every option and every word in the tutorial of Maelstrom (doc/, commit cb7f072).
+  test.each([
+    '-w echo --nodes n1 --time-limit 10 --log-stderr',
+    '-w broadcast --rate 100 --node-count 25 --topology grid --latency 100 --latency-dist exponential',
+    ...['line', 'total', 'tree4'].map((name) => `-w broadcast --topology ${name} --nemesis partition`),
+    ...['g-set', 'g-counter', 'pn-counter'].map((name) => `-w ${name} --rate 10`),
+    '-w txn-list-append --node-count 2 --consistency-models serializable',
+    '-w lin-kv --concurrency 2n --rate 0 --log-stderr',
+    '-w lin-kv --concurrency 10n --nemesis partition --nemesis-interval 3 --test-count 5',
+  ])('all have an effect in %s', (line) => {
+    expect(read(...line.split(' '), '--bin', process.execPath).ignored).toEqual([]);
+  });
+
   test('have its meaning', () => {
     expect(runOf('--node-count', '3')?.nodes).toEqual(['n0', 'n1', 'n2']);
     expect(runOf('--nodes', 'a,b')?.nodes).toEqual(['a', 'b']);
     expect(runOf('--node-count', '3', '--concurrency', '4n')?.concurrency).toBe(12);
+    expect(runOf('--nodes', 'a,b', '--node-count', '1')?.nodes).toEqual(['n0']);
+    expect(runOf('-n', 'c', '--nodes', 'a, b', '--node', 'd')?.nodes).toEqual(['a', 'b', 'c', 'd']);
+    expect(runOf('--bin', process.execPath, 'x', '--rate', '1', '--', '-y')?.program.args).toEqual([
+      'x',
+      '-y',
+    ]);
     expect(runOf('--concurrency', '7')?.concurrency).toBe(7);
     expect(runOf('-w', 'ryw-kv')?.workload.name).toBe('ryw-kv');
     expect(read('--availability', 'total').availability).toBe(1);
-    expect(read('--max-txn-length', '4', '--log-net-send').ignored).toEqual([
-      'max-txn-length',
-      'log-net-send',
-    ]);
+    expect(read('--max-txn-length', '4', '--no-ssh').ignored).toEqual(['max-txn-length', 'no-ssh']);
   });
 });
 
@@ -42,7 +58,15 @@ test.each([
   [['--nodes', 'n1,n1'], '--nodes is "n1,n1"'],
   [['--nodes', 'c1,n1'], '--nodes is "c1,n1"'],
   [['--node-count', '0'], '--node-count is "0"'],
-  [['--node-count', '3', '--nodes', 'a,b'], '--nodes and --node-count are both given'],
+  [['--nodes', 'a,b', '-n', 'a'], 'the nodes are "a,b,a"'],
+  [['--nodes-file', '/does/not/exist'], '--nodes-file is'],
+  [['--test-count', '0'], '--test-count is "0"'],
+  [['--test-count', '2', '--inspect'], '--test-count is 2'],
+  [['stray'], 'unexpected argument "stray"'],
+  [['--bin', process.execPath, '\u2013-nemesis', 'partition'], 'has an en dash (U+2013)'],
+  [['-\u2013nemesis', 'partition'], 'has an en dash'],
+  [['\u2014rate', '5'], 'has an em dash'],
+  [['--time\u2011limit', '5'], 'has a non-breaking hyphen'],
   [['--nemesis', 'kill,none'], '--nemesis has "none" beside other faults'],
   [['--concurrency', 'n'], '--concurrency is "n"'],
   [['--mix', '1:2'], '--mix is "1:2"'],

@@ -48,8 +48,8 @@ test('after the end nothing begins, and whoever waits is sent home', async () =>
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test('without a rate every operation may begin at once', async () => {
-  const pace = new Pace(0, new Dice(1), () => performance.now());
+test('with an infinite rate every operation may begin at once', async () => {
+  const pace = new Pace(Number.POSITIVE_INFINITY, new Dice(1), () => performance.now());
   expect(pace.turn()).toBe(true);
   pace.end();
   expect(pace.turn()).toBe(false);

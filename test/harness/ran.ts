@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestEnvironment, testCommand } from '../../src/harness/command.ts';
@@ -15,6 +15,8 @@ export type Ran = {
   readonly history: HistoryEvent[];
   /** The text of each file with results. */
   readonly files: ReadonlyMap<string, string>;
+  /** The index page of the store. */
+  readonly index: string;
   /** Where they were; gone by now. */
   readonly directory: string;
 };
@@ -42,8 +44,7 @@ export async function ran(args: readonly string[], interruptAfterMs?: number): P
   const usual = ['--store', store, '--seed', '7', '--nodes', 'n1,n2,n3', '--concurrency', '2n'];
   try {
     const code = await testCommand([...usual, ...args], environment);
-    const [name = ''] = readdirSync(store).filter((entry) => entry !== 'latest');
-    const directory = join(store, name);
+    const directory = join(store, readlinkSync(join(store, 'latest')));
     const written = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile());
     const files = new Map(
       written.map((file) => [file.name, readFileSync(join(directory, file.name), 'utf8')]),
@@ -51,7 +52,16 @@ export async function ran(args: readonly string[], interruptAfterMs?: number): P
     const all = JSON.parse(files.get('results.json') ?? '') as Results | CombinedResults;
     const runs = 'runs' in all ? (all.runs as readonly Results[]) : [all as Results];
     const history = parseHistory(files.get('history.jsonl') ?? '');
-    return { code, text, results: runs[0] as Results, runs, history, files, directory };
+    return {
+      index: readFileSync(join(store, 'index.html'), 'utf8'),
+      code,
+      text,
+      results: runs[0] as Results,
+      runs,
+      history,
+      files,
+      directory,
+    };
   } finally {
     rmSync(store, { recursive: true, force: true });
   }

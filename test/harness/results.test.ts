@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { readNemesis } from '../../src/faults/grammar.ts';
 import { reportLines } from '../../src/harness/report.ts';
-import { recoveryMsOf } from '../../src/harness/results.ts';
+import { notExercised, recoveryMsOf } from '../../src/harness/results.ts';
 import { plain } from '../../src/harness/text.ts';
 import { summaryOf } from '../../src/report/summary.ts';
 import { band, Script, sourceWith } from '../report/history.ts';
@@ -26,4 +27,18 @@ test('errors that are not listed are counted one by one, not by their kinds', ()
   const source = sourceWith(script.history());
   const lines = reportLines([{ source, summary: summaryOf(source) }], [], plain);
   expect(lines).toContain('  4 × other errors');
+});
+
+test.each([
+  ['around an operation', [band('kill', 50, 150)], []],
+  ['without duration', [band('kill', 150, 150)], []],
+  ['to the end', [band('kill', 50, 1000)], ['no kill ended under load']],
+  ['beyond the last operation', [band('kill', 50, 600)], ['no kill ended under load']],
+  ['between two operations', [band('kill', 200, 300)], ['no kill began under load']],
+  ['of another kind', [band('loss', 50, 150)], ['no kill began under load']],
+])('a fault is exercised by operations during and after it: one %s', (_, faults, missed) => {
+  const script = new Script();
+  for (const timeMs of [100, 500, 2000]) script.op(1, { f: 'read' }, [timeMs, timeMs + 1]);
+  const run = { load: { fromMs: 0, toMs: 1000 }, recorder: { events: script.history() } };
+  expect(notExercised({ ...run, faults, options: { nemesis: readNemesis('kill') } })).toEqual(missed);
 });

@@ -22,7 +22,7 @@ function optionsFor(fault: string, more: Partial<RunOptions> = {}): RunOptions {
     nodes: ['n1', 'n2', 'n3'],
     spares: [],
     concurrency: 3,
-    rate: 0,
+    rate: Number.POSITIVE_INFINITY,
     timeMs: 300,
     latency: { kind: 'constant', meanMs: 0 },
     nemesis: [],

@@ -1,3 +1,4 @@
+import { MessageLog } from '../../src/kit/message-log.ts';
 import { Tally } from '../../src/kit/tally.ts';
 import type { RunSource } from '../../src/report/source.ts';
 import { checkLinearizability, contradictionsIn } from '../../src/verify/index.ts';
@@ -16,7 +17,12 @@ export function violatedRun(): RunSource {
   const checked = checkLinearizability(history.filter(({ f }) => f !== HOSTILE));
   const messages = new Tally();
   messages.count(HOSTILE, 3);
+  const messageLog = new MessageLog();
+  messageLog.ended(messageLog.sent('c1', 'n1', 'write', HOSTILE, 2), 2);
+  messageLog.ended(messageLog.sent('n1', HOSTILE, HOSTILE, HOSTILE.repeat(9), 3), 3, 'partition');
+  messageLog.ended(messageLog.sent('c2', 'n2', 'read', '', 5), 5);
   return sourceWith(history, {
+    messageLog,
     command: `actorum test -- ${HOSTILE}`,
     facts: [['', HOSTILE]],
     messages,

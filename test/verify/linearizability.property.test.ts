@@ -71,6 +71,29 @@ test('the verdict for a small history is the same as that of trying every order'
   expect(seen.illegal).toBeGreaterThan(1500);
 });
 
+test('with ignoresCasCodes, a history is legal if it is so with some choice of the errors of refused cas', () => {
+  let excused = 0;
+  const isRefused = ({ f, error }: HistoryEvent) =>
+    f === 'cas' && (error === KEY_DOES_NOT_EXIST || error === PRECONDITION_FAILED);
+  const property = fc.property(small, fc.integer(), (options, mutation) => {
+    const events = withOwnProcesses(mutate(simulateRegisters({ ...options, keys: ['x'] }), mutation));
+    if (events.some(({ createIfNotExists }) => createIfNotExists)) return;
+    let choices = [events];
+    for (const refused of events.filter(isRefused)) {
+      choices = choices.flatMap((choice) =>
+        [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED].map((error) =>
+          choice.map((event) => (event === refused ? { ...event, error } : event)),
+        ),
+      );
+    }
+    const isLegal = choices.some(isLinearizableByTrial);
+    expect(checkLinearizability(events, { ignoresCasCodes: true }).verdict !== 'illegal').toBe(isLegal);
+    if (isLegal && !isLinearizableByTrial(events)) excused += 1;
+  });
+  fc.assert(property, { seed: SEED, numRuns: 4000 });
+  expect(excused).toBeGreaterThan(50);
+});
+
 test('the smallest contradiction is still a contradiction without the other operations', () => {
   let illegal = 0;
   const property = fc.property(small, fc.integer(), (options, mutation) => {

@@ -5,6 +5,7 @@ import { linKv, outcomeOf } from '../../src/workloads/lin-kv.ts';
 import { replyProblem } from '../../src/workloads/replies.ts';
 import { rywKv } from '../../src/workloads/ryw-kv.ts';
 import type { Clients, Reply, Workload } from '../../src/workloads/workload.ts';
+import { Script } from '../report/history.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 
@@ -87,7 +88,7 @@ describe('what a reply may look like', () => {
     ['read', { type: 'read_ok', in_reply_to: 1 }, 'without the field "value"'],
     ['read', { type: 'read_ok', value: 1, ts: 1, in_reply_to: 1 }, 'with the field "ts"'],
     ['read', { type: 'write_ok', in_reply_to: 1 }, 'with type "write_ok" instead of "read_ok"'],
-    ['write', { type: 'error', text: 'no', in_reply_to: 1 }, 'an error without a code'],
+    ['write', { type: 'write_ok', msg_id: null, in_reply_to: 1 }, '"msg_id" that is not an integer'],
   ])('%s may not be answered so', (request, reply, text) => {
     expect(problem(request, reply)).toContain(text);
   });
@@ -210,4 +211,15 @@ test('a session is not sent without its token to a node that has not shown it ev
   }
   expect(withoutToken).toBeGreaterThan(10);
   expect(seen.size).toBeGreaterThan(10);
+});
+
+test('error 22 for a missing key is a note, but an anomaly of our own nodes', () => {
+  const refused = { type: 'fail', error: 'precondition-failed' } as const;
+  const history = new Script().op(0, { f: 'cas', key: 1, value: [0, 1] }, [1, 2], refused).history();
+  const context = { isCancelled: () => false, circumstances: {} };
+  expect(linKv.judge(history, context)).toMatchObject({
+    valid: true,
+    notes: [expect.stringContaining('answer 20')],
+  });
+  expect(linKv.judge(history, { ...context, isStrict: true })).toMatchObject({ valid: false, notes: [] });
 });

@@ -12,7 +12,7 @@ type Case = readonly [program: string, expected: string, options?: string];
 const PARTITION = '--nemesis partition --nemesis-interval 0.15';
 const KILL = '--nemesis kill --nemesis-interval 0.15 --durable-args=';
 const RACES = '--latency 3';
-const CROWDED = '--rate 0 --concurrency 4n --max-writes-per-key 3';
+const CROWDED = '--rate max --concurrency 4n --max-writes-per-key 3';
 
 const sets = (lost: string): Case[] => [
   ['set.mjs gossip', 'valid', `${PARTITION} --settle-time 2`],
@@ -79,7 +79,7 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
     ...TRANSACTIONS,
     ['txn.py seq-kv', 'valid', '--consistency-models strong-session-serializable'],
     ['txn.py seq-kv', 'G-single-realtime'],
-    ['txn.mjs interleaved', 'G0', '--rate 0 --consistency-models read-uncommitted'],
+    ['txn.mjs interleaved', 'G0', '--rate max --consistency-models read-uncommitted'],
   ],
   'txn-rw-register': [...TRANSACTIONS, ['txn.py no-cas', 'lost-update', RACES]],
 };
