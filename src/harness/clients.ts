@@ -51,7 +51,9 @@ export class Client {
       this.#waiting = { msgId, type: request.type, resolve };
       if (this.#timer === undefined) this.#timer = setTimeout(() => this.giveUp(), this.#options.timeoutMs);
       else this.#timer.refresh();
-      this.#network.request({ src: this.id, dest: node, body: { ...request, msg_id: msgId } });
+      // In V8 this is several times faster than a spread that is followed by another field.
+      const body = Object.assign({}, request, { msg_id: msgId });
+      this.#network.request({ src: this.id, dest: node, body });
     });
   }
 

@@ -17,14 +17,14 @@ const MOST_LEVELS = 1000;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/gs;
 
 /** A message with its text as JSON. `oddity` says how the line differed from that text. */
-export type Read = { readonly message: Message; readonly text: string; readonly oddity?: string };
+export type Read = { readonly message: Message; readonly text: string; readonly oddity?: string | undefined };
 
 /**
  * Reads a line that a node wrote, as strictly as Maelstrom. It checks the envelope; only clients check bodies.
  * @returns the message, or a sentence that says what is wrong with it
  */
 export function readMessage(line: string): Read | { readonly problem: string } {
-  const { value, ...read } = parsed(line);
+  const { value, text, oddity } = parsed(line);
   if (value === undefined)
     return { problem: `wrote a line that is not JSON: ${excerpt(line)} (write logs to stderr)` };
   const problem =
@@ -33,9 +33,9 @@ export function readMessage(line: string): Read | { readonly problem: string } {
       : problemOf(value);
   if (problem !== undefined) return { problem: `${problem}: ${excerpt(line)}` };
   const message = value as Message;
-  if (typeof message.body.type === 'string') return { message, ...read };
+  if (typeof message.body.type === 'string') return { message, text, oddity };
   // Counts and traces need a type. The receiver gets the text as it was written.
-  return { message: { ...message, body: { ...message.body, type: 'untyped' } }, ...read };
+  return { message: { ...message, body: { ...message.body, type: 'untyped' } }, text, oddity };
 }
 
 /** Maelstrom's parser, Cheshire, takes raw control characters in strings, and stops after the first value. */

@@ -138,13 +138,13 @@ export class Network {
     }
     if (this.#nodes.has(dest)) return this.#carry(sender, message, text);
     const service = this.#services.get(dest);
-    const exact = { ...message, body: exactBody(message, text) };
-    if (service !== undefined) return this.#consult(sender, service, exact, text);
+    const body = exactBody(message, text);
+    if (service !== undefined) return this.#consult(sender, service, { ...message, body }, text);
     const client = this.#clients.get(dest);
     if (client === undefined && this.#operators?.reply(sender, dest, message.body) !== true)
       return this.onViolation(sender, `wrote to ${JSON.stringify(dest)}, which does not exist: ${line}`);
-    this.#receive(this.#send({ ...message, src: sender }, text));
-    client?.receive(sender, exact.body);
+    this.#receive(this.#send(src === sender ? message : { ...message, src: sender }, text));
+    client?.receive(sender, body);
   }
 
   /** Carries a request to a service, and its reply back. */

@@ -50,7 +50,12 @@ export class MessageLog {
       larger.set(this.#rows);
       this.#rows = larger;
     }
-    this.#rows.set([this.#place(src), this.#place(dest), this.#place(type), timeMs, Number.NaN, 0], id * ROW);
+    const rows = this.#rows;
+    rows[id * ROW + SRC] = this.#place(src);
+    rows[id * ROW + DEST] = this.#place(dest);
+    rows[id * ROW + TYPE] = this.#place(type);
+    rows[id * ROW + SENT] = timeMs;
+    rows[id * ROW + ENDED] = Number.NaN;
     // In V8 a slice keeps its whole string alive. The slice of a concatenation is a copy.
     if (id < this.#mostTexts)
       this.#texts.push(text.length > MOST_LETTERS ? ` ${text.slice(0, MOST_LETTERS)}`.slice(1) : text);
@@ -93,7 +98,9 @@ export class MessageLog {
   }
 
   #place(word: string): number {
-    if (!this.#places.has(word)) this.#places.set(word, this.#words.push(word) - 1);
-    return this.#places.get(word) as number;
+    const known = this.#places.get(word);
+    if (known !== undefined) return known;
+    this.#places.set(word, this.#words.length);
+    return this.#words.push(word) - 1;
   }
 }
