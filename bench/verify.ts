@@ -10,7 +10,7 @@ import {
   type Json,
 } from '../src/verify/index.ts';
 import { type SimulationOptions, simulateRegisters } from '../test/verify/simulated-registers.ts';
-import { simulateTransactions } from '../test/verify/transactions/database.ts';
+import { streamTransactions } from '../test/verify/transactions/database.ts';
 
 const seed = Number(process.argv[2] ?? 1);
 const names = (count: number): Json[] => Array.from({ length: count }, (_, i) => `key ${i}`);
@@ -70,7 +70,7 @@ for (const [name, options] of SHAPES) {
   measure('  the same, one late read of an older value', withStaleRead(events), options.operations);
 }
 
-// The peak of memory is that of this process so far, with the history. So the sizes ascend.
+// The peak of memory is that of this process so far, with the simulated database. So the sizes ascend.
 for (const count of [10_000, 100_000, 1_000_000]) {
   for (const write of ['w', 'append'] as const) {
     for (const isolation of ['serial', 'snapshot'] as const) measureTransactions(count, write, isolation);
@@ -78,17 +78,41 @@ for (const count of [10_000, 100_000, 1_000_000]) {
 }
 
 function measureTransactions(count: number, write: 'w' | 'append', isolation: 'serial' | 'snapshot'): void {
-  const events = simulateTransactions({ seed, count, write, isolation });
-  const [start, cpu] = [performance.now(), process.cpuUsage()];
-  const { verdict, counts } = checkTransactions(events);
-  const { user, system } = process.cpuUsage(cpu);
+  // The checker reads a stream, as in `actorum verify`. The time that the database needs for it does not count.
+  const stream = streamTransactions({ seed, count, write, isolation });
+  const database = { ms: 0, cpuMs: 0 };
+  function* events(): Iterable<HistoryEvent> {
+    for (let isDone = false; !isDone; ) {
+      const batch: HistoryEvent[] = [];
+      timed(database, () => {
+        while (batch.length < 1000 && !isDone) {
+          const next = stream.next();
+          if (next.done) isDone = true;
+          else batch.push(next.value);
+        }
+      });
+      yield* batch;
+    }
+  }
+  const all = { ms: 0, cpuMs: 0 };
+  const { verdict, counts } = timed(all, () => checkTransactions(events()));
   const [ms, cpuMs, peak] = [
-    performance.now() - start,
-    (user + system) / 1000,
+    all.ms - database.ms,
+    all.cpuMs - database.cpuMs,
     process.resourceUsage().maxRSS / 1024,
   ].map((number) => number.toFixed(0).padStart(6));
   const name = `${count} transactions, ${write === 'w' ? 'registers' : 'lists'}, ${isolation}`;
   process.stdout.write(
     `${name.padEnd(48)} ${verdict.padEnd(8)} ${ms} ms ${cpuMs} ms of CPU ${peak} MiB at most  ${Object.keys(counts).join(' ')}\n`,
   );
+}
+
+/** Adds the duration of some work to `spent`. */
+function timed<T>(spent: { ms: number; cpuMs: number }, work: () => T): T {
+  const [start, cpu] = [performance.now(), process.cpuUsage()];
+  const result = work();
+  const { user, system } = process.cpuUsage(cpu);
+  spent.ms += performance.now() - start;
+  spent.cpuMs += (user + system) / 1000;
+  return result;
 }

@@ -12,7 +12,12 @@ export type Operation = {
   readonly completion?: HistoryEvent;
 };
 
-type Pair = { readonly invocation: HistoryEvent; completion?: HistoryEvent };
+/** An invocation, its place among all invocations, and its completion as soon as that is known. */
+type Pair = {
+  readonly place: number;
+  readonly invocation: HistoryEvent;
+  completion: HistoryEvent | undefined;
+};
 
 /**
  * Pairs every invocation of a client with its completion, in the order of the invocations. Leaves out the events of
@@ -25,7 +30,14 @@ type Pair = { readonly invocation: HistoryEvent; completion?: HistoryEvent };
  */
 export function operations(events: readonly HistoryEvent[], haveKeys = true): readonly Operation[] {
   const found: Pair[] = [];
+  for (const pair of pairings(events, haveKeys)) found[pair.place] = pair;
+  return found.map(toOperation);
+}
+
+/** As {@link operations}, for a stream. Yields each pair at its invocation, and again at its completion. */
+export function* pairings(events: Iterable<HistoryEvent>, haveKeys: boolean): Iterable<Pair> {
   const open = new Map<number, Pair>();
+  let place = 0;
   let previous: HistoryEvent | undefined;
   for (const event of events) {
     checkPlace(event, previous);
@@ -36,51 +48,56 @@ export function operations(events: readonly HistoryEvent[], haveKeys = true): re
       if (haveKeys && event.key === undefined)
         throw new HistoryError(placeOf(event), 'key', 'is missing; an invocation names its register');
       checkInvocation(event, current);
-      const operation: Pair = { invocation: event };
-      open.set(event.process, operation);
-      found.push(operation);
+      const pair: Pair = { place, invocation: event, completion: undefined };
+      place += 1;
+      open.set(event.process, pair);
+      yield pair;
     } else {
       checkCompletion(event, current);
       if (current !== undefined) current.completion = event;
       // After an `info` the operation stays in the map, because its process has ended and must not start another one.
       if (event.type !== 'info') open.delete(event.process);
+      yield current as Pair;
     }
   }
-  return found.map(toOperation);
 }
 
-function toOperation(pair: Pair): Operation {
-  const { process, f, key = null } = pair.invocation;
-  const type = pair.completion?.type ?? 'info';
-  return { process: process as number, f, key, outcome: type as Operation['outcome'], ...pair };
+export function toOperation({ invocation, completion }: Omit<Pair, 'place'>): Operation {
+  const { f, key = null } = invocation;
+  const process = invocation.process as number;
+  return completion === undefined
+    ? { process, f, key, outcome: 'info', invocation }
+    : { process, f, key, outcome: completion.type as Operation['outcome'], invocation, completion };
 }
 
 function checkPlace(event: HistoryEvent, previous: HistoryEvent | undefined): void {
-  const place = placeOf(event);
   if (!Number.isInteger(event.index) || event.index < 0) {
-    throw new HistoryError(place, 'index', `is ${show(event.index)}; it must be an integer from 0`);
+    throw new HistoryError(placeOf(event), 'index', `is ${show(event.index)}; it must be an integer from 0`);
   }
   if (!Number.isFinite(event.timeMs)) {
-    throw new HistoryError(place, 'timeMs', `is ${String(event.timeMs)}; it must be a finite number`);
+    throw new HistoryError(
+      placeOf(event),
+      'timeMs',
+      `is ${String(event.timeMs)}; it must be a finite number`,
+    );
   }
   if (previous === undefined) return;
   if (event.index <= previous.index) {
     const problem = `does not follow the index before it, ${previous.index}; indexes strictly increase`;
-    throw new HistoryError(place, 'index', problem);
+    throw new HistoryError(placeOf(event), 'index', problem);
   }
   if (event.timeMs < previous.timeMs) {
     const problem = `is ${event.timeMs}, before the ${previous.timeMs} of event ${previous.index}; time never steps back`;
-    throw new HistoryError(place, 'timeMs', problem);
+    throw new HistoryError(placeOf(event), 'timeMs', problem);
   }
 }
 
 function checkInvocation(event: HistoryEvent, current: Pair | undefined): void {
-  const place = placeOf(event);
   checkIndex(event, 'token');
   if (current === undefined) return;
   const began = `${current.invocation.f} of event ${current.invocation.index}`;
   throw new HistoryError(
-    place,
+    placeOf(event),
     'process',
     current.completion === undefined
       ? `is ${event.process}, whose ${began} is still open; a process does one thing at a time`
@@ -89,21 +106,32 @@ function checkInvocation(event: HistoryEvent, current: Pair | undefined): void {
 }
 
 function checkCompletion(event: HistoryEvent, current: Pair | undefined): void {
-  const place = placeOf(event);
   if (current === undefined || current.completion !== undefined) {
-    throw new HistoryError(place, 'process', `is ${event.process}, which has no open operation to complete`);
+    throw new HistoryError(
+      placeOf(event),
+      'process',
+      `is ${event.process}, which has no open operation to complete`,
+    );
   }
   const { index, f, key } = current.invocation;
   if (event.f !== f) {
-    throw new HistoryError(place, 'f', `is ${show(event.f)}, but event ${index} began a ${show(f)}`);
+    throw new HistoryError(placeOf(event), 'f', `is ${show(event.f)}, but event ${index} began a ${show(f)}`);
   }
   if (event.key !== undefined && spelling(event.key) !== spelling(key as Json)) {
-    throw new HistoryError(place, 'key', `is ${show(event.key)}, but event ${index} began on ${show(key)}`);
+    throw new HistoryError(
+      placeOf(event),
+      'key',
+      `is ${show(event.key)}, but event ${index} began on ${show(key)}`,
+    );
   }
   const { session } = current.invocation;
   if (event.session !== undefined && event.session !== session) {
     const began = session === undefined ? 'in no session' : `in ${show(session)}`;
-    throw new HistoryError(place, 'session', `is ${show(event.session)}, but event ${index} began ${began}`);
+    throw new HistoryError(
+      placeOf(event),
+      'session',
+      `is ${show(event.session)}, but event ${index} began ${began}`,
+    );
   }
   checkIndex(event, 'shownIndex');
 }

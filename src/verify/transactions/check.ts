@@ -1,12 +1,12 @@
 import type { Contradiction } from '../contradictions.ts';
 import type { HistoryEvent } from '../history.ts';
 import { show } from '../json.ts';
-import { operations } from '../operations.ts';
-import { type CheckResult, contradiction, type Evidence, originOf, Problems } from '../problems.ts';
+import { type CheckResult, contradiction, originOf, Problems } from '../problems.ts';
 import { forbiddenCycles, type Link } from './cycles.ts';
 import { Graph } from './graph.ts';
-import { CONSISTENCY_MODELS, type ConsistencyModel, MODELS, type Model } from './models.ts';
-import { labelOf, type Report, type Transaction, transactionOf } from './transaction.ts';
+import { CONSISTENCY_MODELS, type ConsistencyModel, MODELS, type Model, type Order } from './models.ts';
+import { NONE, Table } from './table.ts';
+import { labelOf, type Report, stepsOf, type Transaction, type Version } from './transaction.ts';
 import { versionsOf } from './versions.ts';
 
 export type TransactionsOptions = {
@@ -25,13 +25,16 @@ export type TransactionsResult = CheckResult & {
  * history. The `value` of each event is a list such as `[["r", "x", [1]], ["append", "x", 2]]` or `[["w", "x", 2]]`.
  *
  * Every reported anomaly is real. For lists, every history that is not serializable has one. Registers hide the order
- * of their writes, so some anomalies go unnoticed. Of each class of cycles, only the shortest is reported and counted.
+ * of their writes. The checker infers it from process order or real time if a model allows that, and may miss anomalies
+ * among concurrent writes. Of each class of cycles, only the shortest is reported and counted.
+ *
+ * The checker reads `events` once and keeps none, so a generator saves the memory of the history.
  *
  * @throws HistoryError when the events are not a valid history, or a value is written to a key twice
  * @throws RangeError for an unknown model, or none
  */
 export function checkTransactions(
-  events: readonly HistoryEvent[],
+  events: Iterable<HistoryEvent>,
   { consistencyModels = ['strict-serializable'] }: TransactionsOptions = {},
 ): TransactionsResult {
   if (
@@ -43,28 +46,39 @@ export function checkTransactions(
   }
   const models = consistencyModels.map((name): Model => MODELS[name]);
   const problems = new Problems();
-  const shown = (one: Transaction): Evidence => [one.operation, labelOf(one)];
-  const report: Report = (type, title, others, culprit) => {
+  const flag = (type: string, title: string, describe: (title: string) => Contradiction): void => {
     if (models.some(({ forbids }) => forbids.includes(type)))
-      problems.add(type, () => contradiction(`${title} (${type})`, others.map(shown), shown(culprit)));
+      problems.add(type, () => describe(`${title} (${type})`));
     else problems.note(type, () => `${title} (${type})`);
   };
-  const transactions = operations(events, false).map((one, id) => transactionOf(one, id, report));
-  const graph = new Graph(transactions);
-  for (const version of versionsOf(transactions, report)) graph.addVersion(version);
-  for (const order of new Set(models.flatMap((model) => model.order ?? []))) graph.addOrder(order);
+  const table = new Table(events, (operation) => {
+    const label = labelOf(stepsOf(operation.completion as HistoryEvent), true);
+    const title = `The reply to ${show(operation.invocation.value)} has other operations`;
+    flag('changed-transaction', title, (text) => contradiction(text, [], [operation, label]));
+  });
+  const report: Report = (type, title, others, culprit) =>
+    flag(type, title, (text) => {
+      const shown = others.filter((one) => one !== culprit).map((one) => table.evidenceOf(one));
+      return contradiction(text, shown, table.evidenceOf(culprit));
+    });
+  const ordersOf = (some: readonly Model[]) => [...new Set(some.flatMap((model) => model.order ?? []))];
+  const inferring = ordersOf(models.filter(({ cycles }) => cycles === 'G-nonadjacent' || cycles === 'G2'));
+  const graph = new Graph(table);
+  for (let key = 0; key < table.keyCount; key += 1)
+    for (const version of versionsOf(table, key, inferring, report)) graph.addVersion(version);
+  for (const order of ordersOf(models)) graph.addOrder(order);
   const cycles = forbiddenCycles(graph, models);
   const types = cycles.map(typeOf);
   for (const type of new Set(types))
-    problems.add(type, () => explained(cycles[types.indexOf(type)] as Link[]));
-  const committed = transactions.filter(({ hasReads }) => hasReads).length;
+    problems.add(type, () => explained(cycles[types.indexOf(type)] as Link[], table, inferring));
+  const { committed } = table;
   return { ...problems.result(committed > 0), consistencyModels, committed };
 }
 
 /** The name of a cycle by its dependencies, such as `G-single-realtime`. */
 function typeOf(cycle: readonly Link[]): string {
   const kinds = cycle.map(({ kind }) => kind);
-  const order = kinds.find((kind) => kind === 'realtime' || kind === 'process');
+  const order = cycle.find((link) => link.order !== undefined)?.order;
   const suffix = order === undefined ? '' : `-${order}`;
   const { length } = kinds.filter((kind) => kind === 'rw');
   if (length === 0) return `${kinds.includes('wr') ? 'G1c' : 'G0'}${suffix}`;
@@ -73,35 +87,55 @@ function typeOf(cycle: readonly Link[]): string {
   return `${areAdjacent ? 'G2' : 'G-nonadjacent'}${suffix}`;
 }
 
-function explained(links: readonly Link[]): Contradiction {
+function explained(links: readonly Link[], table: Table, inferring: readonly Order[]): Contradiction {
   const title = `No order fits these ${links.length} transactions: each must come before the next (${typeOf(links)})`;
+  // The graph has only the ids of versions, so those of the cycle's keys are recovered once more.
+  const ids = links.map(({ version }) => version).filter((id) => id !== NONE);
+  const keys = new Set(ids.map((id) => (id < table.stepCount ? table.keyOf(id) : id - table.stepCount)));
+  const recovered = [...keys].flatMap((key) => versionsOf(table, key, inferring, () => {}));
+  const versions = new Map(recovered.map((version) => [version.id, version]));
   const after = (place: number): number => (place + 1) % links.length;
-  const cycle = links.map((link, place) => ({
-    kind: link.kind,
-    reason: reasonOf(link, (links[after(place)] as Link).from, `T${place + 1}`, `T${after(place) + 1}`),
-  }));
+  const cycle = links.map((link, place) => {
+    const names = [`T${place + 1}`, `T${after(place) + 1}`] as const;
+    const next = (links[after(place)] as Link).from;
+    return { kind: link.kind, reason: reasonOf(link, versions.get(link.version), next, names, table) };
+  });
+  const shown = links.map(({ from }) => table.evidenceOf(from));
   const lines = [
-    ...links.map(({ from }, place) => `  T${place + 1}  ${labelOf(from)}  (${originOf(from.operation)})`),
+    ...shown.map(([operation, label], place) => `  T${place + 1}  ${label}  (${originOf(operation)})`),
     ...cycle.map(({ kind, reason }, place) => `  T${place + 1} ─${kind}→ T${after(place) + 1}: ${reason}`),
   ];
   return {
     title,
     text: [`${title}.`, ...lines].join('\n'),
-    operations: links.map(({ from }) => from.operation),
-    labels: links.map(({ from }) => labelOf(from)),
+    operations: shown.map(([operation]) => operation),
+    labels: shown.map(([, label]) => label),
     culprits: [],
     cycle,
   };
 }
 
 /** Why the transaction with the name `a` precedes `next`, which has the name `b`. */
-function reasonOf({ kind, version }: Link, next: Transaction, a: string, b: string): string {
-  if (version === null)
+function reasonOf(
+  { kind, order }: Link,
+  version: Version | undefined,
+  next: Transaction,
+  [a, b]: readonly [string, string],
+  table: Table,
+): string {
+  if (version === undefined)
     return kind === 'process' ? `one client ran ${a}, and then ${b}` : `${a} ended before ${b} began`;
   const [key, value] = [`key ${show(version.key)}`, show(version.value)];
   if (kind === 'wr') return `${b} read ${a}'s ${value} from ${key}`;
-  const later = show(version.later.find(({ writer }) => writer === next)?.value);
-  return kind === 'ww'
-    ? `${b}'s ${later} follows ${a}'s ${value} in ${key}`
-    : `${a} read ${key}, and missed ${b}'s ${later}`;
+  const inference = version.inferred.find((one) => one.order === order && one.version.writer === next);
+  const later = show((inference?.version ?? version.later.find(({ writer }) => writer === next))?.value);
+  const reason =
+    kind === 'ww'
+      ? `${b}'s ${later} follows ${a}'s ${value} in ${key}`
+      : `${a} read ${key}, and missed ${b}'s ${later}`;
+  if (inference === undefined) return reason;
+  const use = (id: Transaction, used: Version): string =>
+    `the ${id === used.writer ? 'write' : 'read'} of ${show(used.value)} (event ${table.evidenceOf(id)[0].invocation.index})`;
+  const [first, second] = [use(inference.before, version), use(inference.after, inference.version)];
+  return `${reason}; ${order === 'process' ? `one client ran ${first}, and then ${second}` : `${first} ended before ${second} began`}`;
 }

@@ -1,7 +1,7 @@
-import type { Dependency, Edge, Graph } from './graph.ts';
+import type { Dependency, Graph } from './graph.ts';
 import { CYCLES, type CycleClass, type Model, type Order } from './models.ts';
+import { NONE } from './table.ts';
 import type { Transaction } from './transaction.ts';
-import type { Version } from './versions.ts';
 
 /**
  * Finds forbidden cycles (Kingsbury and Alvaro, VLDB 2020, section 6). Strongly connected components decide in linear
@@ -14,12 +14,14 @@ import type { Version } from './versions.ts';
 export type Link = {
   readonly from: Transaction;
   readonly kind: Dependency;
-  readonly version: Version | null;
+  /** The order of transactions on which the dependency relies, if any. */
+  readonly order: Order | undefined;
+  /** The id of the version that `from` wrote or read; `NONE` for a dependency without one. */
+  readonly version: number;
 };
 
 /** The state after following an edge; `NONE` if the class of cycles does not allow the edge there. */
-type Follow = (state: number, edge: Edge) => number;
-const NONE = -1;
+type Follow = (state: number, edge: number) => number;
 
 /** After visiting this many states, the search returns the shortest cycle that it has found. */
 const MOST_VISITS = 3_000_000;
@@ -29,131 +31,163 @@ const MOST_VISITS = 3_000_000;
  * affects further transactions.
  */
 export function forbiddenCycles(graph: Graph, models: readonly Model[]): Link[][] {
-  const all = graph.transactions.map(({ id }) => 2 * id);
-  const inAnyCycle = componentsOf(graph, all, (_, { to }) => 2 * to);
-  let suspects = all.filter((state) => inAnyCycle[state] !== 0);
+  const search = new Search(graph);
+  const { components } = search;
+  let suspects = new Int32Array(graph.table.length).map((_, id) => 2 * id);
+  search.findComponents(suspects, (_, edge) => 2 * graph.to.get(edge));
+  const inAnyCycle = new Uint8Array(graph.first.length).map((_, id) => (components[2 * id] === 0 ? 0 : 1));
+  suspects = suspects.filter((state) => components[state] !== 0);
   const cycles: Link[][] = [];
   for (const order of [undefined, 'process', 'realtime'] as const) {
     const concerned = models.filter((model) => order === undefined || model.order === order);
     const widest = Math.max(-1, ...concerned.map((model) => CYCLES.indexOf(model.cycles)));
     for (const name of CYCLES.slice(0, widest + 1)) {
       if (suspects.length === 0) return cycles;
-      const follow = followerOf(name, order, inAnyCycle);
-      const components = componentsOf(graph, suspects, follow);
-      const starts = suspects
-        .flatMap((state) => [state, state + 1])
-        .filter((state) => components[state] !== 0);
-      if (starts.length > 0) cycles.push(simplified(shortestCycle(graph, starts, follow, components)));
-      suspects = suspects.filter((state) => components[state] === 0 && components[state + 1] === 0);
+      const follow = followerOf(graph, name, order, inAnyCycle);
+      search.findComponents(suspects, follow);
+      const isFree = (state: number): boolean => components[state] === 0 && components[state + 1] === 0;
+      if (suspects.every(isFree)) continue;
+      cycles.push(simplified(search.shortestCycle(suspects, follow)));
+      suspects = suspects.filter(isFree);
     }
   }
   return cycles;
 }
 
-function followerOf(name: CycleClass, order: Order | undefined, inAnyCycle: Int32Array): Follow {
-  return (state, { to, kind }) => {
-    if (inAnyCycle[2 * to] === 0) return NONE;
+function followerOf(
+  graph: Graph,
+  name: CycleClass,
+  order: Order | undefined,
+  inAnyCycle: Uint8Array,
+): Follow {
+  const hasRw = name === 'G-nonadjacent' || name === 'G2';
+  return (state, edge) => {
+    const to = graph.to.get(edge);
+    if (inAnyCycle[to] === 0) return NONE;
+    const { kind, order: needed } = graph.labelOf(edge);
     if (kind === null) return 2 * to + (state & 1);
+    // An inferred order of versions holds only where `G-single` is forbidden.
+    if (needed !== undefined && (needed !== order || (kind !== needed && !hasRw))) return NONE;
     if (kind === 'rw' && name === 'G-nonadjacent') return state & 1 ? NONE : 2 * to + 1;
-    const isAllowed =
-      kind === 'rw' ? name === 'G2' : kind === 'wr' ? name !== 'G0' : kind === 'ww' || kind === order;
-    return isAllowed ? 2 * to : NONE;
+    return (kind === 'rw' && !hasRw) || (kind === 'wr' && name === 'G0') ? NONE : 2 * to;
   };
-}
-
-/**
- * Tarjan's algorithm (1972), without recursion.
- * @returns for each state the number of its strongly connected component; 0 if it is on no cycle that the roots reach
- */
-function componentsOf({ edges }: Graph, roots: readonly number[], follow: Follow): Int32Array {
-  const components = new Int32Array(2 * edges.length);
-  // 0 before the visit of a state, then the number of the visit, and `finished` when its component is known.
-  const numbers = new Int32Array(components.length);
-  const finished = components.length + 1;
-  const open: number[] = [];
-  const path: { readonly state: number; edge: Edge | undefined; low: number }[] = [];
-  let visits = 0;
-  const enter = (state: number): void => {
-    visits += 1;
-    numbers[state] = visits;
-    open.push(state);
-    path.push({ state, edge: edges[state >> 1], low: visits });
-  };
-  const close = (state: number, component: number): void => {
-    const members = open.splice(open.lastIndexOf(state));
-    for (const member of members) {
-      numbers[member] = finished;
-      if (members.length > 1) components[member] = component;
-    }
-  };
-  for (const root of roots) {
-    if (numbers[root] === 0) enter(root);
-    for (let top = path.at(-1); top !== undefined; top = path.at(-1)) {
-      const { state, edge, low } = top;
-      if (edge === undefined) {
-        path.pop();
-        const parent = path.at(-1);
-        if (low === numbers[state]) close(state, low);
-        else if (parent !== undefined) parent.low = Math.min(parent.low, low);
-        continue;
-      }
-      top.edge = edge.next;
-      const next = follow(state, edge);
-      if (next === NONE) continue;
-      if (numbers[next] === 0) enter(next);
-      else top.low = Math.min(low, numbers[next] as number);
-    }
-  }
-  return components;
 }
 
 /** A path, from its end backwards. */
-type Path = { readonly state: number; readonly edge?: Edge; readonly before?: Path };
+type Path = { readonly state: number; readonly edge?: number; readonly before?: Path };
 
-/** @param starts states of transactions that are on a cycle */
-function shortestCycle(
-  graph: Graph,
-  starts: readonly number[],
-  follow: Follow,
-  components: Int32Array,
-): Link[] {
-  const visitedFrom = new Int32Array(components.length).fill(NONE);
-  let visits = 0;
-  const cycleThrough = (start: number, longest: number): Path | undefined => {
-    let level: Path[] = [{ state: start }];
-    for (let length = 1; length <= longest && level.length > 0; length += 1) {
-      const nextLevel: Path[] = [];
-      for (const before of level) {
-        visits += 1;
-        for (let edge = graph.edges[before.state >> 1]; edge !== undefined; edge = edge.next) {
-          const state = follow(before.state, edge);
-          if (state === start) return { state, edge, before };
-          if (state === NONE || components[state] !== components[start] || visitedFrom[state] === start)
-            continue;
-          visitedFrom[state] = start;
-          // A junction does not make a path longer.
-          (edge.to < graph.transactions.length ? nextLevel : level).push({ state, edge, before });
-        }
-      }
-      level = nextLevel;
-    }
-    return undefined;
-  };
-  let shortest: Link[] = [];
-  for (const start of starts) {
-    const path = cycleThrough(start, shortest.length === 0 ? components.length : shortest.length - 1);
-    if (path !== undefined) shortest = linksOf(path, graph);
-    if (shortest.length === 2 || visits > MOST_VISITS) break;
+/** The searches in one graph. They share their arrays, which have an entry for each state. */
+class Search {
+  /** The number of each state's strongly connected component; 0 if it is on no cycle that the roots reach. */
+  readonly components: Int32Array;
+  readonly #graph: Graph;
+  readonly #marks: Int32Array;
+  /** The states whose component is not known yet. */
+  readonly #open: Int32Array;
+  /** For each state on the current path: the state, its next edge, and the lowest visit that it reaches. */
+  readonly #path: Int32Array;
+
+  constructor(graph: Graph) {
+    const states = 2 * graph.first.length;
+    this.#graph = graph;
+    this.components = new Int32Array(states);
+    this.#marks = new Int32Array(states);
+    this.#open = new Int32Array(states);
+    this.#path = new Int32Array(3 * states);
   }
-  return shortest;
+
+  /** Fills `components` by Tarjan's algorithm (1972), without recursion. */
+  findComponents(roots: Int32Array, follow: Follow): void {
+    const { first, next } = this.#graph;
+    const [components, open, path] = [this.components.fill(0), this.#open, this.#path];
+    // 0 before the visit of a state, then the number of the visit, and `finished` when its component is known.
+    const numbers = this.#marks.fill(0);
+    const finished = numbers.length + 1;
+    let [visits, opened, top] = [0, 0, -3];
+    const enter = (state: number): void => {
+      visits += 1;
+      numbers[state] = visits;
+      open[opened] = state;
+      opened += 1;
+      top += 3;
+      path[top] = state;
+      path[top + 1] = first.get(state >> 1);
+      path[top + 2] = visits;
+    };
+    const close = (state: number, component: number): void => {
+      const from = open.lastIndexOf(state, opened - 1);
+      for (let place = from; place < opened; place += 1) {
+        numbers[open[place] as number] = finished;
+        if (opened - from > 1) components[open[place] as number] = component;
+      }
+      opened = from;
+    };
+    for (const root of roots) {
+      if (numbers[root] === 0) enter(root);
+      while (top >= 0) {
+        const state = path[top] as number;
+        const edge = path[top + 1] as number;
+        const low = path[top + 2] as number;
+        if (edge === NONE) {
+          top -= 3;
+          if (low === numbers[state]) close(state, low);
+          else path[top + 2] = Math.min(path[top + 2] as number, low);
+          continue;
+        }
+        path[top + 1] = next.get(edge);
+        const target = follow(state, edge);
+        if (target === NONE) continue;
+        if (numbers[target] === 0) enter(target);
+        else path[top + 2] = Math.min(low, numbers[target] as number);
+      }
+    }
+  }
+
+  /** @param suspects even states of transactions, of which at least one is on a cycle */
+  shortestCycle(suspects: Int32Array, follow: Follow): Link[] {
+    const { components } = this;
+    const { first, next, table } = this.#graph;
+    const visitedFrom = this.#marks.fill(NONE);
+    let visits = 0;
+    const cycleThrough = (start: number, longest: number): Path | undefined => {
+      let level: Path[] = [{ state: start }];
+      for (let length = 1; length <= longest && level.length > 0; length += 1) {
+        const nextLevel: Path[] = [];
+        for (const before of level) {
+          visits += 1;
+          for (let edge = first.get(before.state >> 1); edge !== NONE; edge = next.get(edge)) {
+            const state = follow(before.state, edge);
+            if (state === start) return { state, edge, before };
+            if (state === NONE || components[state] !== components[start] || visitedFrom[state] === start)
+              continue;
+            visitedFrom[state] = start;
+            // A junction does not make a path longer.
+            (state >> 1 < table.length ? nextLevel : level).push({ state, edge, before });
+          }
+        }
+        level = nextLevel;
+      }
+      return undefined;
+    };
+    let shortest: Link[] = [];
+    for (let place = 0; place < 2 * suspects.length; place += 1) {
+      const start = (suspects[place >> 1] as number) + (place & 1);
+      if (components[start] === 0) continue;
+      const path = cycleThrough(start, shortest.length === 0 ? components.length : shortest.length - 1);
+      if (path !== undefined) shortest = linksOf(path, this.#graph);
+      if (shortest.length === 2 || visits > MOST_VISITS) break;
+    }
+    return shortest;
+  }
 }
 
-function linksOf(end: Path, { transactions }: Graph): Link[] {
+function linksOf(end: Path, graph: Graph): Link[] {
   const links: Link[] = [];
   for (let path = end; path.before !== undefined; path = path.before) {
-    const { kind, version } = path.edge as Edge;
+    const edge = path.edge as number;
+    const { kind, order } = graph.labelOf(edge);
     if (kind !== null)
-      links.push({ from: transactions[path.before.state >> 1] as Transaction, kind, version });
+      links.push({ from: path.before.state >> 1, kind, order, version: graph.version.get(edge) });
   }
   return links.reverse();
 }

@@ -1,18 +1,43 @@
 import { HistoryError, type HistoryEvent, type Json } from '../history.ts';
 import { identity, show } from '../json.ts';
-import { type Operation, placeOf } from '../operations.ts';
+import { placeOf } from '../operations.ts';
+import type { Order } from './models.ts';
+
+export const FUNCTIONS = ['r', 'w', 'append'] as const;
 
 /** A part of a transaction: it reads a key, writes a register, or appends to a list. A requested read has null. */
-export type MicroOperation = readonly [f: 'r' | 'w' | 'append', key: Json, value: Json];
+export type MicroOperation = readonly [f: (typeof FUNCTIONS)[number], key: Json, value: Json];
 
-export type Transaction = {
-  /** The place among the transactions of the history, which is also its vertex in the graph. */
+/** The place of a transaction in the order of invocations. It is also its row in the table, and its vertex. */
+export type Transaction = number;
+
+/** The state of a key after one write, or before all. */
+export type Version = {
+  /** The place of its write among all steps. The ids of initial versions follow the last step. */
   readonly id: number;
-  readonly operation: Operation;
-  /** Those of the reply if `hasReads`, otherwise those of the request. */
-  readonly steps: readonly MicroOperation[];
-  /** The transaction has committed, and the reply says what it read. */
-  readonly hasReads: boolean;
+  readonly key: Json;
+  /** The written value or appended element; null before the first write. */
+  readonly value: Json;
+  /** Negative for the initial version. */
+  readonly writer: Transaction;
+  /** The previous write of the same transaction to the key. */
+  readonly ownPrevious: Version | undefined;
+  /** The writer did not write the key again. */
+  isFinal: boolean;
+  /** In the order of their invocations. */
+  readonly readers: Transaction[];
+  /** Versions that come later in every model. */
+  later: Version[];
+  /** Versions that come later in models with an order of transactions. */
+  readonly inferred: Inference[];
+};
+
+/** A version is a later one, because `before` used the earlier one and precedes `after`, which used this one. */
+export type Inference = {
+  readonly version: Version;
+  readonly order: Order;
+  readonly before: Transaction;
+  readonly after: Transaction;
 };
 
 /** Reports an anomaly that is not a cycle. */
@@ -23,22 +48,17 @@ export type Report = (
   culprit: Transaction,
 ) => void;
 
-/** @throws HistoryError if a value is not a list of micro-operations */
-export function transactionOf(operation: Operation, id: number, report: Report): Transaction {
-  const requested = { id, operation, steps: stepsOf(operation.invocation), hasReads: false };
-  if (operation.outcome !== 'ok') return requested;
-  const steps = stepsOf(operation.completion as HistoryEvent);
-  const answered = { id, operation, steps, hasReads: true };
+/** Whether a reply has the steps of its request. */
+export function repeats(reply: readonly MicroOperation[], request: readonly MicroOperation[]): boolean {
   const isRepeated = ([f, key, value]: MicroOperation, place: number): boolean => {
-    const step = steps[place] as MicroOperation;
+    const step = reply[place] as MicroOperation;
     return f === step[0] && isSame(key, step[1]) && (f === 'r' || isSame(value, step[2]));
   };
-  if (steps.length === requested.steps.length && requested.steps.every(isRepeated)) return answered;
-  report('changed-transaction', `The reply to ${show(requested.steps)} has other operations`, [], answered);
-  return requested;
+  return reply.length === request.length && request.every(isRepeated);
 }
 
-function stepsOf(event: HistoryEvent): readonly MicroOperation[] {
+/** @throws HistoryError if the value is not a list of micro-operations */
+export function stepsOf(event: HistoryEvent): readonly MicroOperation[] {
   const { value } = event;
   if (Array.isArray(value) && value.every(isMicroOperation)) return value;
   const allowed = 'a list of ["r", key, value], ["w", key, value] or ["append", key, element]';
@@ -46,7 +66,7 @@ function stepsOf(event: HistoryEvent): readonly MicroOperation[] {
 }
 
 export function isMicroOperation(step: unknown): step is MicroOperation {
-  return Array.isArray(step) && step.length === 3 && ['r', 'w', 'append'].includes(step[0]);
+  return Array.isArray(step) && step.length === 3 && FUNCTIONS.includes(step[0]);
 }
 
 export function isSame(a: Json, b: Json): boolean {
@@ -57,7 +77,7 @@ export function isSame(a: Json, b: Json): boolean {
 const SHOWN_ELEMENTS = 6;
 
 /** `r(5) → [1,2]; append(5, 3)` */
-export function labelOf({ steps, hasReads }: Transaction): string {
+export function labelOf(steps: readonly MicroOperation[], hasReads: boolean): string {
   const read = (value: Json): string =>
     Array.isArray(value) && value.length > SHOWN_ELEMENTS
       ? `[…,${show(value.slice(-SHOWN_ELEMENTS)).slice(1)}`

@@ -1,27 +1,15 @@
 import { HistoryError, type Json } from '../history.ts';
 import { identity, show } from '../json.ts';
 import { placeOf } from '../operations.ts';
-import { isSame, type MicroOperation, type Report, type Transaction } from './transaction.ts';
+import type { Order } from './models.ts';
+import { inferOrder } from './register-order.ts';
+import { NONE, type Table, type Use } from './table.ts';
+import { isSame, type Report, type Transaction, type Version } from './transaction.ts';
 
 /**
  * Recovers the versions of each key and their order from what transactions read (Kingsbury and Alvaro, VLDB 2020,
  * sections 4 and 5), and reports the anomalies that need no cycle.
  */
-
-/** The state of a key after one write, or before all. */
-export type Version = {
-  readonly key: Json;
-  /** The written value or appended element; null before the first write. */
-  readonly value: Json;
-  readonly writer: Transaction | null;
-  /** The previous write of the same transaction to the key. */
-  readonly ownPrevious: Version | undefined;
-  /** The writer did not write the key again. */
-  isFinal: boolean;
-  readonly readers: Transaction[];
-  /** Versions that are known to come later. */
-  later: Version[];
-};
 
 type Read = {
   readonly reader: Transaction;
@@ -36,6 +24,7 @@ type Read = {
 };
 
 type Key = {
+  readonly table: Table;
   readonly name: string;
   readonly initial: Version;
   readonly versions: Map<unknown, Version>;
@@ -44,78 +33,73 @@ type Key = {
   f?: 'w' | 'append';
 };
 
-/** The steps that concern one key, in order, and the transaction of each. */
-type Uses = { readonly steps: MicroOperation[]; readonly by: Transaction[] };
-
-/** @throws HistoryError if a value is written to a key twice */
-export function* versionsOf(transactions: readonly Transaction[], report: Report): Iterable<Version> {
-  for (const uses of usesOf(transactions)) {
-    // One key at a time, so that its reads need memory only briefly.
-    const key = keyOf(uses);
-    const isList =
-      key.f === undefined ? key.reads.some(({ value }) => Array.isArray(value)) : key.f === 'append';
-    (isList ? orderList : orderRegister)(key, report);
-    yield key.initial;
-    yield* key.versions.values();
-  }
+/**
+ * The versions of one key, the initial one first. The objects of a key need memory only while it is processed.
+ * @param orders the orders of transactions from which the order of a register's versions follows
+ * @throws HistoryError if a value is written to the key twice
+ */
+export function versionsOf(table: Table, keyId: number, orders: readonly Order[], report: Report): Version[] {
+  const key = keyOf(table, keyId);
+  const isList =
+    key.f === undefined ? key.reads.some(({ value }) => Array.isArray(value)) : key.f === 'append';
+  (isList ? orderList : orderRegister)(key, report);
+  if (!isList) for (const order of orders) inferOrder(key.versions.values(), order, table);
+  return [key.initial, ...key.versions.values()];
 }
 
-function usesOf(transactions: readonly Transaction[]): Iterable<Uses> {
-  const keys = new Map<unknown, Uses>();
-  for (const transaction of transactions) {
-    for (const step of transaction.steps) {
-      const uses = keys.get(identity(step[1]));
-      if (uses === undefined) keys.set(identity(step[1]), { steps: [step], by: [transaction] });
-      uses?.steps.push(step);
-      uses?.by.push(transaction);
-    }
-  }
-  return keys.values();
-}
-
-function keyOf({ steps, by }: Uses): Key {
-  const [, name] = steps[0] as MicroOperation;
+function keyOf(table: Table, keyId: number): Key {
+  const name = table.keyName(keyId);
   const key: Key = {
+    table,
     name: `key ${show(name)}`,
-    initial: newVersion(name, null, null),
+    initial: newVersion(table.stepCount + keyId, name, null, NONE),
     versions: new Map(),
     reads: [],
   };
   let writes: Version[] = [];
   let previous: Read | undefined;
-  for (const [place, [f, , value]] of steps.entries()) {
-    const transaction = by[place] as Transaction;
-    const isExternal = place === 0 || transaction !== by[place - 1];
+  let latest = NONE;
+  for (const use of table.usesOf(keyId)) {
+    const { f, value, by } = use;
+    const isExternal = by !== latest;
+    latest = by;
     if (isExternal) [writes, previous] = [[], undefined];
     if (f !== 'r') {
       key.f = f;
-      writes.push(addVersion(key, value, transaction, writes.at(-1)));
-    } else if (transaction.hasReads) {
-      previous = { reader: transaction, value, isExternal, previous, writes, written: writes.length };
+      writes.push(addVersion(key, use, writes.at(-1)));
+    } else if (table.hasReads(by)) {
+      previous = { reader: by, value, isExternal, previous, writes, written: writes.length };
       key.reads.push(previous);
     }
   }
   return key;
 }
 
-function newVersion(key: Json, value: Json, writer: Transaction | null, ownPrevious?: Version): Version {
-  return { key, value, writer, ownPrevious, isFinal: true, readers: [], later: [] };
+function newVersion(id: number, key: Json, value: Json, writer: Transaction, ownPrevious?: Version): Version {
+  return { id, key, value, writer, ownPrevious, isFinal: true, readers: [], later: [], inferred: [] };
 }
 
-function addVersion(key: Key, value: Json, writer: Transaction, ownPrevious: Version | undefined): Version {
-  if (key.versions.has(identity(value))) {
-    const problem = `writes ${show(value)} to ${key.name} again; each value must be unique for its key`;
-    throw new HistoryError(placeOf(writer.operation.invocation), 'value', problem);
-  }
+function invalid({ table }: Key, id: Transaction, problem: string): HistoryError {
+  const [{ invocation }] = table.evidenceOf(id);
+  return new HistoryError(placeOf(invocation), 'value', problem);
+}
+
+function addVersion(key: Key, { step, by, value }: Use, ownPrevious: Version | undefined): Version {
+  if (key.versions.has(identity(value)))
+    throw invalid(
+      key,
+      by,
+      `writes ${show(value)} to ${key.name} again; each value must be unique for its key`,
+    );
   if (ownPrevious !== undefined) ownPrevious.isFinal = false;
-  const version = newVersion(key.initial.key, value, writer, ownPrevious);
+  const version = newVersion(step, key.initial.key, value, by, ownPrevious);
   key.versions.set(identity(value), version);
   return version;
 }
 
 /**
- * A register shows little of its past. As in Maelstrom, two facts are used: the initial state precedes all others, and
- * the write of a transaction follows the version that it read.
+ * A register shows little of its past. Two facts hold in every model: the initial state precedes all others, and the
+ * write of a transaction follows the version that it read.
  */
 function orderRegister(key: Key, report: Report): void {
   const { name, initial, versions } = key;
@@ -144,6 +128,13 @@ function orderRegister(key: Key, report: Report): void {
 
 /** The longest read of a list shows the order of its appends. All other appends come later. */
 function orderList(key: Key, report: Report): void {
+  const odd = key.reads.find(({ value }) => value !== null && !Array.isArray(value));
+  if (odd !== undefined)
+    throw invalid(
+      key,
+      odd.reader,
+      `has the read ${show(odd.value)}; a key with appends must be a list or null`,
+    );
   const longest = key.reads.reduce(
     (a, b) => (listOf(b).length > listOf(a).length ? b : a),
     key.reads[0] as Read,
@@ -169,7 +160,7 @@ function orderList(key: Key, report: Report): void {
     const { ownPrevious, writer } = version;
     if (ownPrevious !== undefined && unread.has(ownPrevious)) {
       const title = `A read of ${key.name} has ${show(element)} without ${show(ownPrevious.value)} before it, which one transaction appended first`;
-      report('internal', title, [writer as Transaction], longest.reader);
+      report('internal', title, [writer], longest.reader);
     }
     last.later = [version];
     last = version;
@@ -177,10 +168,8 @@ function orderList(key: Key, report: Report): void {
   last.later = [...unread];
 }
 
-function listOf({ value, reader }: Read): readonly Json[] {
-  if (value === null || Array.isArray(value)) return value ?? [];
-  const problem = `has the read ${show(value)}; a key with appends must be a list or null`;
-  throw new HistoryError(placeOf(reader.operation.invocation), 'value', problem);
+function listOf({ value }: Read): readonly Json[] {
+  return (value ?? []) as readonly Json[];
 }
 
 /** Checks where the elements of a read came from. @returns the version of the last one, if it has one */
@@ -195,7 +184,7 @@ function checkElements(key: Key, read: Read, report: Report): Version | undefine
       report('garbage-element', title, [], read.reader);
     } else if (seen.has(version)) {
       const title = `A read of ${key.name} has ${show(element)} twice`;
-      report('duplicate-elements', title, [version.writer as Transaction], read.reader);
+      report('duplicate-elements', title, [version.writer], read.reader);
     } else checkSource(key, read, version, place === list.length - 1, report);
     seen.add(version);
   }
@@ -224,12 +213,18 @@ function reportInternal({ name }: Key, { reader, value }: Read, expected: string
 }
 
 /** Checks that a read may see a write. @param isLatest the read shows no later write */
-function checkSource({ name }: Key, read: Read, version: Version, isLatest: boolean, report: Report): void {
+function checkSource(
+  { name, table }: Key,
+  read: Read,
+  version: Version,
+  isLatest: boolean,
+  report: Report,
+): void {
   const { reader, writes, written } = read;
   const { writer, value, isFinal } = version;
-  if (writer === null) return;
+  if (writer === NONE) return;
   let anomaly: readonly [type: string, why: string];
-  if (writer.operation.outcome === 'fail') anomaly = ['G1a', 'although its writer aborted'];
+  if (table.hasFailed(writer)) anomaly = ['G1a', 'although its writer aborted'];
   else if (writer === reader && writes.includes(version, written))
     anomaly = ['future-read', 'and wrote it only afterwards'];
   else if (writer !== reader && isLatest && !isFinal)

@@ -68,6 +68,12 @@ it.each<[type: string, history: string, forbidding: ConsistencyModel, allowing: 
   ['G0-realtime', 'x+1 | x+2 | x?[2,1]', 'strong-read-uncommitted', SESSION],
   ['G1c-realtime', 'x?1 | x=1', 'strong-read-committed', SESSION],
   ['G-single-realtime', 'x=1 | x?', STRICT, SESSION],
+  ['G-single-realtime', 'x=1 | x=2 | x?1', 'strong-snapshot-isolation', 'strong-read-committed'],
+  ['G-single-realtime', 'x=1 | x=2 | x?1 x=3', STRICT, SESSION],
+  ['G-single-realtime', 'x=1 | x=2 info | x?2 | x?1', STRICT, SESSION],
+  ['G-single-process', 'x=1 ; x=2 ; x?1', SESSION, 'strong-session-read-committed'],
+  ['G-single-process', 'x=1 | x=2 | x?2 ; x?1 ; x?2', SESSION, 'serializable'],
+  ['G0-process', 'x=1 | x=2 | x?1 ; x?2 | x?2 ; x?1', SESSION, 'strong-session-read-committed'],
   ['lost-update', 'x? x=1 | x? x=2', 'cursor-stability', RC],
   ['lost-update', 'x? x+1 | x? x+2', SI, RC],
   ['internal', 'x=1 x?', 'read-atomic', RC],
@@ -128,6 +134,13 @@ describe('the cycle', () => {
     expect(text).toContain(`T2 ─wr→ T1: T1 read T2's 4 from key "y"`);
   });
 
+  it('says why one version of a register follows another', () => {
+    expect(check('x=1 | x=2 | x?1', STRICT).problems[0]?.cycle?.map(({ reason }) => reason)).toEqual([
+      'T1 ended before T2 began',
+      `T2 read key "x", and missed T1's 2; the write of 1 (event 0) ended before the write of 2 (event 2) began`,
+    ]);
+  });
+
   it('leaves out the transactions that only lie between two others in time', () => {
     const [{ operations = [] } = {}] = check('x+1 | a+1 | b+1 | c+1 | x?[1] | x?', STRICT).problems;
     expect(operations.map(({ process }) => process)).toEqual([0, 5]);
@@ -143,6 +156,28 @@ describe('the cycle', () => {
     const ring = Array.from({ length }, (_, i) => `k${i}=1 k${(i + 1) % length}?1`).join('|');
     expect(check(ring, RC).problems[0]?.cycle).toHaveLength(length);
   });
+});
+
+it('finds a stale read among a thousand concurrent writers', () => {
+  const recorder = new Recorder();
+  const processes = Array.from({ length: 1000 }, (_, i) => i + 1);
+  const write = (value: number) => ({ value: [['w', 'x', value]] });
+  recorder.begin(0, 'txn', null, write(-1)).end(0, 'ok', write(-1));
+  for (const process of processes) recorder.begin(process, 'txn', null, write(process));
+  recorder.end(700, 'ok', write(700));
+  recorder.begin(0, 'txn', null, { value: [['r', 'x', null]] }).end(0, 'ok', { value: [['r', 'x', -1]] });
+  for (const process of processes) if (process !== 700) recorder.end(process, 'ok', write(process));
+  expect(checkTransactions(recorder.events).counts).toEqual({ 'G-single-realtime': 1 });
+});
+
+it('shows any JSON value as it was in the history', () => {
+  const values = ['"1"', '1', '1.5', '-3', '4294967296', '{"a":[1]}', '[[2],null]', 'false'];
+  const history = `${values.map((value) => `x+${value}`).join(' ')} fail | x?[${values.slice(0, 6)}] | x?[${values}]`;
+  const { counts, problems } = check(history, RC);
+  expect(counts).toEqual({ G1a: 14 });
+  expect(problems[0]?.operations.map(({ completion }) => completion?.value)).toEqual(
+    [1, 3].map((index) => historyOf(history)[index]?.value),
+  );
 });
 
 it('a reply must repeat its request', () => {

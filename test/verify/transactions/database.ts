@@ -29,23 +29,30 @@ const ABORT_SHARE = 0.02;
 const UNKNOWN_SHARE = 0.02;
 
 /** The history of concurrent clients of a correct database. */
-export function simulateTransactions({
+export function simulateTransactions(options: DatabaseOptions): HistoryEvent[] {
+  return [...streamTransactions(options)];
+}
+
+/** The same history, event by event. */
+export function* streamTransactions({
   seed,
   count,
   write,
   isolation,
   clients = 10,
-}: DatabaseOptions): HistoryEvent[] {
+}: DatabaseOptions): Generator<HistoryEvent> {
   const dice = new Dice(seed);
   const keys = new KeyPool({ dice, count: clients, nodes: () => [] });
   const step = (): MicroOperation => (dice.chance(0.5) ? ['r', keys.read(), null] : [write, ...keys.write()]);
   const state: State = new Map();
-  const events: HistoryEvent[] = [];
+  let index = -1;
   let begun = 0;
   function* client(first: number) {
     let process = first;
-    const record = (type: HistoryEvent['type'], value: Steps) =>
-      events.push({ index: events.length, timeMs: events.length, process, type, f: 'txn', value });
+    const record = (type: HistoryEvent['type'], value: Steps): HistoryEvent => {
+      index += 1;
+      return { index, timeMs: index, process, type, f: 'txn', value };
+    };
     for (;;) {
       const steps = Array.from({ length: 1 + dice.below(4) }, step);
       begun += 1;
@@ -62,6 +69,8 @@ export function simulateTransactions({
     }
   }
   const running = Array.from({ length: clients }, (_, number) => client(number));
-  while (begun < count) dice.pick(running).next();
-  return events;
+  while (begun < count) {
+    const { value: event } = dice.pick(running).next();
+    if (event !== undefined) yield event;
+  }
 }

@@ -1,0 +1,37 @@
+const CHUNK_BITS = 10;
+const CHUNK_LENGTH = 1 << CHUNK_BITS;
+
+type Numbers = Uint8Array | Int32Array | Float64Array;
+
+/**
+ * A growing list of numbers, outside the heap of the garbage collector. It grows by chunks, so it never copies.
+ * A million objects with the same fields would take several times as much memory.
+ */
+export class Column {
+  readonly #Chunk: new (
+    length: number,
+  ) => Numbers;
+  readonly #chunks: Numbers[] = [];
+  length = 0;
+
+  constructor(Chunk: new (length: number) => Numbers = Int32Array) {
+    this.#Chunk = Chunk;
+  }
+
+  /** @returns the place of the new number */
+  push(value: number): number {
+    const place = this.length;
+    if (place % CHUNK_LENGTH === 0) this.#chunks.push(new this.#Chunk(CHUNK_LENGTH));
+    this.length += 1;
+    this.set(place, value);
+    return place;
+  }
+
+  get(place: number): number {
+    return (this.#chunks[place >> CHUNK_BITS] as Numbers)[place & (CHUNK_LENGTH - 1)] as number;
+  }
+
+  set(place: number, value: number): void {
+    (this.#chunks[place >> CHUNK_BITS] as Numbers)[place & (CHUNK_LENGTH - 1)] = value;
+  }
+}
