@@ -28,7 +28,7 @@ ${STRATEGIES.map(({ name, title }) => `                          ${name.padEnd(1
   --seed N              chooses which clock is wrong, and the times (default 1)
   --out FILE            write the report: one HTML file that needs nothing else
   --figures DIR         write the figures and tables of docs/clocks.md
-  --details             also print each lost write, its acknowledgement and its timestamps
+  --details             print lost writes, acknowledgements and siblings for every experiment, not only skew-loss
   --json                print the raw data as JSON, and nothing else
   -h, --help            this text
 

@@ -3,6 +3,8 @@ import { type Found, holds, type Results } from './lab.ts';
 import { titleOf } from './strategies/index.ts';
 
 const STRATEGY_COLUMNS = 46;
+/** This experiment always prints its evidence: a lost write beside its acknowledgement is what the lab is to show. */
+const DEMONSTRATION = 'skew-loss';
 
 /** The outcomes as sentences. */
 const WORDS: { readonly [outcome in Outcome]?: (clients: string) => string } = {
@@ -23,11 +25,12 @@ export function printed({ options, found }: Results, withDetails: boolean): stri
 
 function experimentText({ experiment, finding }: Found, withDetails: boolean): string {
   const { name, title, question, lesson } = experiment;
+  const withEvidence = withDetails || name === DEMONSTRATION;
   const verdicts = finding.verdicts.flatMap((verdict) => {
     const mark = holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
     return [
       `  ${titleOf(verdict.strategy).padEnd(STRATEGY_COLUMNS)} ${outcomeText(verdict, finding)}${mark}`,
-      ...(withDetails ? [verdict.summary, ...verdict.evidence].map((line) => `      ${line}`) : []),
+      ...(withEvidence ? verdict.evidence.map((line) => `      ${line}`) : []),
     ];
   });
   const [conclusion = ''] = lesson.split(/(?<=\.) /);

@@ -45,15 +45,22 @@ describe('actorum lab', () => {
     expect(text).toMatch(/\n {2}Dotted version vectors +both writes are kept side by side\n/);
     expect(text).toContain('belongs to the fastest clock, not to the latest write.');
     expect(text).toContain(`npx actorum lab ${QUICK.join(' ')} --out lab.html`);
-    expect(text).not.toMatch(/Lamport|w2/);
+    expect(text).not.toContain('Lamport');
   });
 
-  it('prints with --details the lost write, its acknowledgement, and the siblings', async () => {
-    const text = await run(...QUICK, '--details');
+  it('prints for skew-loss the dropped write with its acknowledgement, and the concurrent siblings', async () => {
+    const text = await run('skew-loss');
     expect(text).toMatch(
-      /w2 lost\n +dropped write: w2 by bob at n\d, at \d+ ms .*\n +its acknowledgement: write_ok to bob/,
+      /last writer wins .*\n +dropped write: w2 by bob at n\d, at \d+ ms .*\n +its acknowledgement: write_ok to bob/,
     );
-    expect(text).toMatch(/concurrent: w\d and w\d\n/);
+    expect(text).toMatch(
+      /an entry a client .*\n +concurrent: both siblings are returned: w1 \{alice:1\}, w2 \{bob:1\}\n/,
+    );
+  });
+
+  it('prints the evidence of other experiments only with --details', async () => {
+    expect(await run('causal-skew')).not.toContain('dropped write');
+    expect(await run('causal-skew', '--details')).toContain('dropped write');
   });
 
   it('runs only the named experiments, and prints only JSON with --json', async () => {

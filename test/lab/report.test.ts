@@ -30,14 +30,14 @@ describe('the report of the lab', () => {
     });
     expect(hashes).toMatchInlineSnapshot(`
       [
-        "skew-loss 851e40fe579c2683",
+        "skew-loss 06734d0aae1c6fd8",
         "causal-skew c193ab11c618fd55",
         "backward-step a6b5d7ed6cdd7530",
         "tombstone 6893a1f99850f205",
         "metadata 55f9d73e22f405b8",
-        "siblings 9dd85f1d35039ed5",
+        "siblings c9f3509e21c07b07",
         "commit-wait d3916009124a4fa7",
-        "amnesia 36447edcbd38b372",
+        "amnesia 8b15cf103d09dfad",
       ]
     `);
   });

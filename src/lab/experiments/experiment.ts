@@ -114,7 +114,7 @@ export function verdictOf(story: Story, expected: Expected): Verdict {
     outcome === 'diverged'
       ? script.nodes.map((node) => `${node} shows ${listed(shown[node] ?? [])}`)
       : [
-          `${outcome === 'siblings' ? 'concurrent: all are returned:' : 'every replica shows'} ${listed(left)}`,
+          `${outcome === 'siblings' ? `concurrent: ${left.length === 2 ? 'both' : 'all'} siblings are returned:` : 'every replica shows'} ${listed(left)}`,
         ];
   return {
     strategy,
