@@ -17,6 +17,7 @@ import { broadcastMachine } from './solutions/broadcast.machine.ts';
 import { counterMachine } from './solutions/counter.machine.ts';
 import { gSetMachine } from './solutions/g-set.machine.ts';
 import { kafkaLogMachine } from './solutions/kafka-log.machine.ts';
+import { readCommittedMachine } from './solutions/read-committed.machine.ts';
 import { transactionMachine } from './solutions/transaction.machine.ts';
 import { uniqueIdsMachine } from './solutions/unique-ids.machine.ts';
 
@@ -252,6 +253,16 @@ export const catalogue = [
       'Thomson et al. 2012, Calvin: replicas agree on an order first, and then execute deterministically',
     ],
   },
+  {
+    name: 'read-committed',
+    machine: readCommittedMachine,
+    title: 'Read-committed transactions',
+    purpose: 'One replica that commits transactions alone, also in a partition.',
+    sources: [
+      "Maelstrom's workload txn-rw-register, with --availability total",
+      'Bailis et al. 2014, Highly Available Transactions: Virtues and Limitations: buffered writes with one timestamp',
+    ],
+  },
 ] as const;
 
 export { InvariantViolation, invariant } from './assert.ts';
@@ -288,6 +299,7 @@ export type * from './solutions/broadcast.machine.ts';
 export type * from './solutions/counter.machine.ts';
 export type * from './solutions/g-set.machine.ts';
 export type * from './solutions/kafka-log.machine.ts';
+export type * from './solutions/read-committed.machine.ts';
 export type * from './solutions/transaction.machine.ts';
 export type * from './solutions/unique-ids.machine.ts';
 export type * from './store/items.ts';
@@ -302,6 +314,7 @@ export {
   lwwRegisterMachine,
   maelstromIoMachine,
   raftMachine,
+  readCommittedMachine,
   requestMachine,
   rywReadMachine,
   sessionMachine,

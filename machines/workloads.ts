@@ -12,6 +12,7 @@ export const WORKLOADS = [
   'kafka',
   'txn-list-append',
   'txn-rw-register',
+  'txn-read-committed',
 ] as const;
 export type Workload = (typeof WORKLOADS)[number];
 

@@ -37,7 +37,18 @@ function visible({ writes }: TransactionContext, key: string, stored: Json): Jso
   return own === undefined ? stored : own[1];
 }
 
-function buffer(
+/** Adds the result of a read. */
+export function recordRead(
+  context: TransactionContext,
+  key: string,
+  stored: Json,
+): Partial<TransactionContext> {
+  const value = visible(context, key, stored);
+  return { reads: [...context.reads, value], budget: context.budget - JSON.stringify(value).length };
+}
+
+/** Keeps only the last write of each key, so no other transaction can read an intermediate value. */
+export function buffer(
   { writes, budget }: TransactionContext,
   key: string,
   value: Json,
@@ -56,10 +67,7 @@ export const transactionMachine = setup({
     input: {} as Pick<TransactionContext, 'budget'>,
   },
   actions: {
-    recordRead: update('read', (context, { key, stored }) => {
-      const value = visible(context, key, stored);
-      return { reads: [...context.reads, value], budget: context.budget - JSON.stringify(value).length };
-    }),
+    recordRead: update('read', (context, { key, stored }) => recordRead(context, key, stored)),
     bufferWrite: update('write', (context, { key, value }) => buffer(context, key, value)),
     bufferAppend: update('append', (context, { key, value, stored }) => {
       const list = visible(context, key, stored) as readonly Json[] | null;

@@ -7,6 +7,7 @@ import { numberOption, oneOf, parseOptions, UsageError } from '../host/command-l
 import { OBSERVER_OPTIONS, readObservers, withInspectValue } from '../inspect/observers.ts';
 import { SERVICE_NAMES } from '../trace/format.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../workloads/index.ts';
+import { txnReadCommitted, txnRwRegister } from '../workloads/transactions.ts';
 import type { Mix, Workload } from '../workloads/workload.ts';
 import { LATENCY_KINDS } from './network.ts';
 import { TRACE_FD } from './node-process.ts';
@@ -90,10 +91,11 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     const modes = workloads.map(({ mode }) => `--mode ${mode}`).join(' or ');
     throw new UsageError('--trace and --inspect show one run, and this makes two', `add ${modes}`);
   }
-  const faults = PROCESS_FAULTS.filter(({ needsLog }) => !needsLog || workload.needs === 'majority');
+  const served = servedBy(workload, given);
+  const faults = PROCESS_FAULTS.filter(({ needsLog }) => !needsLog || served.needs === 'majority');
   const nemesis = readNemesis(given.nemesis.join(','), faults);
   const struck = FAULTS.filter(({ name }) => nemesis.some(({ fault }) => fault === name));
-  const program = readProgram(given, workload, struck, watched !== null, forNode);
+  const program = readProgram(given, served, struck, watched !== null, forNode);
   const run: Omit<RunOptions, 'workload'> = {
     program,
     nodes,
@@ -244,6 +246,15 @@ function readOffsets(text: string, nodes: readonly string[]): RunOptions['clockO
 function readAvailability(text: string | undefined): number | null {
   if (text === undefined) return null;
   return text === 'total' ? 1 : numberOption('--availability', text, { min: 0, max: 1 });
+}
+
+/** The workload that our own nodes run. Raft cannot answer in a minority, so total availability needs gossip. */
+function servedBy(
+  workload: Workload,
+  given: Given & { readonly availability?: string | undefined },
+): Workload {
+  const isTotal = given.bin === undefined && readAvailability(given.availability) === 1;
+  return isTotal && workload === txnRwRegister ? txnReadCommitted : workload;
 }
 
 function readReport(file: string | undefined, none: boolean): string | boolean {

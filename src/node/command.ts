@@ -48,6 +48,7 @@ Options:
                               lww-kv: every node accepts every write at once and replicates in the background
                               kafka, txn-list-append, txn-rw-register: Maelstrom's workloads, through Raft
                               broadcast, g-set, g-counter, pn-counter: Maelstrom's workloads, by gossip
+                              txn-read-committed: txn-rw-register by gossip, for --availability total
                               echo, unique-ids: Maelstrom's workloads, without messages between nodes
                               The variable ACTORUM_WORKLOAD changes the default
   --data-dir DIR              keep state in DIR, so that the node survives a crash (default: in memory)

@@ -120,7 +120,7 @@ The seed chooses each of these that is not given:
                           ryw-kv: clients also read from followers; the four session guarantees must hold, too
                           lww-kv: every node accepts every write; counts those that are lost (only if given)
                           echo, unique-ids, broadcast, g-set, g-counter, pn-counter, kafka, txn-list-append,
-                          txn-rw-register: Maelstrom's workloads, judged as by "actorum test" (only if given)
+                          txn-rw-register, txn-read-committed: judged as by "actorum test" (only if given)
   --mode MODE             lww or vv (lww-kv)
 ${numbersHelp()}
   --crash-at NODE:COMMIT:KEPT[:MS]

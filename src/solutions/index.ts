@@ -5,7 +5,7 @@ import type { DefinedSolution } from './define.ts';
 import { echo } from './echo.ts';
 import { gSet } from './g-set.ts';
 import { kafka } from './kafka.ts';
-import { txnListAppend, txnRwRegister } from './transactions.ts';
+import { txnListAppend, txnReadCommitted, txnRwRegister } from './transactions.ts';
 import { uniqueIds } from './unique-ids.ts';
 
 /** How our node serves each workload (docs/solutions.md). The key-value stores are part of the node itself. */
@@ -19,4 +19,5 @@ export const SOLUTIONS: { readonly [W in Workload]?: DefinedSolution } = {
   kafka,
   'txn-list-append': txnListAppend,
   'txn-rw-register': txnRwRegister,
+  'txn-read-committed': txnReadCommitted,
 };

@@ -6,7 +6,7 @@ import { kafka } from './kafka.ts';
 import { linKv } from './lin-kv.ts';
 import { lwwKv } from './lww-kv.ts';
 import { rywKv } from './ryw-kv.ts';
-import { txnListAppend, txnRwRegister } from './transactions.ts';
+import { txnListAppend, txnReadCommitted, txnRwRegister } from './transactions.ts';
 import { uniqueIds } from './unique-ids.ts';
 import type { Workload } from './workload.ts';
 
@@ -21,6 +21,7 @@ export const WORKLOADS: readonly Workload[] = [
   kafka,
   txnListAppend,
   txnRwRegister,
+  txnReadCommitted,
   linKv,
   rywKv,
   lwwKv('lww'),

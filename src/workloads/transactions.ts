@@ -1,18 +1,44 @@
 import { counted } from '../page/numbers.ts';
-import { checkTransactions, type MicroOperation } from '../verify/index.ts';
+import {
+  type ConsistencyModel,
+  checkTransactions,
+  type HistoryEvent,
+  type MicroOperation,
+} from '../verify/index.ts';
 import { isMicroOperation } from '../verify/transactions/transaction.ts';
 import { KeyPool } from './key-pool.ts';
 import { judgementOf, MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy } from './maelstrom.ts';
 import { anything, type FieldRule, list } from './replies.ts';
-import { draw, type Workload } from './workload.ts';
+import { draw, type Judgement, type Settings, type Workload } from './workload.ts';
 
 /** Maelstrom's `txn-list-append`. */
 export const txnListAppend = transactions('txn-list-append', 'read lists and append to them', 'append', list);
 /** Maelstrom's `txn-rw-register`. */
 export const txnRwRegister = transactions('txn-rw-register', 'read and write registers', 'w', anything);
 
-/** @param readRule what a read may return */
-function transactions(name: string, about: string, write: 'append' | 'w', readRule: FieldRule): Workload {
+/** The same requests for nodes that answer in a partition, and so cannot be serializable. */
+export const txnReadCommitted: Workload = {
+  ...transactions(
+    'txn-read-committed',
+    'every node commits alone; as txn-rw-register, but read committed',
+    'w',
+    anything,
+    'read-committed',
+  ),
+  needs: 'one',
+};
+
+/**
+ * @param readRule what a read may return
+ * @param model what must hold unless the settings name models
+ */
+function transactions(
+  name: string,
+  about: string,
+  write: 'append' | 'w',
+  readRule: FieldRule,
+  model: ConsistencyModel = 'strict-serializable',
+): Workload {
   const mix = { r: 50, [write]: 50 };
   const isStep = (step: unknown): boolean =>
     isMicroOperation(step) && (step[0] === write || (step[0] === 'r' && readRule(step[2]) === undefined));
@@ -20,6 +46,8 @@ function transactions(name: string, about: string, write: 'append' | 'w', readRu
     Array.isArray(value) && value.every(isStep)
       ? undefined
       : `a list of ["r", key, ${write === 'w' ? 'value' : 'list'}] and ["${write}", key, value]`;
+  const judgeStream = (history: Iterable<HistoryEvent>, settings: Settings | undefined) =>
+    judgeTransactions(history, settings?.consistencyModels ?? [model]);
   return {
     ...MAELSTROM_RULES,
     name,
@@ -46,17 +74,22 @@ function transactions(name: string, about: string, write: 'append' | 'w', readRu
         finalCalls: () => [],
       };
     },
-    judge(history, context) {
-      const result = checkTransactions(history, context.settings);
-      const models = result.consistencyModels.join(' or ');
-      return {
-        ...judgementOf(result, {
-          ok: `${counted(result.committed, 'transaction')}, and no anomaly that ${models} forbids`,
-          illegal: `the transactions violate ${models}`,
-          unknown: 'no transaction committed',
-        }),
-        messagesPerOperation: messagesPerOperation(history, context),
-      };
-    },
+    judge: (history, context) => ({
+      ...judgeStream(history, context.settings),
+      messagesPerOperation: messagesPerOperation(history, context),
+    }),
+    judgeStream,
   };
+}
+
+function judgeTransactions(
+  history: Iterable<HistoryEvent>,
+  consistencyModels: readonly ConsistencyModel[],
+): Judgement {
+  const result = checkTransactions(history, { consistencyModels });
+  return judgementOf(result, {
+    ok: `${counted(result.committed, 'transaction')}, and no anomaly that ${consistencyModels.join(' or ')} forbids`,
+    illegal: `the transactions violate ${consistencyModels.join(' or ')}`,
+    unknown: 'no transaction committed',
+  });
 }

@@ -40,6 +40,8 @@ export type Workload = {
   clients(options: ClientsOptions): Clients;
   /** Checks a whole history. */
   judge(history: readonly HistoryEvent[], context: JudgeContext): Judgement;
+  /** The same for a history that is read once, if the checker need not keep it. */
+  judgeStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Judgement;
 };
 
 /** Maelstrom's options for single workloads. An absent one has Maelstrom's default. */

@@ -37,6 +37,14 @@ describe('options of Maelstrom', () => {
   });
 });
 
+test('--availability total chooses our transactions on gossip, and keeps the judge', () => {
+  const served = (...args: string[]) => runOf('-w', ...args)?.program.args.at(-1);
+  expect(served('txn-rw-register', '--availability', 'total')).toBe('txn-read-committed');
+  expect(served('txn-rw-register', '--availability', '0.5')).toBe('txn-rw-register');
+  expect(served('txn-list-append', '--availability', 'total')).toBe('txn-list-append');
+  expect(runOf('-w', 'txn-rw-register', '--availability', 'total')?.workload.name).toBe('txn-rw-register');
+});
+
 test.each([
   [['--nodes', '5'], '--nodes is "5"'],
   [['--nodes', 'n1,n1'], '--nodes is "n1,n1"'],

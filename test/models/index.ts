@@ -6,6 +6,7 @@ import { kafkaLogTests } from './kafka-log.model.ts';
 import { lwwTests } from './lww.model.ts';
 import { maelstromIoTests } from './maelstrom-io.model.ts';
 import { raftTests } from './raft.model.ts';
+import { readCommittedTests } from './read-committed.model.ts';
 import { registerTests } from './register.model.ts';
 import { requestTests } from './request.model.ts';
 import { rywReadTests } from './ryw-read.model.ts';
@@ -33,6 +34,7 @@ export const MODELS: readonly ChartTests[] = [
   gSetTests,
   kafkaLogTests,
   transactionTests,
+  readCommittedTests,
   uniqueIdsTests,
 ];
 

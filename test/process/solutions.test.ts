@@ -104,6 +104,10 @@ describe('a node answers as Maelstrom requires, also after kill -9:', () => {
       ],
       after: [txn('[["r",1,null]]', '[["r",1,7]]')],
     },
+    'txn-read-committed': {
+      before: [txn('[["w",1,6],["r",1,null],["w",1,7]]', '[["w",1,6],["r",1,6],["w",1,7]]'), txn('[]')],
+      after: [txn('[["r",1,null],["r","1",null]]', '[["r",1,7],["r","1",null]]')],
+    },
   };
 
   it.each(Object.entries(stories))('%s', async (workload, { before, after }) => {
@@ -121,15 +125,18 @@ it('ACTORUM_WORKLOAD selects the workload, and ids differ between starts with th
   await talk(as('echo'), ok('echo', { echo: 1 }, { echo: 1 }), refused({ type: 'generate' }, 10, 'echo'));
 });
 
-it('a transaction that is too large has no effect', async () => {
-  const large = ['w', 1, 'x'.repeat(2 ** 20)];
-  const reads = Array(5).fill(['r', 1, null]);
-  await talk(
-    as('txn-rw-register'),
-    refused({ type: 'txn', txn: [large, ...reads] }, 14, 'shorter values'),
-    txn('[["r",1,null]]'),
-  );
-});
+it.each(['txn-rw-register', 'txn-read-committed'])(
+  'a transaction of %s that is too large has no effect',
+  async (workload) => {
+    const large = ['w', 1, 'x'.repeat(2 ** 20)];
+    const reads = Array(5).fill(['r', 1, null]);
+    await talk(
+      as(workload),
+      refused({ type: 'txn', txn: [large, ...reads] }, 14, 'shorter values'),
+      txn('[["r",1,null]]'),
+    );
+  },
+);
 
 it('a poll returns large messages one at a time', async () => {
   const msg = 'x'.repeat(300_000);

@@ -36,7 +36,7 @@ it.each(WORKLOADS.filter((name) => name in SOLUTIONS))(
   120_000 * MORE,
 );
 
-it.each(['unique-ids', 'broadcast', 'g-set', 'pn-counter'] as const)(
+it.each(['unique-ids', 'broadcast', 'g-set', 'pn-counter', 'txn-read-committed'] as const)(
   '%s serves every request in a partition',
   (workload) => {
     const { stats } = run(workload, 1, {
@@ -125,6 +125,15 @@ describe('the simulator finds', () => {
       return takeChanges.call(this).filter(([name]) => !name.includes('message'));
     });
     expect(firstFailure('kafka')).toContain('the result of the committed log');
+  });
+
+  it('read-committed transactions whose registers do not converge', () => {
+    const solution = SOLUTIONS['txn-read-committed'] as LeaderlessSolution;
+    const { start } = solution;
+    vi.spyOn(solution, 'start').mockImplementation((node) =>
+      start({ ...node, incarnation: 'the same at all nodes' }),
+    );
+    expect(firstFailure('txn-read-committed')).toContain('all nodes hold the same');
   });
 
   it('transactions whose writes are lost', () => {
