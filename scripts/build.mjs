@@ -26,8 +26,18 @@ const common = {
 /** The packages that are included in the bundles. */
 const bundled = new Set();
 
+/** edn-data is CommonJS, so every bundle with a checker would contain it, also those that read no history. */
+const readerOnDemand = {
+  name: 'reader-on-demand',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /^\.\/parse\.ts$/ }, ({ path, resolveDir }) =>
+      resolveDir.endsWith(`${sep}verify`) ? { path: join(resolveDir, path), sideEffects: false } : undefined,
+    ),
+};
+
 async function build(options) {
-  const built = await esbuild.build({ ...options, metafile: true });
+  const plugins = [...(options.plugins ?? []), readerOnDemand];
+  const built = await esbuild.build({ ...options, plugins, metafile: true });
   const names = Object.keys(built.metafile.inputs).flatMap(
     (file) => /node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? [],
   );
@@ -86,6 +96,7 @@ const BUNDLES = {
   'report/index.ts': 'report',
   'workers/command.ts': 'workers',
   'serve/command.ts': 'serve',
+  'verify/command.ts': 'verify-command',
 };
 const besides = {
   name: 'besides',
@@ -121,6 +132,7 @@ await build({
     harness: 'src/harness/command.ts',
     play: 'src/play/command.ts',
     sim: 'src/sim/command.ts',
+    'verify-command': 'src/verify/command.ts',
   },
   outdir: 'dist',
   plugins: [besides],

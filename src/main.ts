@@ -20,6 +20,7 @@ Try:
 
 Commands:
   test          test a cluster of processes, also of your own program: clients, faults, a verdict and a report
+  verify        judge a history from a file, also one of Jepsen or Maelstrom
   new           write a minimal Maelstrom node in TypeScript, JavaScript, Python or Go
   sim           simulate a whole cluster in one process, in virtual time; a seed repeats a run exactly
   play          play with a simulated cluster in the browser, follow six stories, or replay a seed
@@ -47,6 +48,7 @@ type Command = {
 /** Bundles of their own: a node starts faster without their code. */
 const backup = () => partOfPackage(() => import('./backup/command.ts'));
 const test = () => partOfPackage(() => import('./harness/command.ts'));
+const verify = () => partOfPackage(() => import('./verify/command.ts'));
 const sim = () => partOfPackage(() => import('./sim/command.ts'));
 const play = () => partOfPackage(() => import('./play/command.ts'));
 const check = () => partOfPackage(() => import('./check/command.ts'));
@@ -60,6 +62,10 @@ const COMMANDS: { readonly [name: string]: Command } = {
   node: { run: nodeCommand, help: () => NODE_HELP },
   sim: { run: async (args) => (await sim()).simCommand(args), help: async () => (await sim()).SIM_HELP },
   test: { run: async (args) => (await test()).testCommand(args), help: async () => (await test()).TEST_HELP },
+  verify: {
+    run: async (args) => (await verify()).verifyCommand(args),
+    help: async () => (await verify()).VERIFY_HELP,
+  },
   play: { run: async (args) => (await play()).playCommand(args), help: async () => (await play()).PLAY_HELP },
   check: {
     run: async (args) => exit(await (await check()).checkCommand(args)),

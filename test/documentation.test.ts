@@ -15,6 +15,7 @@ import { inspectDataCommand } from '../src/node/inspect-data.ts';
 import { playCommand } from '../src/play/command.ts';
 import { serveCommand } from '../src/serve/command.ts';
 import { simCommand } from '../src/sim/command.ts';
+import { verifyCommand } from '../src/verify/command.ts';
 import { workerCommand } from '../src/workers/command.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
@@ -48,6 +49,7 @@ const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<
   serve: serveCommand,
   sim: simCommand,
   test: testCommand,
+  verify: verifyCommand,
   worker: workerCommand,
 };
 

@@ -8,8 +8,8 @@ import type { RunSource } from './source.ts';
  * Checks before a run that its report can be written.
  * @throws UsageError if it cannot
  */
-export function openReport(file: string): void {
-  explained(file, () => {
+export function openReport(file: string, option = '--report'): void {
+  explained(option, file, () => {
     makeDirectory(dirname(file));
     accessSync(existsSync(file) ? file : dirname(file), constants.W_OK);
     if (statSync(file, { throwIfNoEntry: false })?.isDirectory()) throw new Error('it is a directory');
@@ -20,17 +20,21 @@ export function openReport(file: string): void {
  * Writes the report of one run, or of several with the same load.
  * @throws UsageError if the file cannot be written, or the bundle of the report is missing
  */
-export async function writeReport(file: string, sources: readonly RunSource[]): Promise<void> {
+export async function writeReport(
+  file: string,
+  sources: readonly RunSource[],
+  option = '--report',
+): Promise<void> {
   // Loaded only now, because no other part needs it.
   const { reportPage } = await partOfPackage(() => import('./index.ts'));
   const page = reportPage(sources);
-  explained(file, () => writeFileSync(file, page));
+  explained(option, file, () => writeFileSync(file, page));
 }
 
-function explained(file: string, work: () => void): void {
+function explained(option: string, file: string, work: () => void): void {
   try {
     work();
   } catch (error) {
-    throw unwritable('--report', file, error);
+    throw unwritable(option, file, error);
   }
 }

@@ -28,6 +28,12 @@ const OUTCOMES = [
   ['info', 'unknown: it may have happened'],
 ] as const;
 
+const REPEATED = {
+  sim: 'The same command makes exactly the same run again.',
+  test: 'Real processes: the same command makes a similar run, not the same one.',
+  verify: 'If the history has no times, each event counts as one millisecond.',
+} as const;
+
 /** The script of the page, and its hash for the Content-Security-Policy. */
 export type PageScript = { readonly text: string; readonly hash: string };
 
@@ -45,7 +51,7 @@ export function pageOf(sources: readonly RunSource[], script: PageScript): strin
   const [first] = runs;
   if (first === undefined) throw new RangeError('a report needs a run');
   const { ran, workload, seed, command } = first.source;
-  const title = `actorum ${ran}, ${workload}, seed ${seed}`;
+  const title = `actorum ${ran}, ${workload}${ran === 'verify' ? '' : `, seed ${seed}`}`;
   const body = `<header>
 <p class="facts">${facts(first.source)}</p>
 ${runs.length === 1 ? verdictMarkup(headlineOf(first), first, 1) : opening(runs)}
@@ -53,7 +59,7 @@ ${runs.length === 1 ? verdictMarkup(headlineOf(first), first, 1) : opening(runs)
 <main>${runs.map((one) => article(one, runs.length === 1)).join('\n')}</main>
 <footer>
 <p>Made by <code>${escaped(command)}</code></p>
-<p>${ran === 'sim' ? 'The same command makes exactly the same run again.' : 'Real processes: the same command makes a similar run, not the same one.'}
+<p>${REPEATED[ran]}
 This file holds all its data, and loads nothing.</p>
 </footer>
 <script type="module">${script.text}</script>`;
@@ -62,6 +68,8 @@ This file holds all its data, and loads nothing.</p>
 }
 
 function facts({ ran, workload, seed, nodes, facts: some }: RunSource): string {
+  if (ran === 'verify')
+    return escaped([`${workload}, a recorded history`, ...some.map(([, text]) => text)].join(' · '));
   return [
     `${workload}, ${ran === 'sim' ? 'simulated' : 'real processes'}`,
     counted(nodes.length, 'node'),
@@ -103,7 +111,9 @@ function overTime(run: ReportedRun): string {
   }
   // Only with linearizable registers is the lack of a leader worth a picture.
   const hasLeaders = run.data.leaderships.length > 0 || ['lin-kv', 'ryw-kv'].includes(run.source.workload);
-  const [first = '', ...others] = figuresOf(run.data, hasLeaders);
+  // A history from a file has neither leaders nor messages, whose figure is the last.
+  const [first = '', ...others] =
+    run.source.ran === 'verify' ? figuresOf(run.data, false).slice(0, -1) : figuresOf(run.data, hasLeaders);
   return `<section class="over-time" aria-label="The run over time">
 ${first}
 ${tiles(run)}

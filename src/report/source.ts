@@ -3,9 +3,9 @@ import type { Tallied } from '../kit/tally.ts';
 import type { Circumstances, HistoryEvent } from '../verify/index.ts';
 import type { Judgement } from '../workloads/workload.ts';
 
-/** A run of real processes or of the simulator, and its result. Times are milliseconds since the run began. */
+/** A run of real processes, of the simulator or from a file, and its result. Times are milliseconds since the run began. */
 export type RunSource = {
-  readonly ran: 'test' | 'sim';
+  readonly ran: 'test' | 'sim' | 'verify';
   readonly workload: string;
   /** The mode of lww-kv; null for other workloads. */
   readonly mode: string | null;

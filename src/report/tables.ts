@@ -41,6 +41,8 @@ export function tiles({ source, summary }: ReportedRun): string {
   ] as const;
   const cells: string[] = [];
   for (const [name, value] of all) {
+    // A history from a file does not say how many messages or faults there were.
+    if (source.ran === 'verify' && name === 'messages between nodes') break;
     if (name.startsWith(' ')) cells.push(`${cells.pop()}<small>${name.trim()}: ${escaped(value)}</small>`);
     else cells.push(`<dt>${name}</dt><dd>${escaped(value)}`);
   }

@@ -1,4 +1,4 @@
-/** A JSON value. This folder imports nothing from other folders, so that checkers and checked code share nothing. */
+/** A JSON value. The checkers import nothing from other folders, so that checkers and checked code share nothing. */
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
 
 /**

@@ -24,7 +24,8 @@ export { checkLinearizability, linearizableEvents } from './linearizability.ts';
 export type { Circumstances, LossReason } from './losses.ts';
 export type { Operation } from './operations.ts';
 export { operations } from './operations.ts';
-export { parseHistory } from './parse.ts';
+export type { ReadEvent } from './parse.ts';
+export { parseHistory, readHistory } from './parse.ts';
 export type { CheckResult, Problem } from './problems.ts';
 export type { Verdict } from './search.ts';
 export type {

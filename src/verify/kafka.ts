@@ -36,21 +36,28 @@ type Report = (type: string, title: string, others: readonly (Claim | Operation)
  * - `commit_offsets`, and `list_committed_offsets` on ok, have {@link Offsets}. These lead only to notes.
  *
  * An acknowledged message that no poll returned is an anomaly. At the end of a log, it is one only if the history has
- * a `final_poll`; otherwise the verdict is unknown.
+ * a `final_poll`; otherwise the verdict is unknown. Some histories of Maelstrom have final polls without their
+ * results. Then such a message gets a note.
  *
  * @throws HistoryError when the events are not a valid history, or a value has another form
  */
 export function checkKafka(events: readonly HistoryEvent[]): KafkaResult {
   const logs = logsOf(operations(events, false));
   const problems = new Problems();
-  const isComplete = events.some(({ f, type }) => f === 'final_poll' && type === 'ok');
+  const finals = events.filter(({ f, type }) => f === 'final_poll' && type === 'ok');
+  const isRecorded = finals.some(({ value }) => value !== undefined);
   let isOpen = false;
   let acknowledged = 0;
   for (const [key, log] of logs) {
     const report: Report = (type, title, others, culprit) => {
       const shown = (one: Claim | Operation) =>
         evidenceOf('operation' in one ? one.operation : one, key, culprit.offset);
-      if (type === 'unseen' && !isComplete) isOpen = true;
+      if (type === 'unseen' && finals.length === 0) isOpen = true;
+      else if (type === 'unseen' && !isRecorded)
+        problems.note(
+          type,
+          () => `key ${show(key)}: ${title}; the history lacks the results of the final polls`,
+        );
       else
         problems.add(type, () =>
           contradiction(`Key ${show(key)}: ${title}`, others.map(shown), shown(culprit)),

@@ -1,5 +1,7 @@
 import { EVENT_TYPES, HistoryError, type HistoryEvent } from './history.ts';
+import { jepsenReader } from './jepsen.ts';
 import { show } from './json.ts';
+import { type HistoryRecord, recordsOf } from './records.ts';
 
 /** What a field may be, in words and as a test. */
 type Rule = readonly [allowed: string, accepts: (value: unknown) => boolean];
@@ -35,45 +37,54 @@ const FIELDS: { readonly [field in keyof HistoryEvent]-?: Rule } = {
   ts: NUMBER,
 };
 
+const RULES = Object.entries(FIELDS);
+
 /**
- * Parses the text of a `history.jsonl`, with one event per line. Blank lines are ignored. This checks the fields of
- * each event, and refuses unknown ones, because a misspelt field would silently change the verdict. `operations`
- * checks whether the events are a valid history.
+ * Parses a history: our `history.jsonl`, Jepsen's `history.edn`, or Jepsen's operations as JSON. The events may stand
+ * one after the other, or in one list. A history is ours if its first event has `timeMs`. Then unknown fields are
+ * refused, because a misspelt one would silently change the verdict. `operations` checks how the events fit together.
+ *
+ * ```js
+ * checkLinearizability(parseHistory(readFileSync('history.edn', 'utf8'), 'history.edn', 'lin-kv'));
+ * ```
  *
  * @param name the name of the text in errors, such as its file name
+ * @param workload Jepsen's histories of `lin-kv`, `kafka` and `echo` need it, because their values are translated
  * @throws HistoryError with the line number (from 1), the field, its value and what is allowed
  */
-export function parseHistory(text: string, name = 'history'): HistoryEvent[] {
-  const events: HistoryEvent[] = [];
-  let lineNumber = 0;
-  for (const line of text.split('\n')) {
-    lineNumber += 1;
-    if (line.trim() !== '') events.push(parseEvent(line, `${name} line ${lineNumber}`));
-  }
-  return events;
+export function parseHistory(text: string, name = 'history', workload?: string): HistoryEvent[] {
+  return Array.from(readHistory([text], name, workload), ({ event }) => event);
 }
 
-function parseEvent(line: string, place: string): HistoryEvent {
-  let event: unknown;
-  try {
-    event = JSON.parse(line);
-  } catch (error) {
-    throw new HistoryError(place, undefined, `is not JSON: ${(error as Error).message}`);
+/** An event, its line in the text, and whether it was one of Jepsen's operations. */
+export type ReadEvent = { readonly event: HistoryEvent; readonly line: number; readonly isJepsen: boolean };
+
+/** As {@link parseHistory}, for a text that arrives in chunks. It keeps only the current chunk in memory. */
+export function* readHistory(
+  chunks: Iterable<string>,
+  name = 'history',
+  workload?: string,
+): Iterable<ReadEvent> {
+  const translate = jepsenReader(workload);
+  let isJepsen: boolean | undefined;
+  for (const { fields, line } of recordsOf(chunks, name)) {
+    isJepsen ??= !Object.hasOwn(fields, 'timeMs');
+    const event = (isJepsen ? translate : checked)(fields, () => `${name} line ${line}`);
+    if (event !== undefined) yield { event, line, isJepsen };
   }
-  if (event === null || typeof event !== 'object' || Array.isArray(event)) {
-    throw new HistoryError(place, undefined, `is ${show(event)}; an event is a JSON object`);
-  }
-  const given = event as { readonly [name: string]: unknown };
+}
+
+function checked(given: HistoryRecord['fields'], place: () => string): HistoryEvent {
   for (const name of Object.keys(given)) {
     if (Object.hasOwn(FIELDS, name)) continue;
-    throw new HistoryError(place, name, `is not known; the fields are ${Object.keys(FIELDS).join(', ')}`);
+    throw new HistoryError(place(), name, `is not known; the fields are ${Object.keys(FIELDS).join(', ')}`);
   }
-  for (const [name, [allowed, accepts]] of Object.entries(FIELDS)) {
+  for (const [name, [allowed, accepts]] of RULES) {
     if (!Object.hasOwn(given, name)) {
-      if (REQUIRED.includes(name)) throw new HistoryError(place, name, `is missing; it must be ${allowed}`);
+      if (REQUIRED.includes(name)) throw new HistoryError(place(), name, `is missing; it must be ${allowed}`);
     } else if (!accepts(given[name])) {
-      throw new HistoryError(place, name, `is ${show(given[name])}; it must be ${allowed}`);
+      throw new HistoryError(place(), name, `is ${show(given[name])}; it must be ${allowed}`);
     }
   }
-  return event as HistoryEvent;
+  return given as HistoryEvent;
 }

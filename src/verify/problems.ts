@@ -64,7 +64,8 @@ export function originOf(operation: Operation): string {
   const { process, outcome, invocation, completion } = operation;
   const end = outcome === 'info' ? 'ms, outcome unknown' : `to ${completion?.timeMs.toFixed(1)} ms`;
   const when = `${invocation.timeMs.toFixed(1)} ${end}${outcome === 'fail' ? ', failed' : ''}`;
-  return `client ${process} at ${nodeOf(operation)}, ${when}, event ${invocation.index}`;
+  const at = invocation.node === undefined ? '' : ` at ${invocation.node}`;
+  return `client ${process}${at}, ${when}, event ${invocation.index}`;
 }
 
 /** The node that got the request, for a sentence. */

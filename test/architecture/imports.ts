@@ -39,7 +39,7 @@ const SUMMARY = 'src/report/summary.ts';
 /** All folders with their allowed imports. A new folder needs an entry here. */
 export const FOLDERS: readonly Folder[] = [
   { path: 'machines/', folders: [], packages: ['xstate'] },
-  { path: 'src/verify/', folders: [], packages: [] },
+  { path: 'src/verify/', folders: [], packages: ['edn-data'] },
   // An independent library, which needs only the type of JSON values, and the types of the user's machines.
   { path: 'src/client/', folders: ['machines/json.ts'], packages: ['rxjs', 'xstate'] },
   // Membership changes over any transport. Its command opens the connection.

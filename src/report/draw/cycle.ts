@@ -13,6 +13,7 @@ const ARROW_X = LEFT + 20;
 const LETTER = 7.3;
 const LEAST_LETTERS = 36;
 const MOST_LETTERS = 60;
+const REASON_LINE = /\S.{0,47}(?= |$)|\S+/g;
 /** The most steps in a box. The text below the picture contains all. */
 const MOST_STEPS = 12;
 
@@ -30,17 +31,22 @@ export function drawCycle({ title, operations, labels = [], cycle = [] }: Contra
     const all = label.split('; ').map((step) => shortened(step, MOST_LETTERS));
     return all.length > MOST_STEPS ? [...all.slice(0, MOST_STEPS - 1), '…'] : all;
   });
-  const texts = [...steps.flat(), ...cycle.map(({ reason }) => reason)];
+  // A long reason would make the picture too small on a phone.
+  const reasons = cycle.map(({ reason }) =>
+    reason.split('; ').flatMap((part) => part.match(REASON_LINE) ?? []),
+  );
+  const texts = [...steps.flat(), ...reasons.flat()];
   const width = LEFT + 3 * PADDING + LETTER * Math.max(LEAST_LETTERS, ...texts.map(({ length }) => length));
   let y = TOP;
   const parts = operations.flatMap(({ process, outcome, invocation }, place) => {
-    const { kind = '', reason = '' } = cycle[place] ?? {};
+    const [kind, reason] = [cycle[place]?.kind ?? '', reasons[place] ?? []];
     const own = steps[place] ?? [];
     const top = y;
     const bottom = top + (own.length + 1) * LINE + 1.5 * PADDING;
-    y = bottom + ARROW;
+    y = bottom + ARROW + Math.max(0, reason.length - 1) * LINE;
     const isOpen = outcome === 'info';
-    const origin = `client ${process} at ${shortened(invocation.node ?? '?', 10)}${isOpen ? ', unknown' : ''}`;
+    const at = invocation.node === undefined ? '' : ` at ${shortened(invocation.node, 10)}`;
+    const origin = `client ${process}${at}${isOpen ? ', unknown' : ''}`;
     const box = { x: LEFT, y: top, width: width - LEFT - 2, height: bottom - top, rx: 6 };
     const course =
       place < operations.length - 1
@@ -53,7 +59,7 @@ export function drawCycle({ title, operations, labels = [], cycle = [] }: Contra
       ...own.map((step, row) => text(LEFT + PADDING, top + (row + 2) * LINE + 3, step, 'step')),
       element('path', { class: 'precedes', d: `M${ARROW_X} ${rounded(bottom)}${course}` }),
       text(ARROW_X + 14, bottom + 21, NAMES[kind] ?? kind, 'deed-name'),
-      text(ARROW_X + 14, bottom + 37, reason, 'deed-detail'),
+      ...reason.map((line, row) => text(ARROW_X + 14, bottom + 37 + row * LINE, line, 'deed-detail')),
     ];
   });
   const size = {
