@@ -7,6 +7,7 @@ import { FAULTS } from '../faults/index.ts';
 import { numberOption, oneOf, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
 import { OBSERVER_OPTIONS, readObservers, withInspectValue } from '../inspect/observers.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../workloads/index.ts';
+import { txnReadCommitted, txnRwRegister } from '../workloads/transactions.ts';
 import type { Mix, Workload } from '../workloads/workload.ts';
 import { LATENCY_KINDS } from './network.ts';
 import { NODE_OPTIONS, readNodes } from './node-names.ts';
@@ -98,10 +99,11 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
       `--trace and --inspect show one run, and --test-count is ${testCount}`,
       'leave it out',
     );
-  const faults = PROCESS_FAULTS.filter(({ needsLog }) => !needsLog || workload.needs === 'majority');
+  const served = servedBy(workload, given);
+  const faults = PROCESS_FAULTS.filter(({ needsLog }) => !needsLog || served.needs === 'majority');
   const nemesis = readNemesis(given.nemesis.join(','), faults);
   const struck = FAULTS.filter(({ name }) => nemesis.some(({ fault }) => fault === name));
-  const program = readProgram(given, workload, struck, watched !== null, [
+  const program = readProgram(given, served, struck, watched !== null, [
     ...argumentsIn(names, given),
     ...forNode,
   ]);
@@ -235,6 +237,15 @@ function readOffsets(text: string, nodes: readonly string[]): RunOptions['clockO
 function readAvailability(text: string | undefined): number | null {
   if (text === undefined) return null;
   return text === 'total' ? 1 : numberOption('--availability', text, { min: 0, max: 1 });
+}
+
+/** The workload that our own nodes run. Raft cannot answer in a minority, so total availability needs gossip. */
+function servedBy(
+  workload: Workload,
+  given: Given & { readonly availability?: string | undefined },
+): Workload {
+  const isTotal = given.bin === undefined && readAvailability(given.availability) === 1;
+  return isTotal && workload === txnRwRegister ? txnReadCommitted : workload;
 }
 
 function readReport(file: string | undefined, none: boolean): string | boolean {

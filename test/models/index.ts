@@ -7,6 +7,7 @@ import { kafkaLogTests } from './kafka-log.model.ts';
 import { lwwTests } from './lww.model.ts';
 import { maelstromIoTests } from './maelstrom-io.model.ts';
 import { raftTests } from './raft.model.ts';
+import { readCommittedTests } from './read-committed.model.ts';
 import { registerTests } from './register.model.ts';
 import { requestTests } from './request.model.ts';
 import { rywReadTests } from './ryw-read.model.ts';
@@ -35,6 +36,7 @@ export const MODELS: readonly ChartTests[] = [
   kafkaLogTests,
   transactionTests,
   durableActorTests,
+  readCommittedTests,
   uniqueIdsTests,
 ];
 
