@@ -119,15 +119,21 @@ export const DELETED_VIEW = viewText(null, 'stopped', 'null');
 
 /** The body of an answer: the index, the fields of a view, and one more field with its value as JSON. */
 export function answerText(index: number, view: string, field: string, value: string): string {
-  return `{"index":${index},${view.slice(1, -1)},"${field}":${value}}`;
+  // Streams keep many of these texts. A joined string is one object, and a concatenated one is a tree of them.
+  return ['{"index":', index, ',', view.slice(1, -1), ',"', field, '":', value, '}'].join('');
 }
 
 /** The state value and the status of a view. */
 export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
-  const [, value, status] = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view) ?? [];
-  if (value !== undefined) return { value, status: status as ActorView['status'] };
-  const whole = JSON.parse(view) as ActorView;
-  return { value: whole.value, status: whole.status };
+  const [, name, known] = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view) ?? [];
+  if (name !== undefined) return { value: name, status: known as ActorView['status'] };
+  try {
+    return JSON.parse(`${view.slice(0, view.indexOf(',"context":'))}}`);
+  } catch {
+    // A state has the name "context".
+  }
+  const { value, status } = JSON.parse(view) as ActorView;
+  return { value, status };
 }
 
 /** The view with the status `error`, and the reason as its output. */

@@ -1,8 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { Session } from 'node:inspector';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
-import { createContext, Script } from 'node:vm';
+import { runInThisContext } from 'node:vm';
 import type { Sandbox } from '../durable/ports.ts';
 import { monotonicMs } from './clock.ts';
 
@@ -26,35 +27,53 @@ export type SandboxOptions = {
   readonly ownsProcess: boolean;
 };
 
+/** The global through which the inspector calls a batch. Test runners give modules another `globalThis`. */
+const ENTRY = '__actorumBatch';
+const mainGlobal = runInThisContext('globalThis') as object;
+
 /**
- * Opens the sandbox of a real node. It interrupts a step with the timeout of `node:vm`, which costs about 0.1 ms for each
- * batch. It protects against bugs, and not against hostile code.
+ * Opens the sandbox of a real node. It protects against bugs, and not against hostile code.
+ *
+ * It interrupts a step with the timeout of `Runtime.evaluate`, in a session within this process that opens no port. The
+ * timeout of `node:vm` starts a thread for each call, which took 250 µs against 65 µs on Node 24.
  */
 export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): Sandbox & { close(): void } {
-  const scope = createContext({ batch() {} });
-  const script = new Script('batch()');
+  const session = new Session();
+  const call = { expression: `${ENTRY}.run()`, timeout: deadlineMs + BATCH_MS, silent: true };
+  let cpu = { usage: process.cpuUsage(), atMs: monotonicMs() };
+  session.connect();
+  if (!(ENTRY in mainGlobal)) Object.defineProperty(mainGlobal, ENTRY, { value: {} });
+  const entry = Reflect.get(mainGlobal, ENTRY) as { run: (() => void) | null };
   if (open.size === 0) process.on('uncaughtException', onUncaught);
-  open.set(scope, ownsProcess ? warn : null);
+  open.set(session, ownsProcess ? warn : null);
   return {
     deadlineMs,
     run(batch) {
-      const cpu = process.cpuUsage();
-      const endMs = monotonicMs() + BATCH_MS;
-      scope.batch = () => batch(() => monotonicMs() < endMs);
-      try {
-        script.runInContext(scope, { timeout: deadlineMs + BATCH_MS });
-        return 'in time';
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
-        // The interrupted call could not give the blame back.
-        blame.enterWith(undefined);
-        const { user, system } = process.cpuUsage(cpu);
-        return (user + system) / 1000 < deadlineMs / 2 ? 'stalled' : 'overdue';
-      }
+      const beganMs = monotonicMs();
+      if (beganMs > cpu.atMs + BATCH_MS) cpu = { usage: process.cpuUsage(), atMs: beganMs };
+      let ended = null as { readonly errors: readonly unknown[] } | null;
+      entry.run = () => {
+        try {
+          batch(() => monotonicMs() < beganMs + BATCH_MS);
+          ended = { errors: [] };
+        } catch (error) {
+          ended = { errors: [error] };
+        }
+      };
+      // The call is synchronous.
+      session.post('Runtime.evaluate', call);
+      entry.run = null;
+      if (ended?.errors.length) throw ended.errors[0];
+      if (ended !== null) return 'in time';
+      // The interrupted call could not give the blame back.
+      blame.enterWith(undefined);
+      const { user, system } = process.cpuUsage(cpu.usage);
+      return (user + system) / 1000 < deadlineMs / 2 ? 'stalled' : 'overdue';
     },
     as: (actor, call) => blame.run(actor === null ? undefined : { actor, warn }, call),
     close() {
-      if (open.delete(scope) && open.size === 0) process.off('uncaughtException', onUncaught);
+      session.disconnect();
+      if (open.delete(session) && open.size === 0) process.off('uncaughtException', onUncaught);
     },
   };
 }

@@ -12,6 +12,7 @@ import type { ServedNode } from './served-node.ts';
 /** `/actors`: the actors of the user's machines. */
 
 const PREFIX = '/actors/';
+const JSON_TYPE = 'application/json; charset=utf-8';
 const RETRY = '/retry';
 /** As long as the body of a request. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
@@ -130,7 +131,7 @@ async function change(
     ...(ifIndex === null ? {} : { ifIndex }),
     ...(once === null ? {} : { once }),
   });
-  reply.header('actorum-index', index).type('application/json');
+  reply.header('actorum-index', index).type(JSON_TYPE);
   if (call.type !== 'remove') reply.header('etag', etag(index));
   if (call.type === 'create') reply.code(201);
   return body;
@@ -155,7 +156,7 @@ async function look(
   reply.header('actorum-index', index ?? 0);
   const { view, takes, written = 0 } = outcome;
   if (view === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
-  reply.header('etag', etag(written)).type('application/json');
+  reply.header('etag', etag(written)).type(JSON_TYPE);
   return answerText(written, view, 'takes', JSON.stringify(takes));
 }
 

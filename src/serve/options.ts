@@ -170,6 +170,8 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
     logLevel: oneOf('--log-level', given['log-level'], LOG_LEVELS),
     logFormat: oneOf('--log-format', given['log-format'], LOG_FORMATS),
     settings: {
+      // A checkpoint looks up each changed item in the database. Applying the log after a restart only copies data.
+      checkpointEntries: 50_000,
       electionTimeoutMs,
       heartbeatMs: numberOption('--heartbeat-ms', given['heartbeat-ms'], {
         ...delay,
