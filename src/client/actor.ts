@@ -29,6 +29,8 @@ export type ListedActor<M extends AnyStateMachine = AnyStateMachine> = { readonl
 export type ActorListOptions = PageOptions & {
   /** Only actors in this state, such as `paid`, or `shipping.packed` for a state within another. */
   readonly state?: string | undefined;
+  /** Only actors with this status. Suspended ones have `error`. */
+  readonly status?: ListedActor['status'] | undefined;
 };
 
 /** A snapshot as nodes send it. */

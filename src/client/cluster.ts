@@ -170,12 +170,12 @@ export class Cluster {
    */
   actors<M extends AnyStateMachine = AnyStateMachine>(
     type: string,
-    { state, ...options }: ActorListOptions = {},
+    { state, status, ...options }: ActorListOptions = {},
   ): List<ListedActor<M>> {
     const connection = this.#connection;
     const request = { type: 'actors', key: type, path: `/actors/${partOf('type', type)}` };
     return new List(async function* () {
-      const pages = pagesOf<ListedActor<M>>(connection, request, { state }, options);
+      const pages = pagesOf<ListedActor<M>>(connection, request, { state, status }, options);
       for await (const { items } of pages) yield* items;
     });
   }

@@ -14,6 +14,7 @@ import type { ServedNode } from './served-node.ts';
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
 const RETRY = '/retry';
+const STATUSES = ['active', 'done', 'stopped', 'error'];
 /** As long as the body of a request. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
 
@@ -162,14 +163,16 @@ async function look(
 
 async function list(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<object> {
   const type = typeIn(node, request);
-  const { state } = request.query as { readonly state?: unknown };
+  const { state, status } = request.query as { readonly state?: unknown; readonly status?: string };
   if (state !== undefined && typeof state !== 'string') throw malformed('state is given twice');
+  if (status !== undefined && !STATUSES.includes(status))
+    throw malformed(`status is ${JSON.stringify(status)}; it takes ${STATUSES.join(', ')}`);
   const { limit, after } = pageOf(request);
   await catchUp(
     node,
     indexIn(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
   );
-  const found = node.actors.list(type, after, limit + 1, state ?? null);
+  const found = node.actors.list(type, after, limit + 1, { state, status });
   const { appliedIndex } = node.status();
   reply.header('actorum-index', appliedIndex);
   const items = found.slice(0, limit);

@@ -43,7 +43,12 @@ export class NodeActors implements ServedActors {
     return stored === undefined ? null : { index: stored[0] };
   }
 
-  list(type: string, after: string | null, limit: number, state: string | null): readonly ListedActor[] {
+  list(
+    type: string,
+    after: string | null,
+    limit: number,
+    { state, status }: Parameters<ServedActors['list']>[3],
+  ): readonly ListedActor[] {
     const prefix = ACTOR + nameOf(type, '');
     let index = this.#indexes.get(type);
     if (index === undefined) {
@@ -54,7 +59,14 @@ export class NodeActors implements ServedActors {
     const head = ({ value }: StoredItem) => headOf((value as ActorRow)[0]);
     const path = state?.split('.');
     return index
-      .page('', after, limit, (item) => path === undefined || isActiveIn(head(item).value, path))
+      .page(
+        '',
+        after,
+        limit,
+        (item) =>
+          (path === undefined || isActiveIn(head(item).value, path)) &&
+          (status === undefined || head(item).status === status),
+      )
       .map((item) => ({ id: item.key, ...head(item), index: item.index }));
   }
 

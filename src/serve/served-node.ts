@@ -60,9 +60,14 @@ export type ServedActors = {
   get(name: string): { readonly index: number } | null;
   /**
    * A page of the actors of a type, by the UTF-8 bytes of their ids.
-   * @param state only actors in this state, such as `paid`; null for all
+   * @param only only actors in this state, such as `paid`, and with this status
    */
-  list(type: string, after: string | null, limit: number, state: string | null): readonly ListedActor[];
+  list(
+    type: string,
+    after: string | null,
+    limit: number,
+    only: { readonly state?: string | undefined; readonly status?: string | undefined },
+  ): readonly ListedActor[];
   /**
    * The changes of all actors, as `changes` for keys. A key is `type/id`, and a value is the actor after the event, with
    * what it has emitted.

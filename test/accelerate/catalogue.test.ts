@@ -1,10 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import order from '../../examples/order/order.ts';
 import { catalogue } from '../../machines/index.ts';
 import { accelerate, createScope } from '../../src/accelerate/index.ts';
 import { drawOptions } from '../../src/sim/options.ts';
 import { createRun } from '../../src/sim/task.ts';
+import { simulateActors } from '../scenario/simulate.ts';
 
 /**
  * Compares every chart of the catalogue with XState. The snapshots and events come from simulations: first
@@ -28,6 +30,7 @@ const SEEDS = [
   ['pn-counter', [3]],
   ['kafka', [3]],
   ['txn-list-append', [3]],
+  ['txn-read-committed', [3]],
 ] as const;
 /** The number of snapshots, and of events, that are combined for each chart. */
 const COMBINED = 60;
@@ -97,6 +100,9 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
         expect(failure).toBeNull();
       }
     }
+    expect(
+      simulateActors(order, 1, { nodes: '3', seconds: '4', ops: '100', nemesis: 'kill:leader' }).failure,
+    ).toBeNull();
   });
 
   for (const { name, machine } of catalogue) {

@@ -8,6 +8,7 @@ import {
   fromPromise,
   log,
   raise,
+  sendParent,
   sendTo,
   setup,
   spawnChild,
@@ -342,6 +343,16 @@ describe('the same result as in XState', () => {
     expect((await owner.send('t/a', { type: 'HIDDEN' })).text).toContain(
       'its child "h" cannot be stored: add its logic to setup({ actors })',
     );
+  });
+
+  it('keeps each child that is spawned without an id, although XState lists only the last', async () => {
+    const child = createMachine({ after: { 50: { actions: sendParent({ type: 'ADD' }) } } });
+    const on = { GO: { actions: [spawnChild('child'), spawnChild('child')] }, ADD: { actions: count } };
+    const owner = new MemoryOwner([machineOf({ context: { n: 0 }, on }, { child })]);
+    await owner.send('t/a', GO);
+    await owner.failover();
+    await owner.advance(50);
+    expect(owner.look('t/a')?.context).toEqual({ n: 2 });
   });
 
   it('logs what the machine logs', async () => {

@@ -47,6 +47,9 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
       .poll(() => look(type), PATIENCE)
       .toMatchObject({ status: 'error', error: expect.stringContaining('deadline') });
   await expect.poll(() => look('QUOTE'), PATIENCE).toMatchObject({ value: 'failed' });
+  const suspended = await client.actors('careless', { status: 'error' });
+  expect(suspended.map(({ id }) => id)).toEqual(['BLOCK', 'LATER']);
+  await expect(client.actors('careless', { status: 'stuck' as never })).rejects.toThrow('it takes active,');
   const log = () => ids.map((id) => nodes.output(id)).join();
   await expect.poll(log, PATIENCE).toMatch(/careless QUOTE: unhandled rejection: Error: no such article/);
   await expect.poll(log, PATIENCE).toMatch(/careless STRAY: uncaught exception: SyntaxError/);
