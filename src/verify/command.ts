@@ -1,5 +1,5 @@
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import { basename } from 'node:path';
 import { StringDecoder } from 'node:string_decoder';
 import { readSettings } from '../harness/settings.ts';
 import { coloured, plain } from '../harness/text.ts';
@@ -133,7 +133,7 @@ function readOptions(args: readonly string[]) {
       'name one history, as in: npx actorum verify history.edn -w txn-list-append',
     );
   }
-  if (out !== undefined && resolve(out) === resolve(file))
+  if (out !== undefined && isSameFile(out, file))
     throw new UsageError(`--out is "${out}", which is the history`, 'name another file, such as report.html');
   if (name === undefined)
     throw new UsageError('-w is missing', `it takes one of ${WORKLOAD_NAMES.join(', ')}`);
@@ -146,6 +146,16 @@ function readOptions(args: readonly string[]) {
     process.stderr.write(`actorum verify: --consistency-models has no effect on ${name}\n`);
   const budgetMs = 1000 * numberOption('--check-budget', values['check-budget'], { min: 0.1, max: 86_400 });
   return { file, workload, settings, budgetMs, out, json };
+}
+
+/** Whether two paths lead to one file, also through a link such as `store/latest`. */
+function isSameFile(...paths: [string, string]): boolean {
+  try {
+    const [a, b] = [statSync(paths[0], { bigint: true }), statSync(paths[1], { bigint: true })];
+    return a.dev === b.dev && a.ino === b.ino;
+  } catch {
+    return false;
+  }
 }
 
 function judge(history: HistoryFile, options: Exclude<ReturnType<typeof readOptions>, 'help'>): Judgement {

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -176,6 +176,12 @@ it.each([
   const { status, stdout, stderr } = verify(history, ...args, '--json');
   expect([status, stdout]).toEqual([2, '']);
   expect(stderr).toContain(message);
+});
+
+it('never writes the report over the history, also through a link', () => {
+  symlinkSync(folder, join(folder, 'link'));
+  expect(verify(STALE, '-w', 'txn-rw-register', '--out', 'link/h.edn').status).toBe(2);
+  expect(readFileSync(join(folder, 'h.edn'), 'utf8')).toBe(STALE);
 });
 
 it('shows progress on a large file, and says which part the report shows', () => {
