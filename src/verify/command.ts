@@ -16,7 +16,7 @@ import { withFinalRead } from './jepsen.ts';
 import { show } from './json.ts';
 import { readHistory } from './parse.ts';
 
-export const VERIFY_HELP = `Usage: actorum verify FILE -w WORKLOAD [options]
+export const VERIFY_HELP = `Usage: actorum verify FILE [-w WORKLOAD] [options]
 
 Judges a recorded history with the checkers of "actorum test". FILE is a history.edn of Jepsen or Maelstrom, the same
 operations as JSON or JSON lines (elle-cli), or a history.jsonl of Actorum.
@@ -27,6 +27,7 @@ Examples:
 
 Options:
   -w, --workload NAME         ${WORKLOAD_NAMES.join(', ').replace(/(.{1,88}), /, `$1,\n${' '.repeat(30)}`)}
+                              (default: the one workload that has the operations of FILE)
   --consistency-models LIST   what transactions must satisfy, such as read-committed or serializable
                               (default strict-serializable)
   --check-budget S            seconds for the search for a linearization; what is open then is unknown (default 60)
@@ -46,6 +47,17 @@ const OF_MODEL: { readonly [model: string]: string } = {
   'set-full': 'g-set',
   counter: 'pn-counter',
 };
+
+/** The operations, and steps of transactions, that decide the workload. */
+const OF_OPERATION: { readonly [f: string]: string } = {
+  append: 'txn-list-append',
+  w: 'txn-rw-register',
+  echo: 'echo',
+  generate: 'unique-ids',
+  broadcast: 'broadcast',
+  send: 'kafka',
+};
+const SAMPLED_EVENTS = 1000;
 
 const UPDATE = ['add', 'read', 'final_read'];
 /** The operations of workloads whose checkers would give a verdict on the history of another workload. */
@@ -70,6 +82,16 @@ const COLOURS = { good: 'green', fair: 'yellow', bad: 'red' } as const;
  * @throws UsageError if the command line is wrong, or a file cannot be read or written
  */
 export async function verifyCommand(args: readonly string[]): Promise<number> {
+  try {
+    return await verify(args);
+  } catch (error) {
+    if (!(error instanceof HistoryError)) throw error;
+    process.stderr.write(`actorum verify: ${error.message}\n`);
+    return 2;
+  }
+}
+
+async function verify(args: readonly string[]): Promise<number> {
   const options = readOptions(args);
   if (options === 'help') {
     process.stdout.write(VERIFY_HELP);
@@ -84,8 +106,8 @@ export async function verifyCommand(args: readonly string[]): Promise<number> {
   } catch (error) {
     if (!(error instanceof HistoryError)) throw error;
     history.showProgress('');
-    process.stderr.write(`actorum verify: ${history.explain(error)}\n`);
-    return 2;
+    error.message = history.explain(error);
+    throw error;
   }
   history.showProgress('');
   const command = [
@@ -123,7 +145,7 @@ function readOptions(args: readonly string[]) {
     help: { type: 'boolean', short: 'h', default: false },
   });
   if (values.help) return 'help' as const;
-  const { workload: name, out, json } = values;
+  const { out, json } = values;
   const [file] = names;
   if (file === undefined || names.length > 1) {
     const problem =
@@ -135,8 +157,7 @@ function readOptions(args: readonly string[]) {
   }
   if (out !== undefined && isSameFile(out, file))
     throw new UsageError(`--out is "${out}", which is the history`, 'name another file, such as report.html');
-  if (name === undefined)
-    throw new UsageError('-w is missing', `it takes one of ${WORKLOAD_NAMES.join(', ')}`);
+  const name = values.workload ?? workloadOf(file);
   if (Object.hasOwn(OF_MODEL, name))
     throw new UsageError(`-w is "${name}", which is a model of elle-cli`, `write -w ${OF_MODEL[name]}`);
   oneOf('--workload', name, WORKLOAD_NAMES);
@@ -146,6 +167,27 @@ function readOptions(args: readonly string[]) {
     process.stderr.write(`actorum verify: --consistency-models has no effect on ${name}\n`);
   const budgetMs = 1000 * numberOption('--check-budget', values['check-budget'], { min: 0.1, max: 86_400 });
   return { file, workload, settings, budgetMs, out, json };
+}
+
+/**
+ * The workload of a file without `-w`: that of the first operation that only one workload has. Registers, sets and
+ * counters share their operations with other workloads, and a wrong guess would give a wrong verdict.
+ */
+function workloadOf(file: string): string {
+  const history = new HistoryFile(file, '');
+  let left = SAMPLED_EVENTS;
+  // A pipe can be read only once.
+  for (const { process, f, value } of history.isPipe() ? [] : history.events()) {
+    const steps = f === 'txn' && Array.isArray(value) ? value.filter(Array.isArray) : [];
+    const known = [f, ...steps.map(([name]) => String(name))].find((one) => Object.hasOwn(OF_OPERATION, one));
+    if (known !== undefined && process !== 'nemesis') return OF_OPERATION[known] as string;
+    left -= 1;
+    if (left === 0) break;
+  }
+  throw new UsageError(
+    `-w is missing, and the workload does not follow from "${file}"`,
+    `it takes one of ${WORKLOAD_NAMES.join(', ')}`,
+  );
 }
 
 /** Whether two paths lead to one file, also through a link such as `store/latest`. */
@@ -224,6 +266,11 @@ class HistoryFile {
     this.showProgress(`checking ${counted(this.recording.operations.all.total, 'operation')}`);
   }
 
+  isPipe(): boolean {
+    const stats = this.#attempt(() => statSync(this.#file));
+    return !stats.isFile() && !stats.isDirectory();
+  }
+
   /** The text of an error, with its line. A checker names only the event (`placeOf`). */
   explain({ message }: HistoryError): string {
     const index = Number(/^event (\d+) \(process /.exec(message)?.[1]);
@@ -261,7 +308,7 @@ class HistoryFile {
     }
   }
 
-  #attempt(work: () => number): number {
+  #attempt<T>(work: () => T): T {
     try {
       return work();
     } catch (error) {

@@ -169,13 +169,22 @@ it.each([
   ],
   [STALE, ['-w', 'g-set'], 'h.edn line 1: field "f" is "txn"; -w g-set has add'],
   [STALE, ['-w', 'rw-register'], 'write -w txn-rw-register'],
-  [STALE, [], '-w is missing'],
+  [op('add', '1'), [], '-w is missing'],
+  ['\n{:type :ok]', [], 'h.edn line 2: has a "]"'],
   [STALE, ['-w', 'txn-rw-register', '--out', 'h.edn/report.html'], '--out is "h.edn/report.html"'],
   [STALE, ['-w', 'txn-rw-register', '--out', './h.edn'], 'which is the history'],
 ])('exits with 2 for malformed input and wrong usage (%#)', (history, args, message) => {
   const { status, stdout, stderr } = verify(history, ...args, '--json');
   expect([status, stdout]).toEqual([2, '']);
   expect(stderr).toContain(message);
+});
+
+it.each([
+  ['txn-list-append', op('txn', '[[:r 1 nil]]') + op('txn', '[[:append 1 1]]') + op('txn', '[[:r 1 nil]]')],
+  ['txn-rw-register', STALE],
+  ['kafka', sends + rewind + poll('{"k" [[0 0] [1 1]]}')],
+])('recognizes %s without -w', (workload, history) => {
+  expect(JSON.parse(verify(history, '--json').stdout)).toMatchObject({ valid: false, workload });
 });
 
 it('never writes the report over the history, also through a link', () => {
