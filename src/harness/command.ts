@@ -67,7 +67,7 @@ export async function testCommand(
     const observers = await observersOf(options, first, commandOf(argv, first.seed));
     const trace = observers && { sink: observers.sink, originMs: monotonicOriginMs() };
     const host = { narrator, interrupted: interrupt.signal, trace };
-    const tests: { seed: number; valid: Validity; directory: string }[] = [];
+    const tests: Tested[] = [];
     let valid: Validity = true;
     while (valid === true && tests.length < testCount) {
       const seed = (first.seed + tests.length) % 2 ** 32;
@@ -78,7 +78,7 @@ export async function testCommand(
         all.valid === true && tests.length + 1 < testCount && host.interrupted.aborted
           ? 'unknown'
           : all.valid;
-      tests.push({ seed, valid: all.valid, directory });
+      tests.push({ seed, valid: all.valid, notExercised: all.notExercised, directory });
       const isLast = valid !== true || tests.length === testCount;
       if (!options.json)
         stdout.write(`${[...lines, ...(isLast ? tallyOf(tests, testCount) : [])].join('\n')}\n`);
@@ -95,6 +95,9 @@ export async function testCommand(
     signals.off('SIGTERM', onSignal);
   }
 }
+
+/** One test of `--test-count`. */
+type Tested = Pick<Results, 'seed' | 'valid' | 'notExercised'> & { readonly directory: string };
 
 /** What all runs of a command share. */
 type Host = {
@@ -130,11 +133,20 @@ async function test(options: TestOptions, seed: number, command: string, host: H
 }
 
 /** The last lines for `--test-count`. */
-function tallyOf(tests: readonly { readonly valid: Validity }[], testCount: number): string[] {
+function tallyOf(tests: readonly Tested[], testCount: number): string[] {
   if (testCount === 1) return [];
   const passed = tests.filter(({ valid }) => valid === true).length;
   const left = testCount - tests.length;
-  return ['', `${passed} of ${testCount} tests were valid${left === 0 ? '' : `; ${left} did not run`}.`];
+  const missed = tests.flatMap(({ notExercised }) => notExercised);
+  const counts = [...new Set(missed)].map(
+    (text) => `${text} in ${counted(missed.filter((one) => one === text).length, 'test')}`,
+  );
+  const parts = [
+    `${passed} of ${testCount} tests were valid`,
+    ...(left === 0 ? [] : [`${left} did not run`]),
+    ...(counts.length === 0 ? [] : [`NOT EXERCISED: ${counts.join(', ')}`]),
+  ];
+  return ['', `${parts.join('; ')}.`];
 }
 
 /** The workload of `--actors FILE`, on which other options depend; undefined without that option. */

@@ -26,6 +26,7 @@ export function combined(all: readonly Results[]) {
     seed: first.seed,
     operations: { all: { total, ok, refused, fail: sum('fail'), info: sum('info') } },
     anomalies: all.flatMap(({ anomalies }) => anomalies),
+    notExercised: [...new Set(all.flatMap(({ notExercised }) => notExercised))],
     runs: all,
   };
 }
@@ -83,10 +84,11 @@ export function recoveryMsOf({
  */
 export function notExercised({
   faults,
+  faultParameters,
   load,
-  options,
+  options: { nemesis },
   recorder,
-}: Pick<Run, 'faults' | 'load'> & {
+}: Pick<Run, 'faults' | 'faultParameters' | 'load'> & {
   readonly options: Pick<Run['options'], 'nemesis'>;
   readonly recorder: Pick<Run['recorder'], 'events'>;
 }): string[] {
@@ -95,11 +97,16 @@ export function notExercised({
   const lastMs = calls.at(-1)?.timeMs ?? 0;
   const hadLoad = ({ fromMs, toMs }: FaultBand) =>
     toMs === fromMs || calls.some(({ timeMs }) => timeMs >= fromMs && timeMs <= (toMs ?? lastMs));
-  return [...new Set(options.nemesis.map(({ fault }) => fault))].flatMap((name) => {
-    const loaded = faults.filter((band) => band.fault === name && band.fromMs < lastMs && hadLoad(band));
+  const missed = nemesis.flatMap(({ fault, parameter }) => {
+    const hasVariants = nemesis.some((other) => other.fault === fault && other.parameter !== parameter);
+    const name = hasVariants && parameter !== null ? `${fault}:${parameter}` : fault;
+    const loaded = faults
+      .filter((band, place) => band.fault === fault && faultParameters[place] === parameter)
+      .filter((band) => band.fromMs < lastMs && hadLoad(band));
     if (loaded.length === 0) return [`no ${name} began under load`];
     return loaded.some(({ toMs }) => toMs !== null && toMs < lastMs) ? [] : [`no ${name} ended under load`];
   });
+  return [...new Set(missed)];
 }
 
 /** `n1 500 ms fast`: how far a node's clock is off. */

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import type { Operators } from '../admin/operators.ts';
-import type { FaultBand } from '../faults/fault.ts';
+import type { FaultBand, ParameterValue } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import { Dice } from '../kit/dice.ts';
@@ -115,6 +115,11 @@ export class Run {
   /** All faults so far. */
   get faults(): readonly FaultBand[] {
     return this.#faults?.bands ?? [];
+  }
+
+  /** The parameter of each of `faults`, such as `leader`. */
+  get faultParameters(): readonly ParameterValue[] {
+    return this.#faults?.strikes.map(({ parameter }) => parameter) ?? [];
   }
 
   /** Possible causes of lost writes: wrong clocks and cut links. */

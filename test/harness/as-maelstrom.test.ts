@@ -107,6 +107,28 @@ describe.concurrent('faults', () => {
     );
   });
 
+  test('that did not happen are named in the last line of --test-count', async () => {
+    const { text } = await ran([
+      ...ECHO,
+      '--rate',
+      '100',
+      '--nemesis',
+      'partition',
+      '--test-count',
+      '2',
+      'right',
+    ]);
+    expect(text).toMatch(
+      /2 of 2 tests were valid; NOT EXERCISED: no partition began under load in 2 tests\.\n$/,
+    );
+  });
+
+  test('that did not happen are named in --json for a workload with two modes', async () => {
+    const load = ['--nodes', 'n1', '--rate', '100', '--time-limit', '0.2', '--nemesis', 'pause@0.000001'];
+    const { text } = await ran(['-w', 'lww-kv', ...load, '--json']);
+    expect(JSON.parse(text).notExercised).toEqual(['no pause began under load']);
+  });
+
   test('end under load, whatever the interval is, and the settle time is not called a recovery', async () => {
     const node = ['-w', 'broadcast', '--bin', nodeFile('nodes/overtaken.mjs'), '--settle-time', '1'];
     const { code, text, results, files } = await ran([

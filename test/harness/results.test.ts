@@ -40,5 +40,13 @@ test.each([
   const script = new Script();
   for (const timeMs of [100, 500, 2000]) script.op(1, { f: 'read' }, [timeMs, timeMs + 1]);
   const run = { load: { fromMs: 0, toMs: 1000 }, recorder: { events: script.history() } };
-  expect(notExercised({ ...run, faults, options: { nemesis: readNemesis('kill') } })).toEqual(missed);
+  expect(
+    notExercised({ ...run, faults, faultParameters: [null], options: { nemesis: readNemesis('kill') } }),
+  ).toEqual(missed);
+  // A kill of any node does not stand for a kill of the leader.
+  const options = { nemesis: readNemesis('kill,kill:leader') };
+  expect(notExercised({ ...run, faults, faultParameters: [null], options })).toEqual([
+    ...missed,
+    'no kill:leader began under load',
+  ]);
 });
