@@ -53,6 +53,10 @@ export async function testCommand(
     return 0;
   }
   for (const name of options.ignored) warn(`--${name} has no effect on ${options.runs[0]?.workload.name}`);
+  for (const model of options.modelsOutOfReach)
+    warn(
+      `with --availability total our nodes are only read committed, and may violate ${model}; write --consistency-models read-committed`,
+    );
   const style: Style = stdout.isTTY === true && !variables.NO_COLOR ? coloured : plain;
   const narrator = options.quiet || options.json ? null : new Narrator(stdout, style);
   const interrupt = new AbortController();

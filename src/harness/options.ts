@@ -164,6 +164,13 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     availability: readAvailability(given.availability),
     /** Options that were given, and have no effect. */
     ignored: ignoredOptions(given, workload),
+    /** The requested models that our totally available nodes do not provide. */
+    modelsOutOfReach:
+      served === workload
+        ? []
+        : (run.settings?.consistencyModels ?? ['strict-serializable']).filter(
+            (model) => model !== 'read-committed' && model !== 'read-uncommitted',
+          ),
     quiet: given.quiet,
     json: given.json,
   };

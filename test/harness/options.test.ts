@@ -61,6 +61,16 @@ test('--availability total chooses our transactions on gossip, and keeps the jud
   expect(runOf('-w', 'txn-rw-register', '--availability', 'total')?.workload.name).toBe('txn-rw-register');
 });
 
+test('--availability total names the models that our transactions on gossip do not provide', () => {
+  const beyond = (...args: string[]) =>
+    read('-w', 'txn-rw-register', '--availability', 'total', ...args).modelsOutOfReach;
+  expect(beyond()).toEqual(['strict-serializable']);
+  expect(beyond('--consistency-models', 'read-uncommitted,read-committed,serializable')).toEqual([
+    'serializable',
+  ]);
+  expect(beyond('--bin', process.execPath)).toEqual([]);
+});
+
 test.each([
   [['--nodes', '5'], '--nodes is "5"'],
   [['--nodes', 'n1,n1'], '--nodes is "n1,n1"'],
