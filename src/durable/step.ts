@@ -142,6 +142,8 @@ function withoutType(name: string, cause: Cause): StepResult {
 
 const IGNORED = { type: 'step.ignored' } as const;
 const MAX_REASON_LENGTH = 2000;
+/** HTTP could neither read nor delete an actor with a longer id. */
+const MAX_ID_BYTES = 1024;
 
 function runMachine(
   types: ActorTypes,
@@ -196,12 +198,12 @@ function runMachine(
     for (const live of lives.splice(0)) live.phase = 'ended';
     return ran;
   } catch (error) {
-    const what = isReading
-      ? 'cannot be read by this code'
-      : `fails on ${event?.type ?? nameOfCause(stored, cause)}`;
+    const on = hasType(event) ? event.type : nameOfCause(stored, cause);
+    const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
     const text = `${titleOf(name)} ${what}: ${reasonOf(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
     const isOwn = isReading || fault !== null || error instanceof Unstorable;
-    const stack = !isOwn && error instanceof Error ? error.stack : undefined;
+    const stack =
+      !isOwn && error instanceof Error && typeof error.stack === 'string' ? error.stack : undefined;
     const ended = { type: isReading ? 'step.unreadable' : 'step.failed' } as const;
     return { ended, event, failure: { text, isUnreadable: isReading, stack } };
   } finally {
@@ -253,17 +255,28 @@ function restartInvocations(live: LiveActor, { epoch }: StepContext): void {
 function messagesOf(lives: readonly LiveActor[], token: string): readonly OutboxMessage[] {
   return lives
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
-    .map(([live, [to, child], event], place) => ({
-      id: `${token}.${place}`,
-      from: live.name,
-      to,
-      ...(child === undefined ? {} : { child }),
-      event: live.types.codec.encode(event, (path) => `event${path} for ${to}`, live),
-    }));
+    .map(([live, [to, child], event], place) => {
+      // The receiver would fail on it at each retry.
+      if (!hasType(event)) throw new Unstorable(`its event for ${to} has no type`);
+      if (new TextEncoder().encode(partsOf(to)[1]).length > MAX_ID_BYTES)
+        throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
+      return {
+        id: `${token}.${place}`,
+        from: live.name,
+        to,
+        ...(child === undefined ? {} : { child }),
+        event: live.types.codec.encode(event, (path) => `event${path} for ${to}`, live),
+      };
+    });
+}
+
+/** The user's code can send any value as an event. */
+function hasType(event: unknown): event is AnyEventObject {
+  return typeof (event as Partial<AnyEventObject> | null | undefined)?.type === 'string';
 }
 
 function nameOfCause(row: ActorRow | null, cause: Cause): string {
-  if (cause.type === 'invocation') return cause.event.type;
+  if (cause.type === 'invocation') return hasType(cause.event) ? cause.event.type : 'an event without a type';
   const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
   const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
   return type ?? (row === null ? 'its creation' : `a ${cause.type}`);

@@ -410,6 +410,19 @@ describe('a bug', () => {
       sendTo(({ system }) => system.get('stok/a'), { type: 'TAKE' }),
       'there is no actor type "stok"',
     ],
+    [
+      'throws an error whose stack is no text',
+      () => {
+        throw Object.assign(new Error('odd'), { stack: [] });
+      },
+      'fails on GO: odd',
+    ],
+    ['sends another actor no event', ({ system }: Args) => system.get('t/b').send(), 'for t/b has no type'],
+    [
+      'sends to an id that is too long',
+      ({ system }: Args) => system.get(`t/${'é'.repeat(513)}`).send(GO),
+      'an id of more than 1024 bytes',
+    ],
   ])('in a step that %s refuses the event, and keeps the stored state', async (_, action, text) => {
     const change = ({ context }: Args) => Object.assign(context, { n: 7 });
     const owner = new MemoryOwner([
@@ -420,6 +433,20 @@ describe('a bug', () => {
     expect(owner.notices).toEqual([expect.stringContaining(text)]);
     expect((await owner.send('t/a', { type: 'ADD' })).context).toEqual({ n: 2 });
   });
+
+  it.each([undefined, null, { type: Symbol() }])(
+    'in a callback that sends %o suspends its actor',
+    async (event) => {
+      const owner = new MemoryOwner([
+        invoking(
+          fromCallback(({ sendBack }) => sendBack(event as never)),
+          {},
+        ),
+      ]);
+      await owner.send('t/a', GO);
+      expect(owner.look('t/a')?.output).toContain('t a fails on an event without a type');
+    },
+  );
 
   const keys: string[] = [];
   const book = fromPromise(async ({ self }) => keys.push(self.id) && { label: null });
