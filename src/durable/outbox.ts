@@ -45,6 +45,11 @@ export class Outbox {
     return full === undefined ? null : `${MAX_WAITING} events already wait for ${titleOf(full.to)}`;
   }
 
+  /** Whether the receiver could not take an earlier message of the group that is under way. */
+  isHolding(name: string): boolean {
+    return (this.#mailboxes.get(name)?.held.length ?? 0) > 0;
+  }
+
   /** Takes the end of a delivery. @returns the message, if it leaves the store */
   settle(message: OutboxMessage, isHeld: boolean): readonly OutboxMessage[] {
     const mailbox = this.#mailboxes.get(message.to) as Mailbox;

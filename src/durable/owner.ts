@@ -270,10 +270,12 @@ export class Owner {
     const jobs = this.#queue.slice(0, MAX_BATCH);
     const done: Done[] = [];
     const latest = new Map<Owned, Pick<Owned, 'row' | 'index'>>();
+    const holding = new Set<Owned>();
     const ended = sandbox.run((hasTime) => {
       for (const job of jobs) {
-        const one = this.#run(job, latest.get(job.actor) ?? job.actor);
-        const { row, emitted } = one.result;
+        const one = this.#run(job, latest.get(job.actor) ?? job.actor, holding.has(job.actor));
+        const { row, emitted, isHeld } = one.result;
+        if (isHeld) holding.add(job.actor);
         const { index } = latest.get(job.actor) ?? job.actor;
         if (row !== undefined)
           latest.set(job.actor, { row, index: row === null ? 0 : emitted ? null : index });
@@ -291,7 +293,8 @@ export class Owner {
     return done;
   }
 
-  #run(job: Job, { row = null, index }: Pick<Owned, 'row' | 'index'>): Done {
+  /** @param isHolding the actor could not take an earlier message of this batch */
+  #run(job: Job, { row = null, index }: Pick<Owned, 'row' | 'index'>, isHolding: boolean): Done {
     const { types, sandbox } = this.#host;
     const { actor, request, fault = null } = job;
     const { name } = actor;
@@ -303,6 +306,8 @@ export class Owner {
       const text = `${titleOf(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
       return ended({ refusal: { type: 'error', code: ERROR.preconditionFailed, text } });
     }
+    if (cause.type === 'message' && (isHolding || this.#outbox.isHolding(name)))
+      return ended({ isHeld: true });
     if (cause.type === 'due') {
       const timer = row?.[2] != null && row[2] <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
       if (timer === undefined) return ended({});

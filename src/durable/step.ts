@@ -92,6 +92,8 @@ export function step(
 ): StepResult {
   const type = types.get(partsOf(name)[0]);
   if (type === undefined) return withoutType(name, cause);
+  // The child has ended with its deleted actor. A late answer to it creates no new one.
+  if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
   const isExplicit = type.isExplicit && types.standIns === null;
   const before = gate.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {

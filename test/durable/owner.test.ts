@@ -14,6 +14,7 @@ import {
 } from 'xstate';
 import { order } from '../../examples/order/order.ts';
 import { MAX_ATTEMPTS } from '../../src/durable/invocations.ts';
+import { NO_SANDBOX } from '../../src/durable/ports.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
 /** A machine of the type `t`, without the checks of XState's types. */
@@ -571,6 +572,44 @@ describe('events between actors', () => {
     expect([owner.look('t/a'), owner.look('t/b'), owner.outbox.size]).toMatchObject([
       { context: { n: 3 } },
       { context: { notes: [1, 2, 3] } },
+      0,
+    ]);
+  });
+
+  it.each([
+    ['one batch', NO_SANDBOX],
+    ['several batches', { ...NO_SANDBOX, run: (batch: Args) => batch(() => false) ?? 'in time' }],
+  ])('keep their order in %s when the first one fails to create its receiver', async (_, sandbox) => {
+    const actions = ({ system, self }: Args) => {
+      for (const n of [2, 3]) system.get('t/b').send({ type: 'NOTE', n, from: self });
+    };
+    const sender = machineOf({ id: 's', on: { GO: { actions } } });
+    const owner = new MemoryOwner([sender, noting(failsAt2)], sandbox);
+    await owner.send('s/a', GO);
+    await owner.failover(
+      sender,
+      noting(() => {}),
+    );
+    expect(owner.look('t/b')?.context).toMatchObject({ notes: [2, 3] });
+  });
+
+  it('for a child of a deleted actor create no new actor', async () => {
+    const asks = createMachine({
+      entry: sendTo(
+        ({ system }) => system.get('t/b'),
+        ({ self }) => ({ type: 'NOTE', n: 1, from: self }),
+      ),
+    });
+    const owner = new MemoryOwner([
+      machineOf({ id: 's', invoke: { src: asks } }),
+      noting(() => {}, { meta: { creation: 'explicit' } }),
+    ]);
+    await owner.create('s/a');
+    await owner.ask('s/a', { type: 'remove' });
+    expect((await owner.create('t/b')).index).toBeGreaterThan(0);
+    expect([owner.look('t/b')?.context, owner.look('s/a'), owner.outbox.size]).toMatchObject([
+      { notes: [1] },
+      null,
       0,
     ]);
   });
