@@ -1097,7 +1097,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'an invocation starts before its commit',
     file: 'src/durable/owner.ts',
     search: 'actor.writes += 1;',
-    replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, []);',
+    replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, {});',
     ...DEPLOYS,
   },
   {

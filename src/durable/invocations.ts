@@ -2,11 +2,12 @@ import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import { hash } from '../actors/cluster-identity.ts';
 import type { ActorType } from './actor-types.ts';
+import { CommittedRefs } from './committed-refs.ts';
 import { LiveActor, type StepContext } from './live-actor.ts';
 import { load } from './persistence.ts';
 import type { OwnerHost } from './ports.ts';
 import { type ChildRecord, type Invocation, invocationsOf, partsOf } from './record.ts';
-import { type Cause, type Edit, titleOf } from './step.ts';
+import { type Cause, type Edit, type StepResult, titleOf } from './step.ts';
 import { reasonOf } from './values.ts';
 import * as xstate from './xstate-internals.ts';
 
@@ -17,7 +18,12 @@ type InvocationsHost = OwnerHost & {
 };
 
 /** An actor with open invocations, as last committed. */
-type Invoking = { readonly name: string; row: ActorRow; readonly open: Map<string, Open> };
+type Invoking = {
+  readonly name: string;
+  row: ActorRow;
+  readonly open: Map<string, Open>;
+  readonly refs: CommittedRefs;
+};
 type Open = {
   readonly actor: Invoking;
   readonly child: ChildRecord & { readonly invocation: Invocation };
@@ -65,15 +71,17 @@ export class Invocations {
 
   /**
    * Takes a committed row. It plans to stop the invocations that have ended, and to start the new ones.
-   * @param events what the step has sent to callbacks, by their keys
+   * @param result of the step that has led to the row
    */
-  follow(name: string, row: ActorRow | null, events: LiveActor['forCallbacks']): void {
+  follow(name: string, row: ActorRow | null, { forCallbacks: events = [], live }: StepResult): void {
     const wanted = invocationsOf(row);
     const actor =
-      this.#actors.get(name) ?? (wanted.length > 0 ? { name, row: row as ActorRow, open: new Map() } : null);
+      this.#actors.get(name) ??
+      (wanted.length > 0 ? { name, row: row as ActorRow, open: new Map(), refs: new CommittedRefs() } : null);
     if (actor === null) return;
     actor.row = row ?? actor.row;
     const known = new Set(actor.open.keys());
+    if (live !== undefined) this.#advance(actor, live);
     // An exit action may send a last event, and an invocation may need a resource that its predecessor holds.
     for (const [key, event] of events) if (known.has(key)) this.#pass(actor.open.get(key), event);
     for (const open of actor.open.values())
@@ -210,16 +218,7 @@ export class Invocations {
       const ms = (hash(nowMs, child.key) >>> 8) % STAND_IN_MS;
       return timers.set(child.key, ms, () => live.relay(self, self, endOfInvocation(result)));
     }
-    for (const other of [live.root, ...live.children.keys()]) {
-      if (other === self) continue;
-      other.getSnapshot = () => {
-        const latest =
-          actor.row === row ? other : this.#copyOf(actor.name, actor.row).actorOf(live.keyOf(other));
-        return latest === undefined
-          ? { ...xstate.snapshotOf(other), status: 'stopped' }
-          : xstate.snapshotOf(latest);
-      };
-    }
+    actor.refs.connect(live, self);
     if (child.invocation.kind === 'promise') xstate.identify(self, child.key, child.key);
     open.work = xstate.startWork(self, logic);
   }
@@ -230,6 +229,17 @@ export class Invocations {
     load(live, row);
     live.phase = 'ended';
     return live;
+  }
+
+  /** Subscribers are the user's code, so they run under the deadline, too. */
+  #advance({ name, open: all, refs }: Invoking, live: LiveActor): void {
+    const [open] = all.values();
+    const onError = (error: unknown) =>
+      this.#host.notify({
+        kind: 'failed actor',
+        text: `${titleOf(name)} has a subscriber that fails: ${reasonOf(error)}`,
+      });
+    if (open !== undefined) this.#tasks.push({ open, run: () => refs.advance(live, onError) });
   }
 
   #pass(open: Open | undefined, event: AnyEventObject): void {

@@ -53,6 +53,12 @@ export class LiveActor implements xstate.SystemHost, Refs {
   /** Events for other top-level actors, and for callbacks by their keys. */
   readonly outgoing: (readonly [to: Address, event: AnyEventObject])[] = [];
   readonly forCallbacks: (readonly [key: string, event: AnyEventObject])[] = [];
+  /** What the actor and its children have told their subscribers and listeners, in order. */
+  readonly notifications: (readonly [
+    Actor,
+    kind: 'next' | 'error' | 'complete' | 'emit',
+    value?: unknown,
+  ])[] = [];
   /**
    * What becomes of events. `loading` and `discarded` drop them, `stepping` delivers them, and `ended` passes them to the
    * owner as causes of later steps.
@@ -74,9 +80,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.name = name;
     this.#context = context;
     this.root = xstate.createRoot(name, this);
-    // Without an observer, XState throws the error of an actor from a timer.
-    this.root.subscribe({ error: () => {} });
-    this.root.on('*', (event) => this.emitted.push(event));
+    this.#observe(this.root);
     if (types.standIns?.runsActions === false) xstate.skipOwnActions(this.root);
   }
 
@@ -139,6 +143,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
 
   onActor(child: Actor): void {
     if (this.types.standIns?.runsActions === false) xstate.skipOwnActions(child);
+    this.#observe(child);
     if (this.phase !== 'stepping') return;
     const id = xstate.lacksId(child) ? `x:${++this.spawned}` : child.id;
     const key = this.#unusedKey(`${this.name}/${id}/`, (one) => this.actorOf(one) !== undefined);
@@ -177,7 +182,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (to === undefined) return xstate.post(target, event);
     if (this.phase === 'stepping') return this.#route(to, event);
     const from = source !== undefined && this.children.get(source)?.invocation ? source.sessionId : null;
-    this.#context.sendLater(this.name, from, to, event);
+    // XState handles an event at once, so its sender may change the object for the next one.
+    this.#context.sendLater(this.name, from, to, event?.constructor === Object ? { ...event } : event);
   }
 
   schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void {
@@ -240,6 +246,22 @@ export class LiveActor implements xstate.SystemHost, Refs {
     };
     this.#remote.set(sessionId, ref);
     return ref;
+  }
+
+  /** Without an observer, XState would also throw the error of the root from a timer. */
+  #observe(actor: Actor): void {
+    const note = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
+      if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
+    };
+    actor.subscribe({
+      next: (snapshot) => note('next', snapshot),
+      error: (error) => note('error', error),
+      complete: () => note('complete'),
+    });
+    actor.on('*', (event) => {
+      if (actor === this.root) this.emitted.push(event);
+      note('emit', event);
+    });
   }
 
   #addressOfKey(key: string | undefined): Address {

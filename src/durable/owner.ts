@@ -342,7 +342,7 @@ export class Owner {
       else {
         // The row is committed, or its commit starts the invocations.
         if (cause.type === 'recover' && result.failure === undefined && actor.writes === 0)
-          this.#invocations.follow(actor.name, actor.row ?? null, []);
+          this.#invocations.follow(actor.name, actor.row ?? null, {});
         this.#finish(done);
       }
     }
@@ -392,7 +392,7 @@ export class Owner {
     if (row !== undefined) {
       actor.writes -= 1;
       if (actor.latest === result && row !== null) actor.index = index;
-      this.#invocations.follow(name, row, result.forCallbacks ?? []);
+      this.#invocations.follow(name, row, result);
       if (row?.[2] != null) this.#pollAt(row[2]);
       if (row !== null && emitted !== undefined) this.#host.observer()?.(this.#stepOf(pending, row, emitted));
     }

@@ -60,12 +60,14 @@ export type StepResult = {
   failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
   /** Events for running callbacks, by their keys. */
   forCallbacks?: LiveActor['forCallbacks'];
+  /** The copy in which the step has run, if the actor had invocations before it. */
+  live?: LiveActor | undefined;
   /** The event that the machine got. */
   event?: AnyEventObject | undefined;
 };
 
 /** The end of the user's code, as an event of the chart. */
-type Ran = Pick<StepResult, 'event' | 'sent' | 'forCallbacks' | 'row' | 'emitted' | 'failure'> & {
+type Ran = Pick<StepResult, 'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure'> & {
   readonly ended: DurableActorEvent;
 };
 
@@ -191,6 +193,7 @@ function runMachine(
       emitted: emitted.length === 0 ? '[]' : plainText(emitted),
       sent: messagesOf(lives, context.token),
       forCallbacks: lives.flatMap((live) => live.forCallbacks),
+      live: stored?.[3] ? lives.at(-1) : undefined,
     };
     if (
       (ran.sent?.reduce((sum, one) => sum + one.event.length + 200, ran.emitted?.length ?? 0) as number) >

@@ -109,6 +109,14 @@ export function createRoot(name: string, host: SystemHost): Actor {
   return root;
 }
 
+/** Makes `system.get` of a root find the actors of another copy of that root. */
+export function redirectSystem({ system }: Actor, other: () => Actor): void {
+  system.get = (systemId) => {
+    const all = other().system.getAll();
+    return Object.hasOwn(all, systemId) ? all[systemId] : system.host?.find(systemId);
+  };
+}
+
 /** Creates a child, by default without logic. */
 export function createChild(parent: Actor, logic = BLANK, options: object = {}): Actor {
   return createActor(logic, { ...options, parent: parent as unknown as AnyActorRef }) as unknown as Actor;

@@ -2,8 +2,10 @@ import { describe, expect, it } from 'vitest';
 import {
   type AnyStateMachine,
   assign,
+  createActor,
   createMachine,
   emit,
+  forwardTo,
   fromCallback,
   fromPromise,
   log,
@@ -11,6 +13,8 @@ import {
   sendTo,
   setup,
   spawnChild,
+  toPromise,
+  waitFor,
 } from 'xstate';
 import { order } from '../../examples/order/order.ts';
 import { MAX_ATTEMPTS } from '../../src/durable/invocations.ts';
@@ -323,6 +327,93 @@ describe('the same result as in XState', () => {
     owner.isStalled = true;
     await owner.send('t/a', { type: 'ADD' });
     expect(read()).toBe(1);
+  });
+
+  const got = (value: unknown) => ({ type: 'GOT', output: value });
+  it.each([
+    [
+      'waits for a state of a sibling',
+      fromPromise(
+        async ({ system }: Args) =>
+          (await waitFor(system.get('kid'), (one: Args) => one.context.n > 1)).context,
+      ),
+    ],
+    ['waits for the output of a sibling', fromPromise(({ system }: Args) => toPromise(system.get('kid')))],
+    [
+      'subscribes to a sibling',
+      fromCallback(
+        ({ system, sendBack }: Args) =>
+          system.get('kid').subscribe((one: Args) => sendBack(got(one.context.n))).unsubscribe,
+      ),
+    ],
+    [
+      'listens to a sibling',
+      fromCallback(
+        ({ system, sendBack }: Args) => system.get('kid').on('added', () => sendBack(got(1))).unsubscribe,
+      ),
+    ],
+    [
+      'looks for a later sibling',
+      fromCallback(({ system, sendBack, receive }: Args) =>
+        receive(() => sendBack(got(system.get('late')?.id))),
+      ),
+    ],
+    [
+      'keeps a ref from an event',
+      fromCallback(({ sendBack, receive }: Args) => {
+        const refs: Args[] = [];
+        receive(({ ref }: Args) => refs.push(ref) && sendBack(got(refs[0].getSnapshot().context.n)));
+      }),
+    ],
+    [
+      'reuses the object of its events',
+      fromCallback(({ sendBack, receive }: Args) =>
+        receive(async () => {
+          await null;
+          for (const event = got(0) as Args; event.output < 2; event.output += 1) {
+            sendBack(event);
+          }
+        }),
+      ),
+    ],
+  ])('serves an invocation that %s', async (_, src) => {
+    const kid = machineOf({
+      context: { n: 0 },
+      initial: 'open',
+      states: {
+        open: { on: { ADD: { actions: [count, emit({ type: 'added' })] }, END: 'end' } },
+        end: { type: 'final' },
+      },
+      output: ({ context }: Args) => context.n,
+    });
+    const note = { actions: assign({ seen: ({ context, event }: Args) => [...context.seen, event.output] }) };
+    const forward = { actions: forwardTo('kid') };
+    const machine = machineOf(
+      {
+        context: { seen: [] },
+        invoke: [
+          { id: 'kid', systemId: 'kid', src: 'kid' },
+          { id: 'work', src, onDone: note },
+        ],
+        on: {
+          ADD: forward,
+          END: forward,
+          GOT: note,
+          SPAWN: { actions: spawnChild('kid', { id: 'late', systemId: 'late' }) },
+          ASK: { actions: sendTo('work', ({ system }) => ({ type: 'ASK', ref: system.get('kid') })) },
+        },
+      },
+      { kid },
+    );
+    const stock = createActor(machine).start();
+    const owner = new MemoryOwner([machine]);
+    await owner.create('t/a');
+    for (const type of ['ADD', 'SPAWN', 'ASK', 'ADD', 'ASK', 'END']) {
+      stock.send({ type });
+      await owner.send('t/a', { type });
+    }
+    expect(stock.getSnapshot().context.seen).not.toEqual([]);
+    expect(owner.look('t/a')?.context).toEqual(stock.getSnapshot().context);
   });
 
   it('finds a child that is spawned in place, if the code shows it', async () => {
