@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorType, ActorTypes } from './actor-types.ts';
 import { type Invocation, partsOf, type TimerRecord } from './record.ts';
-import { plainText, type Refs } from './values.ts';
+import { plainText, type Refs, refusing } from './values.ts';
 import type { Actor } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
 
@@ -238,11 +238,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
       sessionId,
       send: (event: AnyEventObject) => this.relay(undefined, ref as Actor, event),
       toJSON: () => ({ xstate$$type: 1, id: sessionId }),
-      getSnapshot() {
-        throw new Error(
-          `${sessionId} is another durable actor, so its snapshot is not here; send it an event`,
-        );
-      },
+      getSnapshot: refusing(
+        () =>
+          new Error(`${sessionId} is another durable actor, so its snapshot is not here; send it an event`),
+      ),
     };
     this.#remote.set(sessionId, ref);
     return ref;

@@ -13,7 +13,7 @@ import {
   viewOf,
   viewText,
 } from './record.ts';
-import { isJson, plainText, type Refs, Unstorable } from './values.ts';
+import { isJson, plainText, type Refs, refusing, Unstorable } from './values.ts';
 import type { Actor, Snapshot } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
 
@@ -282,9 +282,7 @@ class Fitting {
     const snapshot = xstate.snapshotOf(actor);
     if ($lost !== undefined) snapshot.$lost = $lost;
     for (const [name, text] of Object.entries($lost ?? {})) {
-      const get = () => {
-        throw new Unstorable(text);
-      };
+      const get = refusing(() => new Unstorable(text));
       Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
     }
   }

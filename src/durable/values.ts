@@ -27,6 +27,15 @@ export type Refs = {
 /** A value cannot be stored. The message names its path. */
 export class Unstorable extends Error {}
 
+/** A function for the user's code that throws. The stack begins at its caller, so a stray error does not count as the node's. */
+export function refusing(create: () => Error): () => never {
+  return function refuse() {
+    const error = create();
+    (Error as { captureStackTrace?(error: object, above: unknown): void }).captureStackTrace?.(error, refuse);
+    throw error;
+  };
+}
+
 /** Begins each text that is no JSON. */
 const RICH = '#';
 const ERRORS = {

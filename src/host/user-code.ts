@@ -86,12 +86,19 @@ function onUncaught(error: unknown, origin: string): void {
   if (name !== 'InvariantViolation') {
     if (blamed !== undefined) return blamed.warn(blamed.actor, text);
     const warn = [...open.values()].find((one) => one !== null);
-    if (warn && !String(stack).includes(OWN_CODE)) return warn(null, text);
+    if (warn && !isOwn(String(stack))) return warn(null, text);
     if (!warn && process.listenerCount('uncaughtException') > 1) return;
   }
   // As Node does without a listener.
   process.stderr.write(`${inspect(error)}\n`);
   process.exit(1);
+}
+
+/** Whether this package has thrown an error, or has called the library that threw it. Frames below the user's do not count. */
+function isOwn(stack: string): boolean {
+  const frames = stack.match(/^ +at .*[/\\].*/gm) ?? [];
+  const first = frames.find((frame) => frame.includes(OWN_CODE) || !/[( ]node:|node_modules/.test(frame));
+  return first?.includes(OWN_CODE) === true;
 }
 
 /** An error with its first frame, on one line. */

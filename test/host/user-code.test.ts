@@ -7,6 +7,7 @@ function run(ownsProcess: boolean, code: string) {
     import { invariant } from './machines/assert.ts';
     import { openSandbox } from './src/host/user-code.ts';
     import { Cell } from './src/actors/cell.ts';
+    import { LiveActor } from './src/durable/live-actor.ts';
     const sandbox = openSandbox({ deadlineMs: 20, ownsProcess: ${ownsProcess}, warn: (...line) => console.log(...line) });
     ${code}`;
   const { status, stdout } = spawnSync(
@@ -25,6 +26,21 @@ it.each([
     [0, 't/a unhandled rejection: Error: 7'],
   ],
   ['of a module is logged', true, 'Promise.reject(new Error(7))', [0, 'null unhandled rejection: Error: 7']],
+  [
+    'of a module is logged, also if a step has created it',
+    true,
+    `let error; sandbox.run(() => { error = new Error(7) }); Promise.reject(error)`,
+    [0, 'null unhandled rejection: Error: 7'],
+  ],
+  [
+    'of a module is logged, also if a ref has refused its call',
+    true,
+    `const ref = new LiveActor({ standIns: null }, {}, 't/a', {}).refOf(['t/b']); setTimeout(() => ref.getSnapshot())`,
+    [
+      0,
+      'null uncaught exception: Error: t/b is another durable actor, so its snapshot is not here; send it an event',
+    ],
+  ],
   ['of a program around a node ends it', false, 'Promise.reject(new Error(7))', [1, '']],
   [
     'of a program with its own handler goes there',
