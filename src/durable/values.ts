@@ -111,28 +111,29 @@ export class Codec {
   /** @throws Error when the text has an instance of a class that is not registered */
   decode(text: string, refs?: Refs): unknown {
     if (!text.startsWith(RICH)) return JSON.parse(text);
-    // An instance may be part of its own fields. So it is created first, and gets its fields at the end.
-    const instances = new Map<Fields, object>();
+    // An object may be part of its own fields, which are then incomplete. So it gets them again at the end.
+    const revived = new Map<object, { readonly object: object; fill(): void }>();
+    const reviving =
+      <Data extends object>(create: (data: Data) => object, fill: (object: object, data: Data) => void) =>
+      (data: Data) => {
+        const object = revived.get(data)?.object ?? create(data);
+        revived.set(data, { object, fill: () => fill(object, data) });
+        // The `decode` of a class around it reads the fields at once.
+        fill(object, data);
+        return object;
+      };
     const value = parse(text.slice(RICH.length), {
       Ref: (address) => refs?.refOf(address),
-      Instance: (fields: Fields) => {
-        if (!instances.has(fields)) instances.set(fields, this.#create(fields));
-        return instances.get(fields);
-      },
+      Instance: reviving((fields: Fields) => this.#create(fields), fillInstance),
       Buffer: ([base64]) => Buffer.from(base64, 'base64'),
-      Entries: Object.fromEntries,
+      Entries: reviving(
+        () => ({}),
+        (object, entries: readonly (readonly [string, unknown] | undefined)[]) => {
+          for (const entry of entries) if (entry !== undefined) define(object, ...entry);
+        },
+      ),
     });
-    for (const [{ $class, $data, $hidden = [], ...fields }, instance] of instances) {
-      for (const [name, field] of Object.entries(fields)) {
-        const enumerable = !($hidden as string[]).includes(name);
-        Object.defineProperty(instance, name, {
-          value: field,
-          enumerable,
-          writable: true,
-          configurable: true,
-        });
-      }
-    }
+    for (const { fill } of revived.values()) fill();
     return value;
   }
 
@@ -149,7 +150,9 @@ export class Codec {
     const inherited = isError ? ['name', 'message', 'code'].filter((name) => name in value) : [];
     const names = [...new Set([...Object.getOwnPropertyNames(value), ...inherited])];
     const $hidden = names.filter((name) => !Object.prototype.propertyIsEnumerable.call(value, name));
-    return { $class, $hidden, ...Object.fromEntries(names.map((name) => [name, (value as Fields)[name]])) };
+    // A second `$` keeps the fields of the user apart from ours.
+    const fields = names.map((name) => [name.startsWith('$') ? `$${name}` : name, (value as Fields)[name]]);
+    return { $class, $hidden, ...Object.fromEntries(fields) };
   }
 
   #create({ $class, $data }: Fields): object {
@@ -159,6 +162,17 @@ export class Codec {
     const isError = given === Error || given.prototype instanceof Error;
     return isError ? Reflect.construct(Error, [], given) : Object.create(given.prototype);
   }
+}
+
+function fillInstance(instance: object, { $class, $data, $hidden = [], ...fields }: Fields): void {
+  for (const [stored, field] of Object.entries(fields)) {
+    const name = stored.startsWith('$$') ? stored.slice(1) : stored;
+    define(instance, name, field, !($hidden as string[]).includes(name));
+  }
+}
+
+function define(object: object, name: string, value: unknown, enumerable = true): void {
+  Object.defineProperty(object, name, { value, enumerable, writable: true, configurable: true });
 }
 
 function classOf(given: StoredClass): Class {

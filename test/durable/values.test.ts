@@ -71,6 +71,24 @@ it('keeps errors with their class, fields, cause and stack', () => {
   expect([copy.reason, copy.cause]).toStrictEqual([error.reason, error.cause]);
 });
 
+it('gives the decode of a class complete instances of other classes', () => {
+  const own = new Codec();
+  own.register('Point', Point);
+  own.register('Money', { class: Money, encode: () => new Point(), decode: ({ x }: Point) => new Money(x) });
+  expect((own.decode(own.encode(new Money(1), String)) as Money).cents).toBe(1);
+});
+
+it('keeps fields with the names that the codec uses', () => {
+  const error = Object.assign(new Error('no'), { $class: 'Other', $hidden: 1, $data: 2, $$: 3 });
+  expect({ ...stored(error) }).toEqual({ ...error });
+});
+
+it('keeps an object that has the key __proto__ and refers to itself', () => {
+  const value = JSON.parse('{"__proto__": 1}');
+  const copy = stored(Object.assign(value, { self: value, last: 2 }));
+  expect([Object.keys(copy), copy.self === copy]).toEqual([['__proto__', 'self', 'last'], true]);
+});
+
 it('keeps the name of an error whose class is not registered', () => {
   const { name, message, code } = stored(new DOMException('too slow', 'TimeoutError'));
   expect([name, message, code]).toEqual(['TimeoutError', 'too slow', 23]);
