@@ -187,5 +187,10 @@ function after(scenario: Scenario, world: World, { name, cause }: Happening): Wo
   const outbox = [...world.outbox.filter((one) => one !== taken), ...sent.map((one) => ({ ...one, id: '' }))];
   outbox.sort((a, b) => (linkOf(a) < linkOf(b) ? -1 : linkOf(a) > linkOf(b) ? 1 : 0));
   if (row == null) return { ...world, outbox };
-  return { actors: { ...world.actors, [name]: observe(scenario, name, before, row, emitted) }, outbox };
+  // Only properties ask about the past, and it multiplies the states.
+  const observed =
+    scenario.guess === null
+      ? observe(scenario, name, before, row, emitted)
+      : { row, visited: [], emitted: {} };
+  return { actors: { ...world.actors, [name]: observed }, outbox };
 }

@@ -177,6 +177,17 @@ it('guesses the input of a machine that cannot start without one', () => {
   });
 });
 
+it('without a scenario, the way to a state makes no difference', () => {
+  const states = {
+    a: { on: { ONE: 'b', TWO: 'c' } },
+    b: { on: { ONE: 'd' } },
+    c: { on: { ONE: 'd' } },
+    d: {},
+  };
+  const machine = createMachine({ initial: 'a', states });
+  expect(check(modelOf(guessScenario([{ name: 'job', machine }]))).states).toBe(4);
+});
+
 it('says so if every guessed event throws', () => {
   const guard = ({ context }: { context: { who: { score: number } } }) => context.who.score > 5;
   const guessed = guessScenario([
