@@ -1,4 +1,3 @@
-import { Console } from 'node:console';
 import type { NodeOptions } from '../actors/replica.ts';
 import { afterThisTurn } from '../host/clock.ts';
 import { openSandbox } from '../host/user-code.ts';
@@ -16,8 +15,6 @@ export async function coreUnderTest(
   file: string,
   warn: (text: string) => void,
 ): Promise<NodeOptions['createCore']> {
-  // Stdout carries the messages of the node.
-  globalThis.console = new Console(process.stderr);
   const { types } = await loadScenario(file);
   const sandbox = openSandbox({
     deadlineMs: DEADLINE_MS,

@@ -1,3 +1,4 @@
+import { Console } from 'node:console';
 import crypto from 'node:crypto';
 import { createRequire, syncBuiltinESMExports } from 'node:module';
 import { basename, resolve } from 'node:path';
@@ -26,6 +27,8 @@ export function loadUnderTest(file: string): Promise<Exports> {
   if (!isVirtual) {
     followVirtualGlobals(crypto);
     syncBuiltinESMExports();
+    // Stdout carries the result of `--json`, or the messages of a node.
+    globalThis.console = new Console(process.stderr);
   }
   isVirtual = true;
   return loadWatching(file);

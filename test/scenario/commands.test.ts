@@ -35,6 +35,16 @@ it('check shows the fewest events that book a seat twice', () => {
   expect([status, property, ofClients]).toEqual([1, 'no seat is booked twice', ['HOLD', 'HOLD', 'HOLD']]);
 });
 
+it('what a guard prints does not mix with the result of --json', () => {
+  const machine = `createMachine({ on: { GO: { guard: () => !console.log('asked'), actions() {} } } })`;
+  writeFileSync(
+    join(cwd, 'loud.mjs'),
+    `import { createMachine } from 'xstate'; export const loud = ${machine};`,
+  );
+  const { stdout, stderr } = actorum('check', 'loud.mjs', '--json', '--jobs', '1');
+  expect([JSON.parse(stdout).complete, stderr]).toEqual([true, expect.stringContaining('asked')]);
+});
+
 it('sim finds the same bug in its worker processes, and prints a command that repeats it', () => {
   const { status, stdout } = actorum(
     'sim',
