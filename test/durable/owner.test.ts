@@ -2,8 +2,10 @@ import { describe, expect, it } from 'vitest';
 import {
   type AnyStateMachine,
   assign,
+  createActor,
   createMachine,
   emit,
+  forwardTo,
   fromCallback,
   fromPromise,
   log,
@@ -12,9 +14,12 @@ import {
   sendTo,
   setup,
   spawnChild,
+  toPromise,
+  waitFor,
 } from 'xstate';
 import { order } from '../../examples/order/order.ts';
 import { MAX_ATTEMPTS } from '../../src/durable/invocations.ts';
+import { NO_SANDBOX } from '../../src/durable/ports.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
 /** A machine of the type `t`, without the checks of XState's types. */
@@ -325,6 +330,93 @@ describe('the same result as in XState', () => {
     expect(read()).toBe(1);
   });
 
+  const got = (value: unknown) => ({ type: 'GOT', output: value });
+  it.each([
+    [
+      'waits for a state of a sibling',
+      fromPromise(
+        async ({ system }: Args) =>
+          (await waitFor(system.get('kid'), (one: Args) => one.context.n > 1)).context,
+      ),
+    ],
+    ['waits for the output of a sibling', fromPromise(({ system }: Args) => toPromise(system.get('kid')))],
+    [
+      'subscribes to a sibling',
+      fromCallback(
+        ({ system, sendBack }: Args) =>
+          system.get('kid').subscribe((one: Args) => sendBack(got(one.context.n))).unsubscribe,
+      ),
+    ],
+    [
+      'listens to a sibling',
+      fromCallback(
+        ({ system, sendBack }: Args) => system.get('kid').on('added', () => sendBack(got(1))).unsubscribe,
+      ),
+    ],
+    [
+      'looks for a later sibling',
+      fromCallback(({ system, sendBack, receive }: Args) =>
+        receive(() => sendBack(got(system.get('late')?.id))),
+      ),
+    ],
+    [
+      'keeps a ref from an event',
+      fromCallback(({ sendBack, receive }: Args) => {
+        const refs: Args[] = [];
+        receive(({ ref }: Args) => refs.push(ref) && sendBack(got(refs[0].getSnapshot().context.n)));
+      }),
+    ],
+    [
+      'reuses the object of its events',
+      fromCallback(({ sendBack, receive }: Args) =>
+        receive(async () => {
+          await null;
+          for (const event = got(0) as Args; event.output < 2; event.output += 1) {
+            sendBack(event);
+          }
+        }),
+      ),
+    ],
+  ])('serves an invocation that %s', async (_, src) => {
+    const kid = machineOf({
+      context: { n: 0 },
+      initial: 'open',
+      states: {
+        open: { on: { ADD: { actions: [count, emit({ type: 'added' })] }, END: 'end' } },
+        end: { type: 'final' },
+      },
+      output: ({ context }: Args) => context.n,
+    });
+    const note = { actions: assign({ seen: ({ context, event }: Args) => [...context.seen, event.output] }) };
+    const forward = { actions: forwardTo('kid') };
+    const machine = machineOf(
+      {
+        context: { seen: [] },
+        invoke: [
+          { id: 'kid', systemId: 'kid', src: 'kid' },
+          { id: 'work', src, onDone: note },
+        ],
+        on: {
+          ADD: forward,
+          END: forward,
+          GOT: note,
+          SPAWN: { actions: spawnChild('kid', { id: 'late', systemId: 'late' }) },
+          ASK: { actions: sendTo('work', ({ system }) => ({ type: 'ASK', ref: system.get('kid') })) },
+        },
+      },
+      { kid },
+    );
+    const stock = createActor(machine).start();
+    const owner = new MemoryOwner([machine]);
+    await owner.create('t/a');
+    for (const type of ['ADD', 'SPAWN', 'ASK', 'ADD', 'ASK', 'END']) {
+      stock.send({ type });
+      await owner.send('t/a', { type });
+    }
+    expect(stock.getSnapshot().context.seen).not.toEqual([]);
+    expect(owner.look('t/a')?.context).toEqual(stock.getSnapshot().context);
+  });
+
   it('finds a child that is spawned in place, if the code shows it', async () => {
     const child = createMachine({
       initial: 'a',
@@ -421,6 +513,19 @@ describe('a bug', () => {
       sendTo(({ system }) => system.get('stok/a'), { type: 'TAKE' }),
       'there is no actor type "stok"',
     ],
+    [
+      'throws an error whose stack is no text',
+      () => {
+        throw Object.assign(new Error('odd'), { stack: [] });
+      },
+      'fails on GO: odd',
+    ],
+    ['sends another actor no event', ({ system }: Args) => system.get('t/b').send(), 'for t/b has no type'],
+    [
+      'sends to an id that is too long',
+      ({ system }: Args) => system.get(`t/${'é'.repeat(513)}`).send(GO),
+      'an id of more than 1024 bytes',
+    ],
   ])('in a step that %s refuses the event, and keeps the stored state', async (_, action, text) => {
     const change = ({ context }: Args) => Object.assign(context, { n: 7 });
     const owner = new MemoryOwner([
@@ -431,6 +536,20 @@ describe('a bug', () => {
     expect(owner.notices).toEqual([expect.stringContaining(text)]);
     expect((await owner.send('t/a', { type: 'ADD' })).context).toEqual({ n: 2 });
   });
+
+  it.each([undefined, null, { type: Symbol() }])(
+    'in a callback that sends %o suspends its actor',
+    async (event) => {
+      const owner = new MemoryOwner([
+        invoking(
+          fromCallback(({ sendBack }) => sendBack(event as never)),
+          {},
+        ),
+      ]);
+      await owner.send('t/a', GO);
+      expect(owner.look('t/a')?.output).toContain('t a fails on an event without a type');
+    },
+  );
 
   const keys: string[] = [];
   const book = fromPromise(async ({ self }) => keys.push(self.id) && { label: null });
@@ -555,6 +674,44 @@ describe('events between actors', () => {
     expect([owner.look('t/a'), owner.look('t/b'), owner.outbox.size]).toMatchObject([
       { context: { n: 3 } },
       { context: { notes: [1, 2, 3] } },
+      0,
+    ]);
+  });
+
+  it.each([
+    ['one batch', NO_SANDBOX],
+    ['several batches', { ...NO_SANDBOX, run: (batch: Args) => batch(() => false) ?? 'in time' }],
+  ])('keep their order in %s when the first one fails to create its receiver', async (_, sandbox) => {
+    const actions = ({ system, self }: Args) => {
+      for (const n of [2, 3]) system.get('t/b').send({ type: 'NOTE', n, from: self });
+    };
+    const sender = machineOf({ id: 's', on: { GO: { actions } } });
+    const owner = new MemoryOwner([sender, noting(failsAt2)], sandbox);
+    await owner.send('s/a', GO);
+    await owner.failover(
+      sender,
+      noting(() => {}),
+    );
+    expect(owner.look('t/b')?.context).toMatchObject({ notes: [2, 3] });
+  });
+
+  it('for a child of a deleted actor create no new actor', async () => {
+    const asks = createMachine({
+      entry: sendTo(
+        ({ system }) => system.get('t/b'),
+        ({ self }) => ({ type: 'NOTE', n: 1, from: self }),
+      ),
+    });
+    const owner = new MemoryOwner([
+      machineOf({ id: 's', invoke: { src: asks } }),
+      noting(() => {}, { meta: { creation: 'explicit' } }),
+    ]);
+    await owner.create('s/a');
+    await owner.ask('s/a', { type: 'remove' });
+    expect((await owner.create('t/b')).index).toBeGreaterThan(0);
+    expect([owner.look('t/b')?.context, owner.look('s/a'), owner.outbox.size]).toMatchObject([
+      { notes: [1] },
+      null,
       0,
     ]);
   });
