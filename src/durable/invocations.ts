@@ -111,7 +111,7 @@ export class Invocations {
         done += 1;
         if (!hasTime()) return;
       }
-    });
+    }, true);
     const late = ended === 'in time' ? undefined : tasks[done];
     if (late !== undefined && ended === 'stalled' && !late.hasStalled) late.hasStalled = true;
     else if (late !== undefined) {

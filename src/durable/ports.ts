@@ -24,9 +24,10 @@ export type Sandbox = {
   /**
    * Runs a batch of steps, and interrupts it when one of them passes the deadline. No `catch` or `finally` runs then.
    * @param batch must not begin another step unless `hasTime` returns true
+   * @param mayExit whether `process.exit` works. Only invocations have attempts that are counted; a step fails instead
    * @returns `stalled` if the deadline has passed, but the process has hardly run meanwhile
    */
-  run(batch: (hasTime: () => boolean) => void): 'in time' | 'overdue' | 'stalled';
+  run(batch: (hasTime: () => boolean) => void, mayExit?: boolean): 'in time' | 'overdue' | 'stalled';
   /** Calls a function on behalf of an actor, which gets the blame for its later errors; null for the node itself. */
   as<T>(actor: string | null, call: () => T): T;
 };

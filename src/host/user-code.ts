@@ -48,7 +48,7 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
   open.set(session, ownsProcess ? warn : null);
   return {
     deadlineMs,
-    run(batch) {
+    run(batch, mayExit = false) {
       const beganMs = monotonicMs();
       if (beganMs > cpu.atMs + BATCH_MS) cpu = { usage: process.cpuUsage(), atMs: beganMs };
       let ended = null as { readonly errors: readonly unknown[] } | null;
@@ -60,8 +60,11 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
           ended = { errors: [error] };
         }
       };
+      const { exit } = process;
+      if (!mayExit) process.exit = refuseExit;
       // The call is synchronous.
       session.post('Runtime.evaluate', call);
+      process.exit = exit;
       entry.run = null;
       if (ended?.errors.length) throw ended.errors[0];
       if (ended !== null) return 'in time';
@@ -76,6 +79,10 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
       if (open.delete(session) && open.size === 0) process.off('uncaughtException', onUncaught);
     },
   };
+}
+
+function refuseExit(): never {
+  throw new Error('a step must not call process.exit, because it would end every node that runs it');
 }
 
 /** Node also calls this for unhandled rejections, unless the program listens for those itself. */

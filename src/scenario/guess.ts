@@ -53,7 +53,8 @@ export function guessScenario(machines: readonly Exported[]): Scenario {
     let best = { ...walkWith(), input: undefined as Fields | undefined };
     // A cluster gives `{ id }` to an actor that an event creates. If all events throw then, the user must hear of it.
     const needsInput =
-      best.reached === 0 || (best.failures.length > 0 && (best.hasMoved || best.events.length === 0));
+      best.reached === 0 ||
+      (best.failures.length > 0 && (type.isExplicit || best.hasMoved || best.events.length === 0));
     for (const sample of needsInput ? SAMPLES : []) {
       const fields: Fields = { id: type.name };
       const other = walkWith(watched(fields, sample));

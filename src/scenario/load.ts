@@ -59,7 +59,13 @@ export function scenarioIn(exported: Exports, file: string): Scenario {
 /** What a command tells the user about a module without a scenario. */
 export function guessNote(file: string, { guess }: Scenario): string {
   const note = `${file} exports no scenario, so its events are guessed and it has no properties: see docs/test-your-actors.md`;
-  return [note, ...(guess?.failures ?? []).map((text) => `  every guess throws: ${text}`)].join('\n');
+  const lines = [note, ...(guess?.failures ?? []).map((text) => `  every guess throws: ${text}`)];
+  if (guess?.alwaysThrows) {
+    lines.push(
+      "  An event creates an actor with the input { id }. If the machine needs another, give it meta: { creation: 'explicit' }.",
+    );
+  }
+  return lines.join('\n');
 }
 
 /** Looks at a field, because the module has its own copy of this package. */

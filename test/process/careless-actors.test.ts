@@ -41,6 +41,7 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
   await expect(send('SPIN')).rejects.toThrow(
     'careless SPIN fails on SPIN: it has not returned within its deadline of 250 ms',
   );
+  await expect(send('QUIT')).rejects.toThrow('fails on QUIT: a step must not call process.exit');
   for (const type of ['LATER', 'BLOCK', 'QUOTE', 'STRAY']) await send(type);
   for (const type of ['LATER', 'BLOCK'])
     await expect

@@ -197,6 +197,15 @@ it('says so if every guessed event throws', () => {
   expect([guessed.guess?.failures, check(modelOf(guessed)).property]).toEqual([[text], text]);
 });
 
+it('guesses the input of a machine that no event can create', () => {
+  const machine = createMachine({
+    meta: { creation: 'explicit' },
+    context: ({ input }) => ({ who: (input as { who: { score: number } }).who }),
+    on: { GO: { guard: ({ context }) => context.who.score !== 0, actions() {} } },
+  });
+  expect(guessScenario([{ name: 'loan', machine }]).guess?.failures).toEqual([]);
+});
+
 it('an event for a type that the scenario lacks is a finding', () => {
   const actions = sendTo(({ system }) => system.get('stock/apples'), { type: 'TAKE' }) as never;
   expect(check(paying(createMachine({ on: { PAY: { actions } } }))).property).toContain(

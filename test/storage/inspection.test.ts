@@ -50,7 +50,7 @@ describe('an inspection', () => {
     const inspection = inspect(engine, new CheckedRecords());
     expect(inspection).toMatchObject({
       superblock: {
-        format: 3,
+        format: 4,
         identity: { node: 'a', cluster: ['a', 'b', 'c'] },
         incarnation: 1000,
         term: 2,
@@ -138,7 +138,7 @@ describe('an inspection', () => {
   });
 
   it.each([
-    [4, 'a newer'],
+    [5, 'a newer'],
     [1, 'an earlier'],
   ])('names an unknown format: %i', (format, which) => {
     const engine = filled();
@@ -148,7 +148,7 @@ describe('an inspection', () => {
       engine.records.set(key, codec.seal(key, { ...content, format }));
     }
     expect(inspect(engine, codec).damage).toEqual([
-      `the directory was written by ${which} version of actorum (format ${format}; this version reads format 3)`,
+      `the directory was written by ${which} version of actorum (format ${format}; this version reads format 4)`,
     ]);
   });
 });

@@ -35,6 +35,7 @@ export const careless = createMachine({
         BLOCK: 'blocking',
         QUOTE: 'quoting',
         EXIT: 'exiting',
+        QUIT: { actions: () => process.exit(3) },
         STRAY: { actions: () => void setTimeout(() => JSON.parse('stray')) },
       },
     },
