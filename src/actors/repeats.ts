@@ -126,7 +126,7 @@ function remembered(outcome: Outcome, open: number): Outcome {
 
 /** The error for a request under the idempotency key of another one. */
 export function reusedKey({ series }: Once): Outcome {
-  return refusal(`${JSON.stringify(series)} is the name of an earlier, different request`);
+  return refusal(`${JSON.stringify(series.split('\n').at(-1))} is the name of an earlier, different request`);
 }
 
 function jsonOf(series: Series | undefined): Json | undefined {

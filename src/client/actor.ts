@@ -99,10 +99,11 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @returns the snapshot after the event, with what the actor has emitted
    * @throws RequestFailed with status 409 if the actor does not take the event in its state. The error has the state as
    *   `value`, and the types of events that it takes as `takes`.
+   * @throws TypeError if the event has a value that JSON would change, such as a date or a map
    */
   async send(event: EventFrom<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
     return new ActorSnapshot<M>(
-      await this.#change({ type: 'send', method: 'POST', body: JSON.stringify(event) }, options),
+      await this.#change({ type: 'send', method: 'POST', body: exactJson(event, 'event') }, options),
     );
   }
 
@@ -111,7 +112,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if the actor exists
    */
   async create(options: CallOptions & { readonly input?: InputFrom<M> } = {}): Promise<ActorSnapshot<M>> {
-    const body = JSON.stringify({ input: options.input });
+    const body = options.input === undefined ? '{}' : `{"input":${exactJson(options.input, 'input')}}`;
     return new ActorSnapshot<M>(await this.#change({ type: 'create', method: 'PUT', body }, options));
   }
 
@@ -216,5 +217,32 @@ function isWithin(part: unknown, whole: unknown): boolean {
   if (typeof whole === 'string') return false;
   return Object.entries(part as object).every(([name, inner]) => {
     return Object.hasOwn(whole as object, name) && isWithin(inner, (whole as Record<string, unknown>)[name]);
+  });
+}
+
+/** @throws TypeError for a value that the machine would get as something else */
+function exactJson(value: unknown, name: string): string {
+  const paths = new Map<unknown, string>();
+  return JSON.stringify(value, function (this: { readonly [key: string]: unknown }, key, written: unknown) {
+    const given = this[key];
+    const path = paths.has(this) ? `${paths.get(this)}.${key}` : name;
+    const kind = Object.prototype.toString.call(given).slice('[object '.length, -1);
+    const isExact =
+      kind === 'Number'
+        ? Number.isFinite(given)
+        : kind === 'Undefined'
+          ? !Array.isArray(this)
+          : ['Object', 'Array', 'String', 'Boolean', 'Null'].includes(kind) && given === written;
+    if (!isExact) {
+      const what =
+        kind === 'Number' || kind === 'Undefined'
+          ? String(given)
+          : `a ${(given as object).constructor?.name}`;
+      throw new TypeError(
+        `${path} is ${what}, which JSON would change; send a string, a number, a list or a plain object`,
+      );
+    }
+    if (typeof given === 'object') paths.set(given, path);
+    return written;
   });
 }

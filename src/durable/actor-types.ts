@@ -1,14 +1,22 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import { UsageError } from '../kit/usage.ts';
-import { type Chain, chainOf, isLater } from './migration.ts';
+import { type Chain, chainOf, isLater, type Migrate } from './migration.ts';
 import { type ChildRecord, nameOf } from './record.ts';
 import { Codec, type StoredClass } from './values.ts';
 import { invokedLogic, machineOf, nodesOf, spawnedLogics } from './xstate-internals.ts';
 
-/** The fields of a machine's `meta` that concern a cluster. See docs/actors.md. */
-type Meta = {
-  readonly creation?: unknown;
+/**
+ * The fields of a machine's `meta` that concern a cluster. See docs/actors.md.
+ *
+ * @example
+ * meta: { migrate: ({ value, context }) => ({ value, context: { ...context, tip: 0 } }) } satisfies DurableMeta
+ */
+export type DurableMeta = {
+  /** `explicit`: an event for an unknown id creates no actor. Default: `implicit`. */
+  readonly creation?: 'implicit' | 'explicit';
+  /** The migration from the version before, or one from each earlier version. */
+  readonly migrate?: Migrate | { readonly [from: string]: Migrate };
   readonly classes?: { readonly [name: string]: StoredClass };
 };
 
@@ -74,7 +82,7 @@ export class ActorTypes {
     }
     for (const { machine } of machines) {
       for (const part of familyOf(machine)) {
-        const { classes = {} } = (part.config.meta ?? {}) as Meta;
+        const { classes = {} } = (part.config.meta ?? {}) as DurableMeta;
         for (const [name, given] of Object.entries(classes)) this.codec.register(name, given);
       }
     }
@@ -145,7 +153,7 @@ function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
     throw new UsageError(`there are two machines "${name}"`, advice);
   }
   const machine = versions.at(-1) as AnyStateMachine;
-  const { creation = 'implicit' } = (machine.config.meta ?? {}) as Meta;
+  const { creation = 'implicit' } = (machine.config.meta ?? {}) as DurableMeta;
   if (creation !== 'implicit' && creation !== 'explicit') {
     const text = `meta.creation of ${name} is ${JSON.stringify(creation)}`;
     throw new UsageError(text, 'it takes "implicit" or "explicit"');

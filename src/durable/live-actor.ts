@@ -220,6 +220,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   addressOf(value: object): (Address & readonly string[]) | undefined {
+    if (Object(value) !== value)
+      throw new Error(
+        `it sends an event to ${String(value)}, which is no actor ref; system.get('type/id') gives one`,
+      );
     if (ADDRESS in value) return value[ADDRESS] as never;
     const host = xstate.hostOf(value);
     return host instanceof LiveActor ? (host.#addressOfKey(host.keyOf(value as Actor)) as never) : undefined;

@@ -1,4 +1,4 @@
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import type { AnyStateMachine, AnyStateNode, MachineContext, StateValue } from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import { UsageError } from '../kit/usage.ts';
 import type { ChildRecord, TimerRecord } from './record.ts';
@@ -7,7 +7,7 @@ import type { ChildRecord, TimerRecord } from './record.ts';
 
 type Migrated = { readonly value: unknown; readonly context: unknown };
 /** Turns a snapshot of one version into one of the next. */
-type Migrate = (old: Migrated & { readonly version: string }) => Migrated;
+export type Migrate = (old: { value: StateValue; context: MachineContext; version: string }) => Migrated;
 
 /** The migrations of a type, oldest first. `from` is null where the code does not say which version came before. */
 export type Chain = readonly {
@@ -23,10 +23,13 @@ const UNCHANGED: Migrate = (old) => old;
  * function for each earlier version.
  *
  * @param versions oldest first
- * @throws UsageError when `meta.migrate` is neither
+ * @throws UsageError when `meta.migrate` is neither, is misspelled, or skips a version
  */
 export function chainOf(versions: readonly AnyStateMachine[]): Chain {
   return versions.flatMap(({ id, version = '', config }, place): Chain => {
+    const typo = ['migration', 'migrations'].find((name) => config.meta?.[name] !== undefined);
+    if (typo !== undefined && version !== '' && config.meta.migrate === undefined)
+      throw new UsageError(`${id} has meta.${typo}, which would never run`, 'name it meta.migrate');
     const { migrate = UNCHANGED } = (config.meta ?? {}) as { readonly migrate?: Migrate | object };
     if (typeof migrate === 'function') {
       const before = place === 0 ? null : (versions[place - 1]?.version ?? '');
@@ -43,7 +46,16 @@ export function chainOf(versions: readonly AnyStateMachine[]): Chain {
         'it takes a function, or functions by the earlier versions that they read: { 1: …, 2: … }';
       throw new UsageError(`meta.migrate of ${id} does not fit its ${titleOf(version)}`, allowed);
     }
-    return steps.map(([from, one], at) => ({ from, to: steps[at + 1]?.[0] ?? version, migrate: one }));
+    return steps.map(([from, one], at) => {
+      const to = steps[at + 1]?.[0] ?? version;
+      // Small whole numbers count the versions. Larger ones may be dates.
+      if (/^\d{0,3}$/.test(from) && /^\d{1,3}$/.test(to) && !followsDirectly(to, from)) {
+        const missing = Number(to) - 1;
+        const advice = `add it; if the data did not change, write ${missing}: (old) => old`;
+        throw new UsageError(`meta.migrate of ${id} lacks the migration from version ${missing}`, advice);
+      }
+      return { from, to, migrate: one };
+    });
   });
 }
 
@@ -54,7 +66,7 @@ export function chainOf(versions: readonly AnyStateMachine[]): Chain {
 export function migrated(chain: Chain, snapshot: Migrated, stored: string, present: string): Migrated {
   if (isLater(stored, present))
     throw new Error(
-      `it has ${titleOf(stored)}, and this code has only ${titleOf(present)}: deploy the later code`,
+      `it has ${titleOf(stored)}, and this code has ${titleOf(present)}: deploy the later code`,
     );
   let { value, context } = snapshot;
   for (let version = stored; version !== present; ) {
@@ -67,7 +79,7 @@ export function migrated(chain: Chain, snapshot: Migrated, stored: string, prese
           `export every version since then, or write meta: { migrate: { ${JSON.stringify(version)}: … } }`,
       );
     }
-    const next = step.migrate({ value, context, version });
+    const next = step.migrate({ value, context, version } as Parameters<Migrate>[0]);
     if (next?.value == null || typeof next.context !== 'object' || next.context === null)
       throw new Error(`the migration to ${titleOf(step.to)} must return { value, context }`);
     ({ value, context } = next);

@@ -320,7 +320,7 @@ function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
   try {
     return xstate.resolveValue(machine, value) as unknown as Snapshot;
   } catch {
-    const advice = 'bring the state back, or give the machine a later version with meta.migrate';
+    const advice = `bring the state back, or give ${machine.id} a later version with meta.migrate`;
     throw new Error(
       `it is in the state ${JSON.stringify(value)}, which the machine ${machine.id} lacks: ${advice}`,
     );

@@ -13,9 +13,18 @@ import { type ActorType, type ActorTypes, takenBy } from './actor-types.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { isLater } from './migration.ts';
 import { load, MAX_ROW_LENGTH, save } from './persistence.ts';
-import { detailsOf, failedView, headOf, partsOf, restingStateOf, rowOf, viewOf } from './record.ts';
+import {
+  detailsOf,
+  failedView,
+  headOf,
+  invocationsOf,
+  partsOf,
+  restingStateOf,
+  rowOf,
+  viewOf,
+} from './record.ts';
 import { plainText, reasonOf, Unstorable } from './values.ts';
-import { isRunning, nodesOf } from './xstate-internals.ts';
+import { isRunning, nodesOf, REJECTED, RESOLVED } from './xstate-internals.ts';
 
 /**
  * One step of a durable actor: a stored row and a cause give a new row. The owner, `actorum check` and the checker of
@@ -203,7 +212,7 @@ function runMachine(
     for (const live of lives.splice(0)) live.phase = 'ended';
     return ran;
   } catch (error) {
-    const on = hasType(event) ? event.type : nameOfCause(stored, cause);
+    const on = hasType(event) && cause.type !== 'invocation' ? event.type : nameOfCause(stored, cause);
     const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
     const text = `${titleOf(name)} ${what}: ${reasonOf(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
     const isOwn = isReading || fault !== null || error instanceof Unstorable;
@@ -281,7 +290,13 @@ function hasType(event: unknown): event is AnyEventObject {
 }
 
 function nameOfCause(row: ActorRow | null, cause: Cause): string {
-  if (cause.type === 'invocation') return hasType(cause.event) ? cause.event.type : 'an event without a type';
+  if (cause.type === 'invocation') {
+    if (!hasType(cause.event)) return 'an event without a type';
+    const { type } = cause.event;
+    const promise = invocationsOf(row).find(({ key }) => key === cause.from);
+    if (promise === undefined || (type !== RESOLVED && type !== REJECTED)) return type;
+    return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${promise.id}`;
+  }
   const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
   const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
   return type ?? (row === null ? 'its creation' : `a ${cause.type}`);
@@ -301,7 +316,7 @@ function refusalOf(
     return { type: 'error', code: ERROR.keyDoesNotExist, text: `${title} does not exist${advice}` };
   }
   const { value = null, status = 'error' } = shown == null ? {} : headOf(shown[0]);
-  const takes = status === 'active' && ran?.failure === undefined ? takenBy(type.machine, value) : [];
+  const takes = status === 'active' && !ran?.failure?.isUnreadable ? takenBy(type.machine, value) : [];
   const refused = (text: string) =>
     ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
   if (ran?.failure !== undefined) return refused(ran.failure.text);

@@ -241,7 +241,7 @@ export function plainText(value: unknown): string {
   /** The objects from the root to the current one: each as it was given, and as it is written. */
   const path: (readonly [given: object, written: object])[] = [];
   const text = JSON.stringify(value, function (this: unknown, _name, given: unknown) {
-    if (typeof given === 'bigint') return String(given);
+    if (typeof given === 'bigint' || given instanceof RegExp) return String(given);
     if (typeof given !== 'object' || given === null) return given;
     while (path.length > 0 && path.at(-1)?.[1] !== this) path.pop();
     if (path.some(([outer]) => outer === given)) return null;

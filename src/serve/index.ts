@@ -9,6 +9,7 @@ import { readServeOptions } from './options.ts';
 import type { ServedNode } from './served-node.ts';
 import { serve } from './serving.ts';
 
+export type { DurableMeta } from '../durable/actor-types.ts';
 export type { StoredClass } from '../durable/values.ts';
 
 /**

@@ -96,7 +96,9 @@ export async function serve(
     const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
     log.info(`${who}, term ${term}`);
   });
-  running.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
+  running.notices.subscribe(({ kind, text }) =>
+    (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text),
+  );
   const stop = async () => {
     await running.close();
     await transport.close();

@@ -149,3 +149,16 @@ test('the machine gives an actor its types', () => {
   };
   expect(typed).toBeTypeOf('function');
 });
+
+test.each([
+  [new Date(0), 'event.note.0 is a Date'],
+  [new Map([['a', 1]]), 'event.note.0 is a Map'],
+  [Number.NaN, 'event.note.0 is NaN'],
+  [undefined, 'event.note.0 is undefined'],
+  [5n, 'event.note.0 is a BigInt'],
+])('an event that JSON would change is not sent: %s', async (value, text) => {
+  const actor = cluster.actor('order', 'exact');
+  await expect(actor.send({ type: 'PAY', amount: 5, unset: undefined, note: [value] })).rejects.toThrow(text);
+  await expect(actor.create({ input: { note: [value] } })).rejects.toThrow(text.replace('event', 'input'));
+  expect(await actor.getSnapshot()).toBeUndefined();
+});

@@ -77,7 +77,7 @@ describe('migrations', () => {
     [
       'an earlier version',
       [wallet()],
-      'it has version 1, and this code has only no version: deploy the later code',
+      'it has version 1, and this code has no version: deploy the later code',
     ],
     ['a migration that throws', [wallet('2', () => JSON.parse(''))], 'Unexpected end of JSON input'],
     ['a migration without a result', [wallet('2', () => {})], 'must return { value, context }'],
@@ -111,6 +111,16 @@ describe('migrations', () => {
       new ActorTypes(all.map((machine) => ({ name: 't', machine })));
     expect(() => typesOf(wallet('2', { 3: toCents }))).toThrow(
       'meta.migrate of t does not fit its version 2',
+    );
+    for (const [version, migrate, missing] of [
+      ['3', { 1: toCents }, 2],
+      ['4', { 1: toCents, 3: withTip }, 2],
+      ['3', { '': toCents }, 2],
+    ] as const)
+      expect(() => typesOf(wallet(version, migrate))).toThrow(`lacks the migration from version ${missing}`);
+    expect(typesOf(wallet('20261224', { 20260501: toCents })).names).toEqual(['t']);
+    expect(() => typesOf(machineOf({ version: '2', meta: { migrations: { 1: toCents } } }))).toThrow(
+      't has meta.migrations, which would never run',
     );
     expect(() => typesOf(v1, wallet('1'))).toThrow('there are two machines "t"');
   });

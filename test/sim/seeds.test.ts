@@ -89,7 +89,9 @@ describe('what the seeds choose, together', () => {
         ...[
           'refused',
           'unknown outcomes',
-          ...FAULTS.filter(({ drawn }) => drawn.share > 0).map(({ name }) => name),
+          ...FAULTS.filter(({ drawn, needsActors }) => drawn.share > 0 && !needsActors).map(
+            ({ name }) => name,
+          ),
         ],
       ].sort(),
     );
