@@ -51,7 +51,7 @@ describe('backup and restore of a running cluster', () => {
   it('warns that it leaves out actors, if the cluster has any', async () => {
     await backupCommand([source.url, file]);
     expect(errors).toBe('');
-    Object.assign(source.node.actors, { types: ['order'] });
+    Object.assign(source.node.actors, { types: { names: ['order'] } });
     await backupCommand([source.url, file]);
     expect(errors).toContain('actors, which the backup does not contain');
   });

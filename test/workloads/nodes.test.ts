@@ -78,7 +78,8 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
   'txn-list-append': [
     ...TRANSACTIONS,
     ['txn.py seq-kv', 'valid', '--consistency-models strong-session-serializable'],
-    ['txn.py seq-kv', 'G-single-realtime'],
+    // Requests that queue at a node overlap all writes that they miss.
+    ['txn.py seq-kv', 'G-single-realtime', '--concurrency 1n'],
     ['txn.mjs interleaved', 'G0', '--rate max --consistency-models read-uncommitted'],
   ],
   'txn-rw-register': [...TRANSACTIONS, ['txn.py no-cas', 'lost-update', RACES]],
