@@ -47,8 +47,11 @@ async function greet(options: ServeOptions, { node, url }: Serving): Promise<voi
   const auth = tokens === null ? '' : ' -H "Authorization: Bearer TOKEN"';
   const ca = tls === null ? '' : ' --cacert CA.pem';
   const curl = `curl${ca}${auth}`;
-  const actors = node.actors.types.names
-    .map((type) => `\n  ${curl} ${url}/actors/${encodeURIComponent(type)}/ID -d '{"type": "EVENT"}'`)
+  const actors = node.actors.types.all
+    .map(({ name, isExplicit }) => {
+      const actor = `${url}/actors/${encodeURIComponent(name)}/ID`;
+      return `\n  ${curl} ${isExplicit ? `-X PUT ${actor} -d '{"input": {}}'` : `${actor} -d '{"type": "EVENT"}'`}`;
+    })
     .join('');
   process.stdout.write(`${id} is ready at ${url} and keeps its data in ${dataDir}
 
