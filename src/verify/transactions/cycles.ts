@@ -143,7 +143,7 @@ class Search {
     }
   }
 
-  /** @param suspects even states of transactions, of which at least one is on a cycle */
+  /** @param suspects the transactions to start from, each as twice its vertex. At least one is on a cycle */
   shortestCycle(suspects: Int32Array, follow: Follow): Link[] {
     const { components } = this;
     const { first, next, table } = this.#graph;
