@@ -2,18 +2,18 @@ import { configDefaults, defineConfig } from 'vitest/config';
 
 /** Tests that start processes or browsers, or simulate many runs. They take nine tenths of the time. */
 const SLOW = [
-  'test/{accelerate,harness,models,process,properties,regressions,sim,transport,workers}/**/*.test.ts',
+  'test/{cli,end-to-end,machines/models,regressions,runtime/accelerate,testing/processes,testing/simulator,transport}/**/*.test.ts',
   'examples/**/*.test.ts',
   'test/**/*.property.test.ts',
-  'test/{play/explain,play/page,inspect/page,inspect/panel,report/browser,readme,serve/serve,serve/namespaces,serve/orders,scenario/commands,workloads/nodes}.test.ts',
+  'test/{ui/play/{explain,page},ui/inspect/{page,panel},project/readme,server/{serve,namespaces,orders},testing/{report/browser,scenario/commands,workloads/nodes}}.test.ts',
 ];
 
 /** These slow tests run first, each in a process of its own. */
 const ISOLATED = [
   // They replace modules.
-  'test/{accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts',
+  'test/{runtime/accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts',
   // They take longest. At the end of a run, they would leave the other core idle.
-  'test/{accelerate/properties,models/models,play/explain,serve/namespaces,readme}.test.ts',
+  'test/{runtime/accelerate/properties,machines/models/models,ui/play/explain,server/namespaces,project/readme}.test.ts',
 ];
 
 // `npm test` alone leaves them out. `npm cit`, `npm run check` and `npx vitest run` run everything.

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { createActor } from 'xstate';
 import { monotonicMs } from '../src/host/clock.ts';
 import { numberOption, parseOptions } from '../src/host/command-line.ts';
-import { formatNumber } from '../src/page/numbers.ts';
+import { formatNumber } from '../src/util/html/numbers.ts';
 import { freePorts } from '../test/support/served-cluster.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './actors/task.ts';
 import { bundleOf, NODE_FLAGS } from './bundle.ts';

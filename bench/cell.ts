@@ -1,16 +1,16 @@
-import { Client, ClientRunner, type Observer, timeoutMsFor } from '../src/harness/clients.ts';
-import { Cluster } from '../src/harness/cluster.ts';
-import { LeaderWatch } from '../src/harness/leader-watch.ts';
-import { Network } from '../src/harness/network.ts';
-import { Pace } from '../src/harness/pace.ts';
-import type { Program } from '../src/harness/program.ts';
-import { sleep } from '../src/harness/sleep.ts';
 import { monotonicMs } from '../src/host/clock.ts';
-import { Dice } from '../src/kit/dice.ts';
-import { percentilesOf } from '../src/kit/percentiles.ts';
-import { isServed } from '../src/verify/index.ts';
-import { linKv } from '../src/workloads/lin-kv.ts';
-import type { Call, Clients, Outcome, Workload } from '../src/workloads/workload.ts';
+import { isServed } from '../src/testing/histories/index.ts';
+import { Client, ClientRunner, type Observer, timeoutMsFor } from '../src/testing/processes/clients.ts';
+import { Cluster } from '../src/testing/processes/cluster.ts';
+import { LeaderWatch } from '../src/testing/processes/leader-watch.ts';
+import { Network } from '../src/testing/processes/network.ts';
+import { Pace } from '../src/testing/processes/pace.ts';
+import type { Program } from '../src/testing/processes/program.ts';
+import { sleep } from '../src/testing/processes/sleep.ts';
+import { linKv } from '../src/testing/workloads/lin-kv.ts';
+import type { Call, Clients, Outcome, Workload } from '../src/testing/workloads/workload.ts';
+import { percentilesOf } from '../src/util/percentiles.ts';
+import { Dice } from '../src/util/prng.ts';
 import { cpuMsOf } from './cpu.ts';
 import { createWorkload, type WorkloadName } from './workloads.ts';
 

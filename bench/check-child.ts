@@ -1,6 +1,6 @@
-import { check } from '../src/check/check.ts';
-import { PROTOCOLS } from '../src/check/protocols/index.ts';
-import type { SearchOptions } from '../src/check/result.ts';
+import { check } from '../src/testing/model-check/check.ts';
+import { PROTOCOLS } from '../src/testing/model-check/protocols/index.ts';
+import type { SearchOptions } from '../src/testing/model-check/result.ts';
 import { cpuUs, report, taskOf } from './child.ts';
 
 export type CheckTask = {

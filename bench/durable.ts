@@ -1,11 +1,11 @@
 // npm run bench:durable: what durability costs, beside what the drive gives; and how long a long log takes to recover.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Program } from '../src/harness/program.ts';
-import { ownProgram } from '../src/harness/program.ts';
-import { formatNumber, formatShare } from '../src/harness/text.ts';
 import { numberOption, parseOptions } from '../src/host/command-line.ts';
-import { median } from '../src/kit/percentiles.ts';
+import type { Program } from '../src/testing/processes/program.ts';
+import { ownProgram } from '../src/testing/processes/program.ts';
+import { formatNumber, formatShare } from '../src/testing/processes/text.ts';
+import { median } from '../src/util/percentiles.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import { Subject } from './cell.ts';
 import type { FsyncRate, FsyncTask } from './durable/fsync.ts';

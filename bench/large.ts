@@ -1,11 +1,11 @@
 // npm run bench:large: whether a cluster serves everybody while clients write or read large values.
 import { join } from 'node:path';
-import { ownProgram, type Program, programOf } from '../src/harness/program.ts';
-import { sleep } from '../src/harness/sleep.ts';
-import { formatNumber, formatShare } from '../src/harness/text.ts';
 import { monotonicMs } from '../src/host/clock.ts';
 import { numberOption, parseOptions } from '../src/host/command-line.ts';
-import { percentilesOf } from '../src/kit/percentiles.ts';
+import { ownProgram, type Program, programOf } from '../src/testing/processes/program.ts';
+import { sleep } from '../src/testing/processes/sleep.ts';
+import { formatNumber, formatShare } from '../src/testing/processes/text.ts';
+import { percentilesOf } from '../src/util/percentiles.ts';
 import { ByteCluster } from './byte-cluster.ts';
 import { cpuMsOf } from './cpu.ts';
 import { markdown, progress, runScript } from './script.ts';

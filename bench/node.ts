@@ -1,12 +1,12 @@
 // npm run bench:node: what a cluster of real processes reaches, by kind of operation and concurrency.
 import { fileURLToPath } from 'node:url';
-import type { Program } from '../src/harness/program.ts';
-import { ownProgram, programOf } from '../src/harness/program.ts';
-import { formatShare } from '../src/harness/text.ts';
 import { numberOption, parseOptions, UsageError } from '../src/host/command-line.ts';
-import { linKv } from '../src/workloads/lin-kv.ts';
-import { rywKv } from '../src/workloads/ryw-kv.ts';
-import type { Workload } from '../src/workloads/workload.ts';
+import type { Program } from '../src/testing/processes/program.ts';
+import { ownProgram, programOf } from '../src/testing/processes/program.ts';
+import { formatShare } from '../src/testing/processes/text.ts';
+import { linKv } from '../src/testing/workloads/lin-kv.ts';
+import { rywKv } from '../src/testing/workloads/ryw-kv.ts';
+import type { Workload } from '../src/testing/workloads/workload.ts';
 import { type Figures, Subject } from './cell.ts';
 import { markdown, progress, runScript } from './script.ts';
 import { createMixedWorkload, WORKLOADS, type WorkloadName } from './workloads.ts';

@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { formatNumber } from '../src/harness/text.ts';
 import { UsageError } from '../src/host/command-line.ts';
-import { median } from '../src/kit/percentiles.ts';
+import { formatNumber } from '../src/testing/processes/text.ts';
+import { median } from '../src/util/percentiles.ts';
 
 type Options = { readonly repetitions: number; readonly seed?: number; readonly json: boolean };
 type Row = object;

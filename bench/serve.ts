@@ -1,12 +1,12 @@
 // npm run bench:serve: a cluster of three nodes over HTTP, beside etcd.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { sleep } from '../src/harness/sleep.ts';
-import { formatNumber } from '../src/harness/text.ts';
 import { monotonicMs } from '../src/host/clock.ts';
 import { numberOption, parseOptions } from '../src/host/command-line.ts';
-import { Dice } from '../src/kit/dice.ts';
-import { median } from '../src/kit/percentiles.ts';
+import { sleep } from '../src/testing/processes/sleep.ts';
+import { formatNumber } from '../src/testing/processes/text.ts';
+import { median } from '../src/util/percentiles.ts';
+import { Dice } from '../src/util/prng.ts';
 import { cpuMsOf } from './cpu.ts';
 import { markdown, progress, runScript } from './script.ts';
 import { Connection, type Load, measureLoad } from './serve/load.ts';

@@ -1,6 +1,6 @@
-import { stepWithStockXState } from '../src/actors/step.ts';
-import type { SimulationOptions } from '../src/sim/options.ts';
-import { simulate } from '../src/sim/simulation.ts';
+import { stepWithStockXState } from '../src/runtime/step.ts';
+import type { SimulationOptions } from '../src/testing/simulator/options.ts';
+import { simulate } from '../src/testing/simulator/simulation.ts';
 import { cpuUs, report, taskOf } from './child.ts';
 
 export type SimTask = {

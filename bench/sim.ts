@@ -2,9 +2,9 @@
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
+import { readArguments } from '../src/cli/sim-options.ts';
 import { numberOption, parseOptions } from '../src/host/command-line.ts';
-import { readArguments } from '../src/sim/arguments.ts';
-import { optionsFor } from '../src/sim/given.ts';
+import { optionsFor } from '../src/testing/simulator/given.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import { markdown, progress, runScript } from './script.ts';
 import type { SimFigures, SimTask } from './sim-child.ts';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { NodeProcess } from '../src/harness/node-process.ts';
-import type { Program } from '../src/harness/program.ts';
+import { NodeProcess } from '../src/testing/processes/node-process.ts';
+import type { Program } from '../src/testing/processes/program.ts';
 import { cpuMsOf } from './cpu.ts';
 
 /** So many requests are open at a time. */

@@ -1,9 +1,9 @@
 // npm run bench:store: what a key of the conflict store takes, what an operation costs, and what a repair sends.
 import { MODES, type Mode } from '../machines/store/operations.ts';
-import type { Program } from '../src/harness/program.ts';
-import { ownProgram } from '../src/harness/program.ts';
-import { formatNumber } from '../src/harness/text.ts';
 import { numberOption, oneOf, parseOptions } from '../src/host/command-line.ts';
+import type { Program } from '../src/testing/processes/program.ts';
+import { ownProgram } from '../src/testing/processes/program.ts';
+import { formatNumber } from '../src/testing/processes/text.ts';
 import { markdown, progress, runScript } from './script.ts';
 import { FilledNode, type NodeRow } from './store/filled-node.ts';
 import { Repair, type RepairRow } from './store/repair.ts';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { percentilesOf } from '../src/kit/percentiles.ts';
 import { openNats } from '../src/transport/nats.ts';
 import type { Tls } from '../src/transport/sockets.ts';
 import { openTcp } from '../src/transport/tcp.ts';
+import { percentilesOf } from '../src/util/percentiles.ts';
 import { report, taskOf } from './child.ts';
 
 export type TransportTask = {

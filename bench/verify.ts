@@ -8,9 +8,9 @@ import {
   checkTransactions,
   type HistoryEvent,
   type Json,
-} from '../src/verify/index.ts';
-import { type SimulationOptions, simulateRegisters } from '../test/verify/simulated-registers.ts';
-import { streamTransactions } from '../test/verify/transactions/database.ts';
+} from '../src/testing/histories/index.ts';
+import { type SimulationOptions, simulateRegisters } from '../test/testing/histories/simulated-registers.ts';
+import { streamTransactions } from '../test/testing/histories/transactions/database.ts';
 
 const seed = Number(process.argv[2] ?? 1);
 const names = (count: number): Json[] => Array.from({ length: count }, (_, i) => `key ${i}`);

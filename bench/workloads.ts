@@ -1,7 +1,7 @@
-import { Dice } from '../src/kit/dice.ts';
-import type { Json } from '../src/verify/index.ts';
-import { linKv, outcomeOf } from '../src/workloads/lin-kv.ts';
-import type { Call, Clients, Outcome, Reply } from '../src/workloads/workload.ts';
+import type { Json } from '../src/testing/histories/index.ts';
+import { linKv, outcomeOf } from '../src/testing/workloads/lin-kv.ts';
+import type { Call, Clients, Outcome, Reply } from '../src/testing/workloads/workload.ts';
+import { Dice } from '../src/util/prng.ts';
 
 /** One kind of operation at a time, so that each has a figure of its own. */
 

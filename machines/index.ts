@@ -6,6 +6,13 @@
 import { durableActorMachine } from './durable/durable-actor.machine.ts';
 import { gossipMachine } from './gossip/gossip.machine.ts';
 import { tombstoneMachine } from './gossip/tombstone.machine.ts';
+import { broadcastMachine } from './handlers/broadcast.machine.ts';
+import { counterMachine } from './handlers/counter.machine.ts';
+import { gSetMachine } from './handlers/g-set.machine.ts';
+import { kafkaLogMachine } from './handlers/kafka-log.machine.ts';
+import { readCommittedMachine } from './handlers/read-committed.machine.ts';
+import { transactionMachine } from './handlers/transaction.machine.ts';
+import { uniqueIdsMachine } from './handlers/unique-ids.machine.ts';
 import { maelstromIoMachine } from './maelstrom/maelstrom-io.machine.ts';
 import { raftMachine } from './raft/raft.machine.ts';
 import { linearRegisterMachine } from './register/linear.machine.ts';
@@ -14,13 +21,6 @@ import { siblingsRegisterMachine } from './register/siblings.machine.ts';
 import { requestMachine } from './requests/request.machine.ts';
 import { rywReadMachine } from './session/ryw-read.machine.ts';
 import { sessionMachine } from './session/session.machine.ts';
-import { broadcastMachine } from './solutions/broadcast.machine.ts';
-import { counterMachine } from './solutions/counter.machine.ts';
-import { gSetMachine } from './solutions/g-set.machine.ts';
-import { kafkaLogMachine } from './solutions/kafka-log.machine.ts';
-import { readCommittedMachine } from './solutions/read-committed.machine.ts';
-import { transactionMachine } from './solutions/transaction.machine.ts';
-import { uniqueIdsMachine } from './solutions/unique-ids.machine.ts';
 
 /** All charts, each with its purpose in one line. */
 export const catalogue = [
@@ -287,6 +287,13 @@ export type * from './durable/durable-actor.machine.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
+export type * from './handlers/broadcast.machine.ts';
+export type * from './handlers/counter.machine.ts';
+export type * from './handlers/g-set.machine.ts';
+export type * from './handlers/kafka-log.machine.ts';
+export type * from './handlers/read-committed.machine.ts';
+export type * from './handlers/transaction.machine.ts';
+export type * from './handlers/unique-ids.machine.ts';
 export * from './json.ts';
 export * from './operations.ts';
 export * from './raft/context.ts';
@@ -307,13 +314,6 @@ export type * from './requests/context.ts';
 export type * from './requests/events.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
-export type * from './solutions/broadcast.machine.ts';
-export type * from './solutions/counter.machine.ts';
-export type * from './solutions/g-set.machine.ts';
-export type * from './solutions/kafka-log.machine.ts';
-export type * from './solutions/read-committed.machine.ts';
-export type * from './solutions/transaction.machine.ts';
-export type * from './solutions/unique-ids.machine.ts';
 export type * from './store/items.ts';
 export * from './store/operations.ts';
 export {

@@ -31,7 +31,9 @@ const readerOnDemand = {
   name: 'reader-on-demand',
   setup: ({ onResolve }) =>
     onResolve({ filter: /^\.\/parse\.ts$/ }, ({ path, resolveDir }) =>
-      resolveDir.endsWith(`${sep}verify`) ? { path: join(resolveDir, path), sideEffects: false } : undefined,
+      resolveDir.endsWith(`${sep}histories`)
+        ? { path: join(resolveDir, path), sideEffects: false }
+        : undefined,
     ),
 };
 
@@ -84,25 +86,25 @@ const module = { exports: {} };`,
 const footer = { js: '}));' };
 // These modules are separate bundles, which the executable loads when they are used.
 const BUNDLES = {
-  'backup/command.ts': 'backup',
-  'charts/command.ts': 'charts-command',
-  'check/command.ts': 'check-command',
-  'harness/command.ts': 'harness',
-  'play/command.ts': 'play',
+  'cli/backup.ts': 'backup',
+  'cli/charts.ts': 'charts-command',
+  'cli/check.ts': 'check-command',
+  'cli/test.ts': 'harness',
+  'cli/play.ts': 'play',
   'scenario/index.ts': 'actors-under-test',
-  'sim/command.ts': 'sim',
+  'cli/sim.ts': 'sim',
   'inspect/index.ts': 'inspect',
-  'lab/index.ts': 'lab',
-  'new/command.ts': 'new',
+  'cli/lab.ts': 'lab',
+  'cli/new.ts': 'new',
   'report/index.ts': 'report',
-  'workers/command.ts': 'workers',
-  'serve/command.ts': 'serve',
-  'verify/command.ts': 'verify-command',
+  'cli/worker.ts': 'workers',
+  'cli/serve.ts': 'serve',
+  'cli/verify.ts': 'verify-command',
 };
 const besides = {
   name: 'besides',
   setup: ({ onResolve }) =>
-    onResolve({ filter: /\/(?:command|index)\.ts$/ }, ({ kind, path, resolveDir }) => {
+    onResolve({ filter: /\.ts$/ }, ({ kind, path, resolveDir }) => {
       const [folder, file] = join(resolveDir, path).split(sep).slice(-2);
       const bundle = BUNDLES[`${folder}/${file}`];
       if (kind !== 'dynamic-import' || bundle === undefined) return undefined;
@@ -114,7 +116,7 @@ const alias = { rxjs: './node_modules/rxjs/dist/esm/index.js' };
 await build({
   ...common,
   alias,
-  entryPoints: { actorum: 'src/main.ts' },
+  entryPoints: { actorum: 'src/cli/main.ts' },
   outdir: 'dist',
   plugins: [besides],
   format: 'cjs',
@@ -128,13 +130,13 @@ await build({
   splitting: true,
   chunkNames: 'commands-[hash]',
   entryPoints: {
-    'actors-under-test': 'src/scenario/index.ts',
-    'check-command': 'src/check/command.ts',
-    'check-worker': 'src/check/worker.ts',
-    harness: 'src/harness/command.ts',
-    play: 'src/play/command.ts',
-    sim: 'src/sim/command.ts',
-    'verify-command': 'src/verify/command.ts',
+    'actors-under-test': 'src/testing/scenario/index.ts',
+    'check-command': 'src/cli/check.ts',
+    'check-worker': 'src/testing/model-check/worker.ts',
+    harness: 'src/cli/test.ts',
+    play: 'src/cli/play.ts',
+    sim: 'src/cli/sim.ts',
+    'verify-command': 'src/cli/verify.ts',
   },
   outdir: 'dist',
   plugins: [besides],
@@ -142,14 +144,14 @@ await build({
 await build({
   ...common,
   entryPoints: {
-    backup: 'src/backup/command.ts',
-    'charts-command': 'src/charts/command.ts',
-    inspect: 'src/inspect/index.ts',
-    lab: 'src/lab/index.ts',
-    new: 'src/new/command.ts',
-    report: 'src/report/index.ts',
-    workers: 'src/workers/command.ts',
-    serve: 'src/serve/command.ts',
+    backup: 'src/cli/backup.ts',
+    'charts-command': 'src/cli/charts.ts',
+    inspect: 'src/ui/inspect/index.ts',
+    lab: 'src/cli/lab.ts',
+    new: 'src/cli/new.ts',
+    report: 'src/testing/report/index.ts',
+    workers: 'src/cli/worker.ts',
+    serve: 'src/cli/serve.ts',
   },
   alias,
   outdir: 'dist',
@@ -161,7 +163,7 @@ await build({
 // A node inside other programs runs their machines, so it uses their xstate.
 await build({
   ...common,
-  entryPoints: { node: 'src/serve/index.ts' },
+  entryPoints: { node: 'src/server/index.ts' },
   external: [...common.external, 'xstate'],
   alias,
   outdir: 'dist',
@@ -175,7 +177,7 @@ await build({
   ...common,
   platform: 'browser',
   target: 'es2022',
-  entryPoints: { 'inspector-browser': 'src/inspect/browser.ts' },
+  entryPoints: { 'inspector-browser': 'src/ui/inspect/browser.ts' },
   outdir: 'dist',
   external: ['./inspect-page.js'],
 });
@@ -188,13 +190,13 @@ await build({
   splitting: true,
   entryPoints: {
     machines: 'machines/index.ts',
-    accelerate: 'src/accelerate/index.ts',
-    charts: 'src/charts/index.ts',
-    check: 'src/check/index.ts',
+    accelerate: 'src/runtime/accelerate/index.ts',
+    charts: 'src/ui/charts/index.ts',
+    check: 'src/testing/model-check/index.ts',
     client: 'src/client/index.ts',
-    inspector: 'src/inspect/inspector.ts',
-    verify: 'src/verify/index.ts',
-    testing: 'src/testing/index.ts',
+    inspector: 'src/ui/inspect/inspector.ts',
+    verify: 'src/testing/histories/index.ts',
+    testing: 'src/testing/paths/index.ts',
   },
   outdir: 'dist',
 });

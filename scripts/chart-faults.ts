@@ -1,6 +1,11 @@
 import type { AnyStateMachine } from 'xstate';
-import { type ChartModel, type StateModel, type TransitionModel, withInner } from '../src/charts/model.ts';
-import { baseName } from '../src/charts/words.ts';
+import { baseName } from '../src/runtime/introspection/labels.ts';
+import {
+  type ChartModel,
+  type StateModel,
+  type TransitionModel,
+  withInner,
+} from '../src/runtime/introspection/model.ts';
 
 /**
  * Finds what is missing in the documentation of a chart, such as names and descriptions.

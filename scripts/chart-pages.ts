@@ -1,14 +1,14 @@
 import { catalogue } from '../machines/index.ts';
-import { NOTHING_DECLARED } from '../src/charts/declarations.ts';
-import type { OutputFile } from '../src/charts/formats/format.ts';
-import { pageOf as htmlPageOf } from '../src/charts/formats/html.ts';
-import { json } from '../src/charts/formats/json.ts';
-import { diagramOf } from '../src/charts/formats/mermaid.ts';
-import { svg } from '../src/charts/formats/svg.ts';
-import { xstate } from '../src/charts/formats/xstate.ts';
-import { type ChartModel, modelOf } from '../src/charts/model.ts';
-import { overviewOf } from '../src/charts/overview.ts';
-import { LEGEND, type Section, sectionsOf } from '../src/charts/sections.ts';
+import { NOTHING_DECLARED } from '../src/runtime/introspection/declarations.ts';
+import { type ChartModel, modelOf } from '../src/runtime/introspection/model.ts';
+import type { OutputFile } from '../src/ui/charts/formats/format.ts';
+import { pageOf as htmlPageOf } from '../src/ui/charts/formats/html.ts';
+import { json } from '../src/ui/charts/formats/json.ts';
+import { diagramOf } from '../src/ui/charts/formats/mermaid.ts';
+import { svg } from '../src/ui/charts/formats/svg.ts';
+import { xstate } from '../src/ui/charts/formats/xstate.ts';
+import { overviewOf } from '../src/ui/charts/overview.ts';
+import { LEGEND, type Section, sectionsOf } from '../src/ui/charts/sections.ts';
 import { readDeclarations } from './declarations.ts';
 
 /** The charts of the catalogue, with what their TypeScript types say. */

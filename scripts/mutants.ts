@@ -74,7 +74,7 @@ function copyOfTheTree(): string {
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
   // This config does not build the bundle. No test of the list uses it, and the build takes longer than most
   // tests.
-  const alias = JSON.stringify({ 'actorum/check': join(copy, 'src/check/index.ts') });
+  const alias = JSON.stringify({ 'actorum/check': join(copy, 'src/testing/model-check/index.ts') });
   const config = `export default { test: { alias: ${alias}, include: ['test/**/*.test.ts'], testTimeout: ${TIMEOUT_MS}, pool: 'forks' } };\n`;
   writeFileSync(join(copy, 'mutants.config.ts'), config);
   return copy;

@@ -2,18 +2,18 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
-const PAGE = 'src/inspect/page';
-const PLAY = 'src/play/page';
+const PAGE = 'src/ui/inspect/page';
+const PLAY = 'src/ui/play/page';
 const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
 
 /**
- * Builds dist/report-page.js, and dist/inspect-page.js (src/inspect/inspect-page.d.ts): the live view with the
+ * Builds dist/report-page.js, and dist/inspect-page.js (src/ui/inspect/inspect-page.d.ts): the live view with the
  * drawings of our charts, and the script that draws other charts, which is much larger.
  * @param build esbuild's function
  */
 export async function buildPages(build) {
-  writeFileSync('dist/report-page.js', await bundleOf(build, 'src/report/page/main.ts', {}));
+  writeFileSync('dist/report-page.js', await bundleOf(build, 'src/testing/report/page/main.ts', {}));
   const script = await bundleOf(build, `${PAGE}/main.tsx`, { CHART_DRAWINGS: JSON.stringify(drawings()) });
   const drawing = await bundleOf(build, `${PAGE}/draw.ts`, {});
   const page = pageOf(PAGE, script, drawing);

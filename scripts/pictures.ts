@@ -17,11 +17,11 @@ const RUN =
   '--nodes n1,n2,n3,n4,n5 --concurrency 20 --rate 200 --time-limit 15 --nemesis kill:leader,partition:leader --nemesis-interval 2 --latency 5 --seed 5';
 /** Each node answers reads from a cache, which writes through other nodes do not update. */
 const VIOLATION =
-  '--bin test/harness/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
+  '--bin test/testing/processes/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
 const OVERTAKEN =
-  '-w broadcast --bin test/harness/nodes/overtaken.mjs --node-count 3 --rate 30 --time-limit 3 --settle-time 1 --nemesis partition --seed 1';
+  '-w broadcast --bin test/testing/processes/nodes/overtaken.mjs --node-count 3 --rate 30 --time-limit 3 --settle-time 1 --nemesis partition --seed 1';
 const MOST_SEEDS = 50;
-/** For each page of docs/learn: the naive node in test/workloads/nodes, its variant, a part of the caption, options. */
+/** For each page of docs/learn: the naive node in test/testing/workloads/nodes, its variant, a part of the caption, options. */
 const LESSONS = {
   echo: ['echo.mjs', 'constant', 'A client sent', ''],
   'unique-ids': ['ids.mjs', 'count', 'twice', ''],
@@ -62,7 +62,7 @@ try {
 async function shootLessons(): Promise<void> {
   for (const [workload, [file, variant, hasText = '', options]] of Object.entries(LESSONS)) {
     const usual = `-w ${workload} --nodes n1,n2,n3 --rate 100 --time-limit 3 --settle-time 1 --seed 1`;
-    const own = `${usual} --bin test/workloads/nodes/${file} ${options}`.trim();
+    const own = `${usual} --bin test/testing/workloads/nodes/${file} ${options}`.trim();
     const page = await open(reportOf(`${own} -- ${variant}`), 600, 2);
     await page.addStyleTag({ content: 'body { background: none; } .violation details { display: none; }' });
     const found = page.locator('.violation', { hasText }).first();

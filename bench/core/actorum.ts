@@ -1,6 +1,6 @@
 import type { RaftMessage } from '../../machines/raft/events.ts';
-import { RaftCore, type RaftTask } from '../../src/actors/raft-core.ts';
-import { PassingDisk } from '../../src/storage/passing-disk.ts';
+import { RaftCore, type RaftTask } from '../../src/replica/raft/raft-core.ts';
+import { PassingDisk } from '../../src/storage/volatile-disk.ts';
 import { type Cluster, operationOf } from './task.ts';
 
 /**

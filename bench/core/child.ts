@@ -1,4 +1,4 @@
-import { stepWithStockXState } from '../../src/actors/step.ts';
+import { stepWithStockXState } from '../../src/runtime/step.ts';
 import { cpuUs, report, taskOf } from '../child.ts';
 import { startActorum } from './actorum.ts';
 import { startCoaty } from './coaty.ts';

@@ -1,7 +1,7 @@
 import { closeSync, fdatasyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { median } from '../../src/kit/percentiles.ts';
+import { median } from '../../src/util/percentiles.ts';
 import { report, taskOf } from '../child.ts';
 
 /** What the drive itself gives: appends of one page, each made durable before the next. In a process of its own. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import type { Program } from '../../src/harness/program.ts';
+import type { Program } from '../../src/testing/processes/program.ts';
 import { Speaker } from '../speaker.ts';
 
 /** A node of its own that comes back with a long log: how long it takes, and how much memory meanwhile. */

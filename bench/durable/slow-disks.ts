@@ -1,4 +1,4 @@
-import type { Program } from '../../src/harness/program.ts';
+import type { Program } from '../../src/testing/processes/program.ts';
 import { Subject } from '../cell.ts';
 import { progress } from '../script.ts';
 

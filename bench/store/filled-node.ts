@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import type { Mode } from '../../machines/store/operations.ts';
-import type { Program } from '../../src/harness/program.ts';
-import { Dice } from '../../src/kit/dice.ts';
+import type { Program } from '../../src/testing/processes/program.ts';
+import { Dice } from '../../src/util/prng.ts';
 import { Speaker } from '../speaker.ts';
 
 /** A node of its own with so many keys: what it takes, and what an operation costs it. */

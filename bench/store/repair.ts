@@ -1,8 +1,8 @@
-import { Dice } from '../../src/kit/dice.ts';
-import { encode } from '../../src/maelstrom/codec.ts';
-import { DEFAULT_STORE, SimulatedHost } from '../../src/sim/host.ts';
-import type { Body } from '../../src/sim/network.ts';
-import { Schedule } from '../../src/sim/schedule.ts';
+import { encode } from '../../src/protocol/codec.ts';
+import { DEFAULT_STORE, SimulatedHost } from '../../src/testing/simulator/host.ts';
+import type { Body } from '../../src/testing/simulator/network.ts';
+import { Schedule } from '../../src/testing/simulator/schedule.ts';
+import { Dice } from '../../src/util/prng.ts';
 
 /** What it takes two nodes to come to hold the same, when so many keys of so many differ. */
 export type RepairRow = {

@@ -2,7 +2,7 @@ import type { Once, Outcome } from '../operations.ts';
 
 /** What the owner of durable actors commits to its store. A store copies these data and never interprets the texts. */
 
-/** A durable actor with its children, between two steps. `src/durable/record.ts` describes the texts. */
+/** A durable actor with its children, between two steps. `src/actors/record.ts` describes the texts. */
 export type ActorRow = readonly [
   /** What clients see, as JSON: `{"value", "context", "status", "output"}`. */
   view: string,
@@ -23,7 +23,7 @@ export type OutboxMessage = {
   readonly to: string;
   /** The `sessionId` of a child of the receiver; left out for the receiver itself. */
   readonly child?: string;
-  /** The event, encoded by `src/durable/values.ts`. */
+  /** The event, encoded by `src/actors/values.ts`. */
   readonly event: string;
 };
 

@@ -6,7 +6,7 @@ import type { Item } from '../store/items.ts';
  */
 
 /**
- * The fields of every message, by which a node rejects messages of earlier incarnations (src/actors/gossip/link.ts).
+ * The fields of every message, by which a node rejects messages of earlier incarnations (src/replica/gossip/link.ts).
  */
 export type LinkFields = {
   readonly from: string;

@@ -8,7 +8,7 @@ import type { Stage } from './messages.ts';
  * arrive.
  *
  * This takes two rounds of statements between all nodes. The links accept no message that was sent before a statement
- * that they have already accepted (src/actors/gossip/link.ts).
+ * that they have already accepted (src/replica/gossip/link.ts).
  *
  * 1. `ripe`: "I have this tombstone, it is old enough, and my clock is past it." A node that has this statement from
  * all others condemns the tombstone. It keeps it, but no longer compares or sends it. Otherwise nodes that have

@@ -1,102 +1,384 @@
-import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
-import { replaying } from '../accelerate/accelerate.ts';
-import { createScope, withContext } from '../accelerate/index.ts';
-
-/** The result of one event: the next snapshot of the chart, and the effects in order. */
-export type Step<M extends AnyStateMachine> = {
-  readonly snapshot: SnapshotFrom<M>;
-  readonly effects: readonly EmittedFrom<M>[];
-};
-
-/** Advances a chart. Nodes, simulator and tests advance charts only through a gate. */
-export type Gate<M extends AnyStateMachine> = {
-  readonly machine: M;
-  /** Enters the first state. */
-  start(input: InputFrom<M>): Step<M>;
-  /**
-   * @throws Error when the chart does not declare this event, which XState would ignore, or when an invariant is
-   *   broken
-   */
-  step(snapshot: SnapshotFrom<M>, event: EventFromLogic<M>): Step<M>;
-  /** The same state with another context. Virtual actors start in this way. */
-  at<S extends SnapshotFrom<M>>(snapshot: S, context: S['context']): S;
-};
-
-/** Whether XState itself executes the charts. The results are the same, only slower. */
-let stock = false;
-
-/** Switches all gates of this process to XState itself, or back. */
-export function stepWithStockXState(yes: boolean): void {
-  stock = yes;
-}
-
-const NONE: readonly never[] = [];
-const FEW = 4;
-
-/** Joins two lists of together at most four elements. Writing a new list is several times as fast as extending one. */
-function joined<T>(some: readonly T[], more: readonly T[]): readonly T[] {
-  const at = (place: number) => (place < some.length ? some[place] : more[place - some.length]) as T;
-  const count = some.length + more.length;
-  if (count === 2) return [at(0), at(1)];
-  return count === 3 ? [at(0), at(1), at(2)] : [at(0), at(1), at(2), at(3)];
-}
+import type { AnyEventObject, SnapshotFrom } from 'xstate';
+import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
+import {
+  type CauseType,
+  type DurableActorEvent,
+  durableActorMachine,
+  type Resting,
+} from '../../machines/durable/durable-actor.machine.ts';
+import { ERROR, type Outcome } from '../../machines/operations.ts';
+import { stateText } from '../runtime/plain-data.ts';
+import { createGate } from '../runtime/step.ts';
+import { type ActorType, type ActorTypes, takenBy } from './actor-types.ts';
+import { type Address, LiveActor, type StepContext } from './live-actor.ts';
+import { isLater } from './migration.ts';
+import { load, MAX_ROW_LENGTH, save } from './persistence.ts';
+import {
+  detailsOf,
+  failedView,
+  headOf,
+  invocationsOf,
+  partsOf,
+  restingStateOf,
+  rowOf,
+  viewOf,
+} from './record.ts';
+import { plainText, reasonOf, Unstorable } from './values.ts';
+import { isRunning, nodesOf, REJECTED, RESOLVED } from './xstate-internals.ts';
 
 /**
- * Creates the gate of a chart. It steps an accelerated copy of the chart (`src/accelerate/`), and all snapshots
- * belong to that copy. All steps share one scope object.
+ * One step of a durable actor: a stored row and a cause give a new row. The owner, `actorum check` and the checker of
+ * histories share this function. It keeps nothing between calls, so no step can depend on an actor that stayed in memory.
  */
-export function createGate<M extends AnyStateMachine>(chart: M): Gate<M> {
-  const machine = replaying(chart);
-  const declared = new Set<string>(machine.events);
-  /** The type of the latest event. It is known to be declared, and the next event often has the same type. */
-  let latest: string | null = null;
-  // In most steps only one action emits effects. Its list is then used as it is.
-  let effects: readonly EmittedFrom<M>[] = NONE;
-  let own: EmittedFrom<M>[] | null = null;
-  const ownEffects = () => {
-    own ??= [...effects];
-    effects = own;
-    return own;
-  };
-  // XState passes `self` and `system` to actions. Our charts use neither.
-  const scope = createScope(
-    machine,
-    (effect) => {
-      ownEffects().push(effect);
-    },
-    (more) => {
-      if (more.length === 0) return;
-      if (effects.length === 0) effects = more;
-      else if (own === null && effects.length + more.length <= FEW) effects = joined(effects, more);
-      else for (const effect of more) ownEffects().push(effect);
-    },
+
+/** Why an actor takes a step. Events and inputs in texts are encoded by `values.ts`. */
+export type Cause =
+  | { readonly type: 'create'; readonly input?: string | undefined }
+  | { readonly type: 'send'; readonly event: string }
+  | { readonly type: 'retry' | 'remove' | 'recover' }
+  | { readonly type: 'message'; readonly message: OutboxMessage }
+  | { readonly type: 'timer'; readonly key: string }
+  /** @see StepContext.sendLater */
+  | {
+      readonly type: 'invocation';
+      readonly from: string | null;
+      readonly to: Address;
+      readonly event: AnyEventObject;
+    };
+
+/** Changes of a row that run no code of the user. */
+export type Edit =
+  /** Fires the first timer, if it is due at this time. It then becomes the cause `timer`. */
+  | { readonly type: 'due'; readonly untilMs: number }
+  /** Counts the starts of an invocation. */
+  | { readonly type: 'attempt'; readonly key: string; readonly attempts: number }
+  | { readonly type: 'suspend'; readonly reason: string };
+
+/** What a step has led to. It is empty for a cause that no longer concerns the actor. */
+export type StepResult = {
+  /** Null deletes the actor. Left out if it stays as it is. */
+  row?: ActorRow | null;
+  /** The emitted events as a JSON list; present with each row. */
+  emitted?: string;
+  sent?: readonly OutboxMessage[];
+  /** The error for the client. */
+  refusal?: Extract<Outcome, { type: 'error' }>;
+  /** The message stays in the outbox. */
+  isHeld?: true;
+  /** What has gone wrong, for the log. */
+  failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
+  /** Events for running callbacks, by their keys. */
+  forCallbacks?: LiveActor['forCallbacks'];
+  /** The copy in which the step has run, if the actor had invocations before it. */
+  live?: LiveActor | undefined;
+  /** The event that the machine got. */
+  event?: AnyEventObject | undefined;
+};
+
+/** The end of the user's code, as an event of the chart. */
+type Ran = Pick<StepResult, 'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure'> & {
+  readonly ended: DurableActorEvent;
+};
+
+const gate = createGate(durableActorMachine);
+const RESTING = new Map(
+  (['absent', 'active', 'done', 'suspended'] satisfies Resting[]).map((value) => [
+    value,
+    gate.machine.resolveState({ value, context: { isExplicit: false, step: null } }),
+  ]),
+);
+
+/**
+ * @param name the actor, as `type/id`
+ * @param row null for an actor that does not exist
+ * @param fault fails the step with this reason, without running the user's code
+ */
+export function step(
+  types: ActorTypes,
+  name: string,
+  row: ActorRow | null,
+  cause: Cause,
+  context: StepContext,
+  fault: string | null = null,
+): StepResult {
+  const type = types.get(partsOf(name)[0]);
+  if (type === undefined) return withoutType(name, cause);
+  // The child has ended with its deleted actor. A late answer to it creates no new one.
+  if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
+  const resting = restingStateOf(row);
+  const isExplicit = type.isExplicit && types.standIns === null;
+  const before = gate.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
+    isExplicit,
+    step: null,
+  });
+  const isOutdated = () => row !== null && isLater(type.version, detailsOf(row).version ?? '');
+  let { snapshot, effects } = gate.step(
+    before,
+    cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
   );
-
-  function begin(): void {
-    effects = NONE;
-    own = null;
+  let ran: Ran | null = null;
+  if (effects[0]?.type === 'run') {
+    const run = () => runMachine(types, type, name, row, cause, context, fault);
+    const seed = () => `${name} ${context.token} ${row?.[0]}`;
+    ran = types.standIns === null ? run() : types.standIns.isolate(context.nowMs, seed, run);
+    ({ effects } = gate.step(snapshot, ran.ended));
   }
-
-  function finish(snapshot: unknown): Step<M> {
-    return { snapshot: snapshot as SnapshotFrom<M>, effects };
+  const result: StepResult = { event: ran?.event };
+  if (ran?.failure !== undefined) result.failure = ran.failure;
+  for (const effect of effects) {
+    if (effect.type === 'write') Object.assign(result, ran);
+    else if (effect.type === 'hold') result.isHeld = true;
+    else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
+    else if (effect.type === 'suspend')
+      Object.assign(result, suspended(row as ActorRow, ran?.failure?.text ?? ''));
+    else if (effect.type === 'refuse') result.refusal = refusalOf(type, name, row, cause.type, ran);
   }
+  return result;
+}
 
-  return {
-    machine,
-    start(input) {
-      begin();
-      return finish(machine.getInitialSnapshot(scope, input));
-    },
-    step(snapshot, event) {
-      if (event.type !== latest && !declared.has(event.type)) {
-        throw new Error(
-          `the chart ${machine.id} declares no event "${event.type}"; it knows ${[...declared].join(', ')}`,
-        );
-      }
-      latest = event.type;
-      begin();
-      return finish((stock ? chart : machine).transition(snapshot, event, scope));
-    },
-    at: (snapshot, context) => withContext(snapshot, context),
-  };
+/** The actor as it was, with the status `error`. */
+function suspended(row: ActorRow, reason: string): Pick<StepResult, 'row' | 'emitted'> {
+  return { row: rowOf(failedView(row[0], reason), { ...detailsOf(row), suspended: reason }), emitted: '[]' };
+}
+
+/** An actor in messages: `order o-17`. */
+export function titleOf(name: string): string {
+  return partsOf(name).join(' ');
+}
+
+function withoutType(name: string, cause: Cause): StepResult {
+  const text = `${titleOf(name)} cannot be read: the leader has no machine "${partsOf(name)[0]}"; start it with that machine`;
+  const failure = { text, isUnreadable: true };
+  if (cause.type === 'message') return { failure, isHeld: true };
+  return { failure, refusal: { type: 'error', code: ERROR.keyDoesNotExist, text } };
+}
+
+const IGNORED = { type: 'step.ignored' } as const;
+const MAX_REASON_LENGTH = 2000;
+/** HTTP could neither read nor delete an actor with a longer id. */
+const MAX_ID_BYTES = 1024;
+
+function runMachine(
+  types: ActorTypes,
+  type: ActorType,
+  name: string,
+  stored: ActorRow | null,
+  cause: Cause,
+  context: StepContext,
+  fault: string | null,
+): Ran {
+  const lives: LiveActor[] = [];
+  const begin = (own: StepContext) =>
+    lives[lives.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
+  let event: AnyEventObject | undefined;
+  let isReading = false;
+  try {
+    if (fault !== null) throw new Error(fault);
+    let row = stored;
+    if (row === null) {
+      // The first event meets the stored state. Otherwise it could change a context that the machine gives to all actors.
+      const first = begin({ ...context, token: context.token && `${context.token}c` });
+      first.create(inputOf(first, cause));
+      row = save(first);
+    }
+    if (cause.type !== 'create') {
+      const live = begin(context);
+      isReading = true;
+      const hasMigrated = load(live, row);
+      isReading = false;
+      const delivery = deliveryOf(live, cause);
+      event = delivery?.event;
+      const isResumed = restingStateOf(stored) === 'suspended';
+      if (isResumed) restartInvocations(live, context);
+      if (!(delivery?.run() ?? (isResumed || (hasMigrated && cause.type === 'recover'))))
+        return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
+      row = save(live);
+    }
+    const emitted = lives.flatMap((live) => live.emitted);
+    const ran: Ran = {
+      ended: { type: 'step.taken', isFinal: restingStateOf(row) === 'done' },
+      row,
+      event,
+      emitted: emitted.length === 0 ? '[]' : plainText(emitted),
+      sent: messagesOf(lives, context.token),
+      forCallbacks: lives.flatMap((live) => live.forCallbacks),
+      live: stored?.[3] ? lives.at(-1) : undefined,
+    };
+    if (
+      (ran.sent?.reduce((sum, one) => sum + one.event.length + 200, ran.emitted?.length ?? 0) as number) >
+      MAX_ROW_LENGTH
+    )
+      throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
+    for (const live of lives.splice(0)) live.phase = 'ended';
+    return ran;
+  } catch (error) {
+    const on = hasType(event) && cause.type !== 'invocation' ? event.type : nameOfCause(stored, cause);
+    const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
+    const text = `${titleOf(name)} ${what}: ${reasonOf(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
+    const isOwn = isReading || fault !== null || error instanceof Unstorable;
+    const stack =
+      !isOwn && error instanceof Error && typeof error.stack === 'string' ? error.stack : undefined;
+    const ended = { type: isReading ? 'step.unreadable' : 'step.failed' } as const;
+    return { ended, event, failure: { text, isUnreadable: isReading, stack } };
+  } finally {
+    for (const live of lives) live.phase = 'discarded';
+  }
+}
+
+function inputOf({ types, name }: LiveActor, cause: Cause): unknown {
+  if (cause.type === 'create' && cause.input !== undefined) return types.codec.decode(cause.input);
+  const [, id] = partsOf(name);
+  return types.standIns === null ? { id } : types.standIns.inputOf(name, id);
+}
+
+/** The event of a cause. `run` gives it to the actor, and returns whether the result counts. Null for a cause without one. */
+function deliveryOf(
+  live: LiveActor,
+  cause: Cause,
+): { readonly event: AnyEventObject; run(): boolean } | null {
+  const { codec, standIns } = live.types;
+  if (cause.type === 'timer') {
+    const timer = live.timers.find(({ key }) => key === cause.key);
+    // A deploy may have removed the `after` of the timer. The actor is then saved without it.
+    if (timer === undefined) return { event: { type: 'xstate.after' }, run: () => true };
+    return { event: timer.event, run: () => live.fire(timer) };
+  }
+  if (cause.type === 'invocation') {
+    const { from, to, event } = cause;
+    const source = live.actorOf(from ?? undefined);
+    if (source === undefined || !isRunning(source)) return null;
+    return {
+      event,
+      run: () => live.deliver(to, event),
+    };
+  }
+  if (cause.type !== 'send' && cause.type !== 'message') return null;
+  const { event: text, child } = cause.type === 'send' ? { ...cause, child: undefined } : cause.message;
+  const event = codec.decode(text, live) as AnyEventObject;
+  if (cause.type === 'send' && standIns?.refuses(event.type)) return { event, run: () => false };
+  const to: Address = child === undefined ? [live.name] : [live.name, child];
+  return { event, run: () => live.deliver(to, event) };
+}
+
+/** After a suspension, the invocations start again under their keys. */
+function restartInvocations(live: LiveActor, { epoch }: StepContext): void {
+  for (const child of live.children.values())
+    child.invocation &&= { ...child.invocation, epoch, attempts: 1 };
+}
+
+function messagesOf(lives: readonly LiveActor[], token: string): readonly OutboxMessage[] {
+  return lives
+    .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
+    .map(([live, [to, child], event], place) => {
+      // The receiver would fail on it at each retry.
+      if (!hasType(event)) throw new Unstorable(`its event for ${to} has no type`);
+      if (new TextEncoder().encode(partsOf(to)[1]).length > MAX_ID_BYTES)
+        throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
+      return {
+        id: `${token}.${place}`,
+        from: live.name,
+        to,
+        ...(child === undefined ? {} : { child }),
+        event: live.types.codec.encode(event, (path) => `event${path} for ${to}`, live),
+      };
+    });
+}
+
+/** The user's code can send any value as an event. */
+function hasType(event: unknown): event is AnyEventObject {
+  return typeof (event as Partial<AnyEventObject> | null | undefined)?.type === 'string';
+}
+
+function nameOfCause(row: ActorRow | null, cause: Cause): string {
+  if (cause.type === 'invocation') {
+    if (!hasType(cause.event)) return 'an event without a type';
+    const { type } = cause.event;
+    const promise = invocationsOf(row).find(({ key }) => key === cause.from);
+    if (promise === undefined || (type !== RESOLVED && type !== REJECTED)) return type;
+    return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${promise.id}`;
+  }
+  const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
+  return type ?? (row === null ? 'its creation' : `a ${cause.type}`);
+}
+
+function refusalOf(
+  type: ActorType,
+  name: string,
+  row: ActorRow | null,
+  cause: CauseType,
+  ran: Ran | null,
+): Extract<Outcome, { type: 'error' }> {
+  const title = titleOf(name);
+  const shown = row ?? ran?.row;
+  if (shown == null && ran === null) {
+    const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
+    return { type: 'error', code: ERROR.keyDoesNotExist, text: `${title} does not exist${advice}` };
+  }
+  const { value = null, status = 'error' } = shown == null ? {} : headOf(shown[0]);
+  const takes = status === 'active' && !ran?.failure?.isUnreadable ? takenBy(type.machine, value) : [];
+  const refused = (text: string) =>
+    ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
+  if (ran?.failure !== undefined) return refused(ran.failure.text);
+  if (cause === 'create') return refused(`${title} exists already`);
+  if (cause === 'retry') return refused(`${title} is not suspended, so there is nothing to retry`);
+  if (status === 'error')
+    return refused(`${viewOf(shown as ActorRow).output}. It is suspended until it is retried or deleted`);
+  const event = String(ran?.event?.type);
+  const where = status === 'active' ? stateText(value) || status : status;
+  const why = takes.includes(event)
+    ? `a condition refuses this ${event}`
+    : takes.length === 0
+      ? 'it takes no events'
+      : `it takes ${takes.join(', ')}, not ${event}`;
+  return refused(`${title} is ${where}: ${why}`);
+}
+
+/** An actor as a read shows it, and the types of events that it takes. */
+export type Shown = { readonly view: string; readonly takes: readonly string[] };
+
+/** Shows an actor without running the user's code; null if the row has another version, or an unknown state. */
+export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
+  const type = types.get(partsOf(name)[0]);
+  const { value, status } = headOf(row[0]);
+  if (type === undefined || (detailsOf(row).version ?? '') !== type.version) return null;
+  if (nodesOf(type.machine, value) === null) return null;
+  return { view: row[0], takes: status === 'active' ? takenBy(type.machine, value) : [] };
+}
+
+/** Shows an actor after its migrations. If the code cannot read it, it has the status `error` and the reason. Nothing is stored. */
+export function show(types: ActorTypes, name: string, row: ActorRow, context: StepContext): Shown {
+  const type = types.get(partsOf(name)[0]);
+  if (type === undefined) return { view: row[0], takes: [] };
+  const live = new LiveActor(types, type, name, context);
+  try {
+    const view = load(live, row) && restingStateOf(row) !== 'suspended' ? save(live)[0] : row[0];
+    const { value, status } = headOf(view);
+    return { view, takes: status === 'active' ? takenBy(type.machine, value) : [] };
+  } catch (error) {
+    return {
+      view: failedView(row[0], `${titleOf(name)} cannot be read by this code: ${reasonOf(error)}`),
+      takes: [],
+    };
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/** Carries out an edit. A suspended actor stays as it is. */
+export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' }>, epoch: string): StepResult {
+  const details = detailsOf(row);
+  if (details.suspended !== undefined) return {};
+  if (edit.type === 'suspend') {
+    const failure = { text: edit.reason, isUnreadable: false };
+    return row[3] ? { ...suspended(row, edit.reason), failure } : {};
+  }
+  const { children = [] } = details;
+  if (!children.some(({ key, invocation }) => key === edit.key && invocation !== undefined)) return {};
+  const counted = children.map((child) =>
+    child.key === edit.key && child.invocation !== undefined
+      ? { ...child, invocation: { ...child.invocation, epoch, attempts: edit.attempts } }
+      : child,
+  );
+  return { row: rowOf(row[0], { ...details, children: counted }) };
 }

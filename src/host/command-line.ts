@@ -1,7 +1,7 @@
 import { type ParseArgsConfig, parseArgs } from 'node:util';
-import { UsageError } from '../kit/usage.ts';
+import { UsageError } from '../util/usage.ts';
 
-export { inWords, isUsageError, numberOption, oneOf, UsageError } from '../kit/usage.ts';
+export { inWords, isUsageError, numberOption, oneOf, UsageError } from '../util/usage.ts';
 
 type Options = NonNullable<ParseArgsConfig['options']>;
 type Values<T extends Options> = ReturnType<typeof parseArgs<{ options: T; strict: true }>>['values'];

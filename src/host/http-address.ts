@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { UsageError } from '../kit/usage.ts';
+import { UsageError } from '../util/usage.ts';
 import { RIGHTS, readClientTokens } from './token.ts';
 
 /** How to reach a node of `actorum serve`. */

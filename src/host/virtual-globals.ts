@@ -1,4 +1,4 @@
-import { Dice } from '../kit/dice.ts';
+import { Dice } from '../util/prng.ts';
 
 /** Gives the user's machines a virtual clock and seeded random numbers, so that a seed of `sim` or `check` replays. */
 

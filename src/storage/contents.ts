@@ -1,7 +1,7 @@
 import { invariant } from '../../machines/assert.ts';
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
-import type { DiskWrite, StateChange } from '../actors/ports.ts';
+import type { DiskWrite, StateChange } from '../runtime/ports.ts';
 import type { Done, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { allOf, logKey, logRange, STORE, stateTable, wholeGeneration } from './keys.ts';

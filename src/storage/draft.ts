@@ -1,4 +1,4 @@
-import type { DiskFailure } from '../actors/ports.ts';
+import type { DiskFailure } from '../runtime/ports.ts';
 import type { Key, Put } from './engine.ts';
 import type { Garbage } from './garbage.ts';
 import type { Change } from './table.ts';

@@ -1,6 +1,13 @@
 import type { RestoredState } from '../../machines/raft/context.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
-import type { Disk, DiskFailure, DiskWrite, Restored, SnapshotReader, StateChange } from '../actors/ports.ts';
+import type {
+  Disk,
+  DiskFailure,
+  DiskWrite,
+  Restored,
+  SnapshotReader,
+  StateChange,
+} from '../runtime/ports.ts';
 import { Contents } from './contents.ts';
 import { Callbacks, type Done, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';

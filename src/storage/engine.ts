@@ -1,4 +1,4 @@
-import type { DiskFailure } from '../actors/ports.ts';
+import type { DiskFailure } from '../runtime/ports.ts';
 
 /**
  * The interface of storage engines: ordered records, changed in batches. It is implemented by LMDB, by a map in

@@ -1,4 +1,4 @@
-import type { DiskFailure } from '../actors/ports.ts';
+import type { DiskFailure } from '../runtime/ports.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type Frame, readFrames, spellFrame } from './journal.ts';
 import { Layer, Layered } from './memory-engine.ts';

@@ -38,7 +38,7 @@ export type Superblock = {
    * field.
    */
   readonly recovering?: boolean;
-  /** The identity of the cluster, once the node has learnt it: see `src/actors/cluster-identity.ts`. */
+  /** The identity of the cluster, once the node has learnt it: see `src/replica/cluster-identity.ts`. */
   readonly cluster?: string;
   /** The last entry before the log's first one. */
   readonly base: { readonly index: number; readonly term: number };

@@ -1,6 +1,6 @@
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { SnapshotReader } from '../actors/ports.ts';
+import type { SnapshotReader } from '../runtime/ports.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import {
   batchOf,

@@ -1,5 +1,5 @@
-import type { CellStep } from '../actors/cell.ts';
-import { definitionOf } from '../charts/model.ts';
+import type { CellStep } from '../runtime/chart-actor.ts';
+import { definitionOf } from '../runtime/introspection/model.ts';
 import { bounded, boundedFields } from './bound.ts';
 import type {
   ClusterRecord,

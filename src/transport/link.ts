@@ -1,7 +1,7 @@
 import type { NamedTimers } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { Connection, TICK_MS } from './connection.ts';
-import type { Lane } from './greeting.ts';
+import type { Lane } from './handshake.ts';
 import { lengthOf, type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
 import { type Credentials, explain, isLasting, openSocket, readHostAndPort } from './sockets.ts';
 

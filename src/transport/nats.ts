@@ -3,7 +3,7 @@ import { shorten } from '../../machines/long-strings.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { freshLife } from '../host/entropy.ts';
 import { createLineSplitter, type LineSplitter } from '../host/lines.ts';
-import { LINE_LIMIT_BYTES } from '../maelstrom/receiver.ts';
+import { LINE_LIMIT_BYTES } from '../protocol/receiver.ts';
 import { NATS_RULE, natsTls, readNatsAddress } from './nats-address.ts';
 import { NatsLane } from './nats-connection.ts';
 import { Joiner } from './parts.ts';

@@ -1,4 +1,4 @@
-import { LINE_LIMIT_BYTES } from '../maelstrom/receiver.ts';
+import { LINE_LIMIT_BYTES } from '../protocol/receiver.ts';
 
 /**
  * Cuts long messages into parts, because a NATS server refuses what is longer than its `max_payload` (1 MiB unless

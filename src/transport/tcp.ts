@@ -3,7 +3,7 @@ import { monotonicMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { freshLife } from '../host/entropy.ts';
 import { AddressBook } from './address-book.ts';
 import { Connection, TICK_MS } from './connection.ts';
-import { type Greeting, greeting, type Lane, readAddresses, readGreeting } from './greeting.ts';
+import { type Greeting, greeting, type Lane, readAddresses, readGreeting } from './handshake.ts';
 import { Link } from './link.ts';
 import {
   type Addresses,

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { order } from '../../examples/order/order.ts';
 import { order as machine } from '../../examples/order/order.ts';
 import { type Cluster, type ClusterActor, connect, RequestFailed } from '../../src/client/index.ts';
-import { type EmbeddedNode, startNode } from '../../src/serve/index.ts';
+import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'actor-client-'));
 let node: EmbeddedNode;

@@ -1,5 +1,5 @@
 import { vi } from 'vitest';
-import { Dice } from '../../src/kit/dice.ts';
+import { Dice } from '../../src/util/prng.ts';
 
 /**
  * - `refused`: nothing listens. `busy`: 503, not applied.

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Registers } from '../../src/actors/registers.ts';
+import { Registers } from '../../src/replica/raft/state-machine.ts';
 import { changeRequest, spelled } from '../support/memberships.ts';
 import { accepted } from '../support/messages.ts';
 import { effectsOf, servingLeader } from '../support/raft-chart.ts';

@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
-import type { Memory } from '../../src/actors/replica.ts';
-import { ActorTypes } from '../../src/durable/actor-types.ts';
-import { NO_SANDBOX } from '../../src/durable/ports.ts';
-import { passingMemory } from '../../src/node/memory.ts';
-import { NetworkNode } from '../../src/serve/network-node.ts';
+import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { NO_SANDBOX } from '../../src/actors/ports.ts';
+import { passingMemory } from '../../src/maelstrom/open-disk.ts';
+import type { Memory } from '../../src/replica/replica.ts';
+import { NetworkNode } from '../../src/server/network-node.ts';
 import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transport.ts';
 
 /**

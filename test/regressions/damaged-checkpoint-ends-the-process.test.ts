@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { membershipOf } from '../../machines/raft/membership.ts';
-import { Node } from '../../src/actors/node.ts';
-import type { Disk } from '../../src/actors/ports.ts';
-import { createReceiver } from '../../src/maelstrom/receiver.ts';
-import { DEFAULT_STORE } from '../../src/sim/host.ts';
+import { Node } from '../../src/maelstrom/node.ts';
+import { createReceiver } from '../../src/protocol/receiver.ts';
+import type { Disk } from '../../src/runtime/ports.ts';
 import { damaged } from '../../src/storage/storage-error.ts';
+import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 
 /**
  * Found by the simulator (seed 6, checkpoints after 5 entries, flipped bits). A node whose checkpoint is

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { drawOptions } from '../../src/sim/options.ts';
-import { createRun } from '../../src/sim/task.ts';
+import { drawOptions } from '../../src/testing/simulator/options.ts';
+import { createRun } from '../../src/testing/simulator/task.ts';
 
 /**
  * Found by the simulator, after a flipped bit had stopped a node. It reported two failures that were none.

@@ -3,8 +3,8 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, expect, it } from 'vitest';
-import { BUNDLE } from '../process/node-process.ts';
-import { ServedCluster } from '../serve/served-cluster.ts';
+import { BUNDLE } from '../end-to-end/node-process.ts';
+import { ServedCluster } from '../server/served-cluster.ts';
 
 /**
  * A cluster grew from one node by `--join`. The first node lost its directory, restarted, and acknowledged writes as a

@@ -2,8 +2,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openJournal, viewJournal } from '../../src/host/journal-file.ts';
-import { LmdbEngine } from '../../src/host/lmdb-engine.ts';
+import { openJournal, viewJournal } from '../../src/storage/files/journal-file.ts';
+import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
 
 /**

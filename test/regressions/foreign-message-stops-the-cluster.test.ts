@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { impossibility } from '../../machines/raft/possible.ts';
-import { ClusterIdentity, identityOf } from '../../src/actors/cluster-identity.ts';
-import { Node } from '../../src/actors/node.ts';
-import { createReceiver } from '../../src/maelstrom/receiver.ts';
-import { DEFAULT_STORE } from '../../src/sim/host.ts';
-import { PassingDisk } from '../../src/storage/passing-disk.ts';
+import { Node } from '../../src/maelstrom/node.ts';
+import { createReceiver } from '../../src/protocol/receiver.ts';
+import { ClusterIdentity, identityOf } from '../../src/replica/cluster-identity.ts';
+import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 import { accepted } from '../support/messages.ts';
 import { servingLeader } from '../support/raft-chart.ts';
 

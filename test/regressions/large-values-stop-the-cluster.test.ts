@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { lengthOf } from '../../machines/json.ts';
 import type { Operation } from '../../machines/operations.ts';
 import type { AppendRequest, ForwardResponse, PeerMessage } from '../../machines/raft/events.ts';
-import { listen } from '../../src/actors/cell.ts';
-import { RaftReplica } from '../../src/actors/raft-replica.ts';
-import { Streams } from '../../src/actors/replica.ts';
-import { Schedule, simulatedTimers } from '../../src/sim/schedule.ts';
-import { PassingDisk } from '../../src/storage/passing-disk.ts';
+import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
+import { Streams } from '../../src/replica/replica.ts';
+import { listen } from '../../src/runtime/chart-actor.ts';
+import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
 
 /**
  * Found with real processes: 60 clients that wrote values of 100 KB stopped a cluster for as long as they

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createRequestContext } from '../../machines/requests/context.ts';
-import { LeaderLink } from '../../src/actors/leader-link.ts';
+import { LeaderLink } from '../../src/replica/raft/leader-link.ts';
 
 /**
  * Found by reading. A link failed for less than two seconds, and large requests were lost. Their clients got

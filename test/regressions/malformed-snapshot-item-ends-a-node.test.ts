@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { identityOf } from '../../src/actors/cluster-identity.ts';
-import { DurableCluster } from '../process/durable-cluster.ts';
+import { identityOf } from '../../src/replica/cluster-identity.ts';
+import { DurableCluster } from '../end-to-end/durable-cluster.ts';
 
 /**
  * A snapshot with an item such as `["origin/n2", 7]` ended the follower with a TypeError.

@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Cluster, type Member, StartError } from '../../src/harness/cluster.ts';
-import { Network } from '../../src/harness/network.ts';
-import { Dice } from '../../src/kit/dice.ts';
+import { Cluster, type Member, StartError } from '../../src/testing/processes/cluster.ts';
+import { Network } from '../../src/testing/processes/network.ts';
+import { Dice } from '../../src/util/prng.ts';
 
 let root = '';
 beforeAll(() => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
-import { NodeProcess } from '../process/node-process.ts';
+import { NodeProcess } from '../end-to-end/node-process.ts';
 
 /**
  * Found by a review. Clients of `--listen` made a node use 1.1 GB for unread answers, and 3.7 GB for their names.

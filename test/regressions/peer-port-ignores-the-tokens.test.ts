@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { readServeOptions } from '../../src/serve/options.ts';
-import { ServedCluster } from '../serve/served-cluster.ts';
+import { readServeOptions } from '../../src/server/options.ts';
+import { ServedCluster } from '../server/served-cluster.ts';
 import { eventually } from '../transport/nodes.ts';
 
 /**

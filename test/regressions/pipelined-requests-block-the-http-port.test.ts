@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { openDoor } from '../serve/open-door.ts';
+import { openDoor } from '../server/open-door.ts';
 
 /**
  * Found by a review. A client pipelined requests and disconnected. The node then answered 429 to all clients, until it

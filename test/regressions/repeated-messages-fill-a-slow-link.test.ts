@@ -1,8 +1,13 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../src/faults/grammar.ts';
-import { readMoves } from '../../src/sim/moves.ts';
-import { CALM, drawOptions, replayCommand, type SimulationOptions } from '../../src/sim/options.ts';
-import { LogRun, simulate } from '../../src/sim/simulation.ts';
+import { readNemesis } from '../../src/testing/faults/grammar.ts';
+import { readMoves } from '../../src/testing/simulator/moves.ts';
+import {
+  CALM,
+  drawOptions,
+  replayCommand,
+  type SimulationOptions,
+} from '../../src/testing/simulator/options.ts';
+import { LogRun, simulate } from '../../src/testing/simulator/simulation.ts';
 
 /**
  * Found by the simulator. With values of 20 KB on lossy links of 1 MB/s, a healthy majority served no write for 6 s.

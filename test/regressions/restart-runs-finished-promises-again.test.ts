@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
-import { RaftCluster } from '../durable/raft-cluster.ts';
+import { RaftCluster } from '../actors/raft-cluster.ts';
 
 /**
  * After a restart of all nodes, the new leader applied its log again, and did its duties for each old entry. So every

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { simCommand } from '../../src/sim/command.ts';
+import { simCommand } from '../../src/cli/sim.ts';
 
 afterEach(() => vi.restoreAllMocks());
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { Dice } from '../../src/kit/dice.ts';
-import { SimulatedHost } from '../../src/sim/host.ts';
-import { Schedule } from '../../src/sim/schedule.ts';
+import { SimulatedHost } from '../../src/testing/simulator/host.ts';
+import { Schedule } from '../../src/testing/simulator/schedule.ts';
+import { Dice } from '../../src/util/prng.ts';
 
 /**
  * With messages that take 150 ms, a cluster of three was without a leader for up to 11 s after its leader had failed.

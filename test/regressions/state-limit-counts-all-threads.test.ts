@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { BUNDLE } from '../process/node-process.ts';
+import { BUNDLE } from '../end-to-end/node-process.ts';
 
 // Each thread counted only its own states. The search went on beyond the memory that the threads share, and hung.
 it('--max-states limits the states of all threads together', () => {

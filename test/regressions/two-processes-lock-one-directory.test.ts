@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { holdDirectory, ownMark } from '../../src/host/data-directory.ts';
+import { holdDirectory, ownMark } from '../../src/storage/files/data-directory.ts';
 
 /**
  * Two processes could lock one data directory if a third released it at the same moment. A process locks a

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { ProcessCluster } from '../process/cluster.ts';
+import { ProcessCluster } from '../end-to-end/cluster.ts';
 
 /**
  * Found by a review. A node listened with `--listen 127.0.0.1:PORT`. A web page in a browser on the same

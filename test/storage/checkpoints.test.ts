@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { SnapshotReader } from '../../src/actors/ports.ts';
+import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../src/storage/durable-disk.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start } from '../support/disk-model.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { DiskWrite } from '../../src/actors/ports.ts';
+import type { DiskWrite } from '../../src/runtime/ports.ts';
 import type { Opened } from '../../src/storage/durable-disk.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';
 import { CrashEngine } from '../support/crash-engine.ts';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { DiskWrite, SnapshotReader } from '../../src/actors/ports.ts';
+import type { DiskWrite, SnapshotReader } from '../../src/runtime/ports.ts';
 import type { Opened } from '../../src/storage/durable-disk.ts';
 import type { Put } from '../../src/storage/engine.ts';
 import { lastOf as endOf, firstOf } from '../../src/storage/keys.ts';

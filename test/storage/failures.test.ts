@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { DiskFailure, DiskWrite } from '../../src/actors/ports.ts';
+import type { DiskFailure, DiskWrite } from '../../src/runtime/ports.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { emptyModel, readAll, start, told } from '../support/disk-model.ts';
 

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { FORMAT } from '../../src/storage/superblock.ts';
-import { ServedCluster } from '../serve/served-cluster.ts';
+import { ServedCluster } from '../server/served-cluster.ts';
 
 /**
  * Data directories that earlier builds have written. For a new format, run `actorum serve` with `formats/machines.mjs` and

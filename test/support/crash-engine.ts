@@ -1,4 +1,4 @@
-import type { DiskFailure } from '../../src/actors/ports.ts';
+import type { DiskFailure } from '../../src/runtime/ports.ts';
 import type { Engine, Key, Put } from '../../src/storage/engine.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 

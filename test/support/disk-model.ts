@@ -1,7 +1,7 @@
 import type { Json } from '../../machines/json.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { DiskWrite } from '../../src/actors/ports.ts';
+import type { DiskWrite } from '../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../src/storage/durable-disk.ts';
 import type { Engine } from '../../src/storage/engine.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';

@@ -1,5 +1,5 @@
 /**
- * How much more work than usual tests of random cases do: `MORE=100 npx vitest run test/accelerate/properties.test.ts`
+ * How much more work than usual tests of random cases do: `MORE=100 npx vitest run test/runtime/accelerate/properties.test.ts`
  * compares 100 times as many machines.
  */
 export const MORE = Number(process.env.MORE ?? 1);

@@ -2,16 +2,16 @@ import { canonical, type Json } from '../../machines/json.ts';
 import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import type { Item } from '../../machines/store/items.ts';
-import { type CellStep, listen } from '../../src/actors/cell.ts';
-import { isTombstone } from '../../src/actors/gossip/items.ts';
-import type { Timers } from '../../src/actors/ports.ts';
-import { Streams } from '../../src/actors/replica.ts';
-import { StoreReplica } from '../../src/actors/store-replica.ts';
-import { Dice } from '../../src/kit/dice.ts';
-import { keyValueProtocol } from '../../src/maelstrom/messages.ts';
-import { peerMessage } from '../../src/maelstrom/peer-messages.ts';
-import { Schedule, type Scheduled } from '../../src/sim/schedule.ts';
-import { PassingDisk } from '../../src/storage/passing-disk.ts';
+import { keyValueProtocol } from '../../src/protocol/messages.ts';
+import { peerMessage } from '../../src/protocol/peer-messages.ts';
+import { isTombstone } from '../../src/replica/gossip/items.ts';
+import { StoreReplica } from '../../src/replica/gossip/store-replica.ts';
+import { Streams } from '../../src/replica/replica.ts';
+import { type CellStep, listen } from '../../src/runtime/chart-actor.ts';
+import type { Timers } from '../../src/runtime/ports.ts';
+import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
+import { Dice } from '../../src/util/prng.ts';
 import { StoreDisk } from './store-disk.ts';
 
 /** The faults of the network between nodes. */

@@ -1,7 +1,7 @@
 import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
 import type { Life, MessageBody, PeerMessage } from '../../machines/raft/events.ts';
 import type { Result, SettledRead, Submission } from '../../machines/requests/events.ts';
-import { Requests, type RequestsSettings } from '../../src/actors/requests.ts';
+import { Requests, type RequestsSettings } from '../../src/replica/raft/requests.ts';
 import { write } from './messages.ts';
 
 type Body = MessageBody<PeerMessage>;

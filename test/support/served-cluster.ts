@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { BUNDLE } from '../process/node-process.ts';
+import { BUNDLE } from '../end-to-end/node-process.ts';
 
 /** Nodes of `actorum serve` on this machine, each a process with a data directory. */
 export class ServedCluster {

@@ -1,11 +1,11 @@
 import type { ClientOutcome } from '../../machines/operations.ts';
 import type { RaftMessage } from '../../machines/raft/events.ts';
-import { listen } from '../../src/actors/cell.ts';
-import type { Disk, Timers } from '../../src/actors/ports.ts';
-import { RaftReplica } from '../../src/actors/raft-replica.ts';
-import { Streams } from '../../src/actors/replica.ts';
-import { Dice } from '../../src/kit/dice.ts';
-import { Schedule, type Scheduled } from '../../src/sim/schedule.ts';
+import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
+import { Streams } from '../../src/replica/replica.ts';
+import { listen } from '../../src/runtime/chart-actor.ts';
+import type { Disk, Timers } from '../../src/runtime/ports.ts';
+import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
+import { Dice } from '../../src/util/prng.ts';
 
 type Sync = Parameters<Disk['sync']>[0];
 

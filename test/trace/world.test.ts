@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CALM, drawOptions } from '../../src/sim/options.ts';
+import { CALM, drawOptions } from '../../src/testing/simulator/options.ts';
 import type { StepRecord, TraceRecord } from '../../src/trace/format.ts';
 import { activeIds, apply, copyOf, emptyWorld, worldFromJson, worldToJson } from '../../src/trace/world.ts';
 import { recordsOf } from './records.ts';

@@ -1,0 +1,195 @@
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { Json } from '../../machines/json.ts';
+import { UsageError } from '../util/usage.ts';
+import { type Chain, chainOf, isLater, type Migrate } from './migration.ts';
+import { type ChildRecord, nameOf } from './record.ts';
+import { Codec, type StoredClass } from './values.ts';
+import { invokedLogic, machineOf, nodesOf, spawnedLogics } from './xstate-internals.ts';
+
+/**
+ * The fields of a machine's `meta` that concern a cluster. See docs/actors.md.
+ *
+ * @example
+ * meta: { migrate: ({ value, context }) => ({ value, context: { ...context, tip: 0 } }) } satisfies DurableMeta
+ */
+export type DurableMeta = {
+  /** `explicit`: an event for an unknown id creates no actor. Default: `implicit`. */
+  readonly creation?: 'implicit' | 'explicit';
+  /** The migration from the version before, or one from each earlier version. */
+  readonly migrate?: Migrate | { readonly [from: string]: Migrate };
+  readonly classes?: { readonly [name: string]: StoredClass };
+};
+
+/** A machine of the user as a type of durable actors. */
+export type ActorType = {
+  readonly name: string;
+  /** The latest version of the machine. Earlier ones only contribute their migrations. */
+  readonly machine: AnyStateMachine;
+  /** Empty for a machine without a version. */
+  readonly version: string;
+  readonly chain: Chain;
+  /** An event for an unknown id does not create an actor. */
+  readonly isExplicit: boolean;
+};
+
+/** How an invocation ends. */
+export type InvocationResult = { readonly output: unknown } | { readonly error: unknown };
+
+/** What replaces time, chance and the outside world when `actorum sim`, `test` or `check` runs machines. */
+export type StandIns = {
+  /** Whether the machines' own actions run. */
+  readonly runsActions: boolean;
+  /** How long a delay of a machine takes. */
+  delayMs(ms: number): number;
+  /** How an invocation can end; none if it stays open. It is not run. */
+  resultsOf(child: ChildRecord, root: AnyStateMachine): readonly InvocationResult[];
+  /** The input of an actor that is created without one. */
+  inputOf(name: string, id: string): unknown;
+  /** The type as this build has it. */
+  deployed(type: ActorType): ActorType;
+  /** Called when an invocation would start. */
+  onStart(name: string, key: string): void;
+  /** Whether this build has a guard that refuses the event. */
+  refuses(event: string): boolean;
+  /** Calls a function with a clock that shows `nowMs`, and with random numbers that depend only on `seed`. */
+  isolate<T>(nowMs: number, seed: () => string, run: () => T): T;
+};
+
+type Named = { readonly name: string; readonly machine: AnyStateMachine };
+
+/** Begins the `src` of a child whose logic was given in place, and not by a name of `setup({ actors })`. */
+const IN_PLACE = '#';
+/** The loader of a module sets this field of its machines: all machines that the module has created. */
+export const MODULE_MACHINES = Symbol.for('actorum.machines');
+
+/** The machines that a node runs. */
+export class ActorTypes {
+  readonly codec = new Codec();
+  /** Null in production. */
+  readonly standIns: StandIns | null;
+  readonly #types = new Map<string, ActorType>();
+
+  /**
+   * @param machines several with the same name are versions of one type
+   * @throws UsageError when two machines have the same name and version, or `meta` has a wrong value
+   */
+  constructor(machines: readonly Named[], standIns: StandIns | null = null) {
+    this.standIns = standIns;
+    for (const name of new Set(machines.map((one) => one.name))) {
+      const versions = machines.flatMap((one) => (one.name === name ? [one.machine] : []));
+      const type = typeOf(name, versions);
+      this.#types.set(name, standIns?.deployed(type) ?? type);
+    }
+    for (const { machine } of machines) {
+      for (const part of familyOf(machine)) {
+        const { classes = {} } = (part.config.meta ?? {}) as DurableMeta;
+        for (const [name, given] of Object.entries(classes)) this.codec.register(name, given);
+      }
+    }
+  }
+
+  get all(): readonly ActorType[] {
+    return [...this.#types.values()];
+  }
+
+  get names(): readonly string[] {
+    return [...this.#types.keys()];
+  }
+
+  get(name: string): ActorType | undefined {
+    return this.#types.get(name);
+  }
+
+  /** The version and the migrations of a child machine, which may be a type, too. */
+  versionsOf(machine: AnyStateMachine): Pick<ActorType, 'version' | 'chain'> {
+    for (const type of this.#types.values()) if (type.machine === machine) return type;
+    return { version: machine.version ?? '', chain: chainOf([machine]) };
+  }
+
+  /** The name of the actor that `system.get` finds for `order/o-17`; null if no type begins the text. */
+  addressed(text: string): string | null {
+    let found: string | null = null;
+    for (const type of this.#types.keys()) {
+      const fits = text.length > type.length + 1 && text.startsWith(`${type}/`);
+      if (fits && type.length > (found?.length ?? -1)) found = type;
+      // The `self.id` of an actor has its type with escapes.
+      else if (!fits && text.startsWith(nameOf(type, '')) && text !== nameOf(type, '')) return text;
+    }
+    return found === null ? null : nameOf(found, text.slice(found.length + 1));
+  }
+
+  /** The logic of a stored child; undefined if the code no longer has it. */
+  logicOf(parent: AnyStateMachine, src: string): AnyActorLogic | undefined {
+    return invokedLogic(parent, src) ?? this.#inPlace(parent).get(src);
+  }
+
+  /** The `src` under which every process finds a logic that a machine has spawned in place; undefined if there is none. */
+  srcOf(parent: AnyStateMachine, logic: AnyActorLogic): string | undefined {
+    const named = Object.entries(parent.implementations.actors);
+    return [...named, ...this.#inPlace(parent)].find(([, one]) => one === logic)?.[0];
+  }
+
+  /** The logics of `spawnChild` actions by their places, and all known machines by their ids, as far as these are unique. */
+  #inPlace(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
+    const roots = this.all.map(({ machine }) => machine);
+    const loaded = roots.flatMap(
+      (root) => (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [],
+    );
+    const known = [...new Set([...roots.flatMap((root) => familyOf(root)), ...loaded])];
+    const unique = known.filter((one) => !known.some((other) => other !== one && other.id === one.id));
+    return new Map([
+      ...this.all.map(({ name, machine }) => [`${IN_PLACE}type ${name}`, machine] as const),
+      ...unique.map((machine) => [`${IN_PLACE}machine ${machine.id}`, machine] as const),
+      ...spawnedLogics(parent).map(([place, logic]) => [`${IN_PLACE}action ${place}`, logic] as const),
+    ]);
+  }
+}
+
+function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
+  if (name === '') throw new UsageError('a type of actors has an empty name', 'give the machine an id');
+  const versions = machines.toSorted((a, b) => (isLater(a.version ?? '', b.version ?? '') ? 1 : -1));
+  if (new Set(versions.map(({ version }) => version ?? '')).size < versions.length) {
+    const advice = 'give each its own id, or its own "version" if they are versions of the same';
+    throw new UsageError(`there are two machines "${name}"`, advice);
+  }
+  const machine = versions.at(-1) as AnyStateMachine;
+  const { creation = 'implicit' } = (machine.config.meta ?? {}) as DurableMeta;
+  if (creation !== 'implicit' && creation !== 'explicit') {
+    const text = `meta.creation of ${name} is ${JSON.stringify(creation)}`;
+    throw new UsageError(text, 'it takes "implicit" or "explicit"');
+  }
+  return {
+    name,
+    machine,
+    version: machine.version ?? '',
+    chain: chainOf(versions),
+    isExplicit: creation === 'explicit',
+  };
+}
+
+/** A state and all states within it. */
+export function statesOf(node: AnyStateNode): readonly AnyStateNode[] {
+  return [node, ...Object.values(node.states).flatMap(statesOf)];
+}
+
+/** A machine, and all machines that its config can invoke or spawn, at any depth. */
+export function familyOf(root: AnyStateMachine): readonly AnyStateMachine[] {
+  const family = new Set([root]);
+  for (const machine of family) {
+    const invoked = statesOf(machine.root).flatMap(({ invoke }) =>
+      invoke.map(({ src }) => invokedLogic(machine, String(src))),
+    );
+    const spawned = spawnedLogics(machine).map(([, logic]) => logic);
+    for (const logic of [...Object.values(machine.implementations.actors), ...invoked, ...spawned]) {
+      const child = machineOf(logic);
+      if (child !== null) family.add(child);
+    }
+  }
+  return [...family];
+}
+
+/** The types of events that a machine takes in a state, although a guard may refuse some. */
+export function takenBy(machine: AnyStateMachine, value: Json): readonly string[] {
+  const types = (nodesOf(machine, value) ?? []).flatMap(({ ownEvents }) => ownEvents as string[]);
+  return [...new Set(types)].filter((type) => !type.startsWith('xstate.'));
+}

@@ -1,0 +1,442 @@
+import {
+  type ActorChange,
+  type ActorRow,
+  bytesOf,
+  type OutboxMessage,
+  outcomeOf,
+} from '../../machines/durable/changes.ts';
+import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
+import { hash } from '../replica/cluster-identity.ts';
+import { reusedKey } from '../replica/raft/idempotency.ts';
+import type { CellStep } from '../runtime/chart-actor.ts';
+import { Invocations } from './invocations.ts';
+import type { StepContext } from './live-actor.ts';
+import { Outbox } from './outbox.ts';
+import type { OwnerHost } from './ports.ts';
+import { recordedCause } from './recent-steps.ts';
+import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
+import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
+import type { ActorStore, Loaded } from './store.ts';
+
+export type Reply = (outcome: Outcome, index: number) => void;
+
+type Request = {
+  readonly once: Once;
+  readonly hash: number;
+  readonly ifIndex: number | undefined;
+  readonly reply: Reply;
+  /** Set for a request that was answered before. */
+  first: Loaded['first'];
+};
+
+type Job = {
+  readonly actor: Owned;
+  cause: Cause | Edit;
+  readonly request?: Request | undefined;
+  /** The step fails with this reason, without running. */
+  fault?: string;
+  /** The process has stood still during its first run. */
+  hasStalled?: true;
+};
+
+/** An actor with jobs or uncommitted changes. All others are only in the store. */
+type Owned = {
+  readonly name: string;
+  /** Its latest state, committed or not; undefined until the store has loaded it. */
+  row: ActorRow | null | undefined;
+  /** The index of its latest step; null if that is not committed yet. */
+  index: number | null;
+  latest?: StepResult;
+  jobs: number;
+  dueJobs: number;
+  /** Its changes with a row that are not committed yet. */
+  writes: number;
+};
+
+type Done = {
+  readonly job: Job;
+  readonly cause: Cause | Edit;
+  readonly context: StepContext;
+  readonly before: ActorRow | null;
+  readonly result: StepResult;
+};
+type Pending = Done & { readonly change: ActorChange; readonly bytes: number };
+
+/** The owner stops running ahead of its store at these limits. */
+const MAX_PENDING = 10_000;
+const MAX_PENDING_BYTES = 8 * 1024 * 1024;
+/** An actor is suspended if its invocations send events faster than it takes them, and so many wait. */
+const MAX_JOBS = 100_000;
+/** The most steps between two turns of the node. */
+const MAX_BATCH = 1000;
+/** The owner looks at its clock at least so often, in case the clock was corrected. */
+const POLL_MS = 500;
+/** After a step has blocked the process until its deadline, no other step runs for so long. */
+const REST_MS = 50;
+
+/**
+ * Runs all durable actors of one ownership. It runs each step once, and ahead of the store, so a busy actor does not wait
+ * for a round trip per event. Nothing leaves before its commit: no answer, no refusal, no invocation and no message. When
+ * the ownership ends, this object is closed, and all uncommitted state goes with it.
+ */
+export class Owner {
+  readonly #store: ActorStore;
+  readonly #host: OwnerHost;
+  readonly #invocations: Invocations;
+  readonly #outbox: Outbox;
+  readonly #actors = new Map<string, Owned>();
+  /** For each request under way, the copies that wait for its end. */
+  readonly #copies = new Map<string, (() => void)[]>();
+  /** The actors that this code cannot read, as far as that was logged. */
+  readonly #unreadable = new Set<string>();
+  #queue: Job[] = [];
+  #pending = 0;
+  #pendingBytes = 0;
+  #steps = 0;
+  #pollMs = Number.POSITIVE_INFINITY;
+  /** What the user's code has sent and logged. It is taken up outside of the sandbox. */
+  readonly #later: (readonly [name: string, cause: Cause])[] = [];
+  readonly #lines: string[] = [];
+  #isWorking = false;
+  /** The user's code has passed its deadline, and the node catches up on its other work. */
+  #isResting = false;
+  #isClosed = false;
+
+  constructor(store: ActorStore, host: OwnerHost) {
+    this.#store = store;
+    this.#host = host;
+    const submit = (name: string, cause: Cause | Edit) => this.#submit(name, cause);
+    this.#outbox = new Outbox((message) => submit(message.to, { type: 'message', message }));
+    this.#invocations = new Invocations({
+      ...host,
+      epoch: store.epoch,
+      submit,
+      context: () => this.context(),
+    });
+    store.scan((names, messages) => {
+      for (const name of names) submit(name, { type: 'recover' });
+      this.#outbox.add(messages);
+    });
+    this.#pollAt(host.wallMs());
+  }
+
+  /** Whether all work so far is committed. */
+  get isIdle(): boolean {
+    return this.#actors.size === 0;
+  }
+
+  /**
+   * Carries out a request, once. All its copies get the first answer.
+   * @param once its idempotency key
+   * @param reply called after the commit; never if the ownership ends before
+   */
+  request(op: ActorOperation, once: Once, reply: Reply): void {
+    const id = `${once.number} ${once.series}`;
+    const copies = this.#copies.get(id);
+    if (copies !== undefined) return void copies.push(() => this.request(op, once, reply));
+    this.#copies.set(id, []);
+    const name = nameOf(op.actor, op.id);
+    const content = op.type === 'send' ? op.event : op.type === 'create' ? op.input : '';
+    this.#submit(name, op, {
+      once,
+      hash: hash(0, `${op.type} ${op.ifIndex} ${name} ${content}`),
+      ifIndex: op.ifIndex,
+      first: null,
+      reply: (outcome, index) => {
+        const waiting = this.#copies.get(id) ?? [];
+        this.#copies.delete(id);
+        reply(outcome, index);
+        for (const again of waiting) again();
+      },
+    });
+  }
+
+  /** The context for one run of the user's code. */
+  context(): StepContext {
+    this.#steps += 1;
+    const { epoch } = this.#store;
+    const token = `${epoch}-${this.#steps.toString(36)}`;
+    return { nowMs: this.#host.wallMs(), epoch, token, log: this.#log, sendLater: this.#sendLater };
+  }
+
+  readonly #log: StepContext['log'] = (name, text) => void this.#lines.push(`${titleOf(name)}: ${text}`);
+
+  /** The user's code calls this, also within a step that may be interrupted. So it only notes the event. */
+  readonly #sendLater: StepContext['sendLater'] = (name, from, to, event) => {
+    if (this.#isClosed) return;
+    this.#later.push([name, { type: 'invocation', from, to, event }]);
+    if (!this.#isWorking) this.#host.sandbox.as(null, () => this.#host.wake());
+  };
+
+  /** Starts and stops invocations, runs the next batch of steps, and passes their results to the store. */
+  work(): void {
+    if (this.#isResting) return;
+    this.#isWorking = true;
+    if (!this.#invocations.work()) this.#rest();
+    for (const [name, cause] of this.#later.splice(0)) this.#submit(name, cause);
+    if (!this.#isResting && this.#queue.length > 0 && this.#hasRoom()) this.#commit(this.#runBatch());
+    this.#isWorking = false;
+    for (const text of this.#lines.splice(0).slice(0, MAX_BATCH))
+      this.#host.notify({ kind: 'actor log', text });
+    const hasWork = this.#later.length > 0 || this.#invocations.hasWork;
+    if (hasWork || (this.#queue.length > 0 && this.#hasRoom())) this.#host.wake();
+  }
+
+  /** Notes that this process has survived its invocations, before it stops on purpose. */
+  release(): void {
+    this.#invocations.release();
+  }
+
+  /** Ends the ownership, and stops all invocations. Call `work` until `hasWork` of the result is false. */
+  close(): Pick<Invocations, 'work' | 'hasWork'> {
+    this.#isClosed = true;
+    for (const timer of ['actor timers', 'actor rest']) this.#host.timers.clear(timer);
+    this.#invocations.close();
+    return this.#invocations;
+  }
+
+  #rest(): void {
+    this.#isResting = true;
+    this.#host.timers.set('actor rest', REST_MS, () => {
+      this.#isResting = false;
+      this.#host.wake();
+    });
+  }
+
+  #hasRoom(): boolean {
+    return this.#pending < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
+  }
+
+  #submit(name: string, cause: Cause | Edit, request?: Request): void {
+    const actor = this.#actors.get(name) ?? {
+      name,
+      row: undefined,
+      index: 0,
+      jobs: 0,
+      dueJobs: 0,
+      writes: 0,
+    };
+    if (actor.jobs > MAX_JOBS && cause.type === 'invocation') return;
+    this.#actors.set(name, actor);
+    actor.jobs += 1;
+    this.#store.load(name, request?.once ?? null, ({ row, index, first }) => {
+      if (actor.row === undefined) Object.assign(actor, { row, index });
+      if (request !== undefined) request.first = first;
+      this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
+      if (cause.type === 'due') actor.dueJobs += 1;
+      this.#queue.push({ actor, cause, request });
+      if (actor.jobs === MAX_JOBS + 1) {
+        const reason = `${titleOf(name)} has more than ${MAX_JOBS} events that wait; its invocations must send fewer`;
+        this.#submit(name, { type: 'suspend', reason });
+      }
+      this.#host.wake();
+    });
+  }
+
+  /** Timers that are overdue, for example after an outage, fire before anything that comes later. */
+  #queueDueTimers(actor: Owned, untilMs: number): void {
+    const { row } = actor;
+    if (actor.dueJobs > 0 || row == null || row[2] === null || row[2] > untilMs) return;
+    for (const { dueMs } of detailsOf(row).timers ?? []) {
+      if (dueMs > untilMs) break;
+      actor.jobs += 1;
+      actor.dueJobs += 1;
+      this.#queue.push({ actor, cause: { type: 'due', untilMs } });
+    }
+  }
+
+  #pollAt(dueMs: number): void {
+    if (dueMs >= this.#pollMs) return;
+    const { timers, wallMs } = this.#host;
+    this.#pollMs = dueMs;
+    timers.set('actor timers', Math.max(1, Math.min(POLL_MS, dueMs - wallMs())), () => {
+      const nowMs = wallMs();
+      // After a long outage, a million timers may be due at once.
+      const limit = Math.max(0, MAX_BATCH - this.#queue.length);
+      this.#pollMs = Number.POSITIVE_INFINITY;
+      this.#store.dueTimers(nowMs, limit, (names, nextMs) => {
+        for (const name of names) this.#submit(name, { type: 'due', untilMs: nowMs });
+        if (nextMs !== null) this.#pollAt(nextMs);
+      });
+    });
+  }
+
+  /**
+   * Runs steps under one deadline. The sandbox can interrupt the loop anywhere, so the loop changes nothing but its own
+   * variables, and a step counts only when its result is in the list.
+   */
+  #runBatch(): readonly Done[] {
+    const { sandbox } = this.#host;
+    const jobs = this.#queue.slice(0, MAX_BATCH);
+    const done: Done[] = [];
+    const latest = new Map<Owned, Pick<Owned, 'row' | 'index'>>();
+    const holding = new Set<Owned>();
+    const ended = sandbox.run((hasTime) => {
+      for (const job of jobs) {
+        const one = this.#run(job, latest.get(job.actor) ?? job.actor, holding.has(job.actor));
+        const { row, emitted, isHeld } = one.result;
+        if (isHeld) holding.add(job.actor);
+        const { index } = latest.get(job.actor) ?? job.actor;
+        if (row !== undefined)
+          latest.set(job.actor, { row, index: row === null ? 0 : emitted ? null : index });
+        done.push(one);
+        if (!hasTime()) return;
+      }
+    });
+    if (ended !== 'in time') this.#rest();
+    const interrupted = ended === 'in time' ? undefined : jobs[done.length];
+    if (interrupted !== undefined && ended === 'stalled' && !interrupted.hasStalled)
+      interrupted.hasStalled = true;
+    else if (interrupted !== undefined)
+      interrupted.fault = `it has not returned within its deadline of ${sandbox.deadlineMs} ms; move long work into a promise`;
+    this.#queue = this.#queue.slice(done.length);
+    return done;
+  }
+
+  /** @param isHolding the actor could not take an earlier message of this batch */
+  #run(job: Job, { row = null, index }: Pick<Owned, 'row' | 'index'>, isHolding: boolean): Done {
+    const { types, sandbox } = this.#host;
+    const { actor, request, fault = null } = job;
+    const { name } = actor;
+    const context = this.context();
+    let { cause } = job;
+    const ended = (result: StepResult): Done => ({ job, cause, context, before: row, result });
+    if (request !== undefined && request.first !== null) return ended({});
+    if (request?.ifIndex !== undefined && request.ifIndex !== index) {
+      const text = `${titleOf(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
+      return ended({ refusal: { type: 'error', code: ERROR.preconditionFailed, text } });
+    }
+    if (cause.type === 'message' && (isHolding || this.#outbox.isHolding(name)))
+      return ended({ isHeld: true });
+    if (cause.type === 'due') {
+      const timer = row?.[2] != null && row[2] <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
+      if (timer === undefined) return ended({});
+      cause = { type: 'timer', key: timer.key };
+    }
+    if (cause.type === 'attempt' || cause.type === 'suspend')
+      return ended(row === null ? {} : edited(row, cause, context.epoch));
+    const given = cause;
+    const result = sandbox.as(name, () => step(types, name, row, given, context, fault));
+    const full = this.#outbox.faultOf(result.sent ?? []);
+    return ended(full === null ? result : step(types, name, row, given, context, full));
+  }
+
+  #commit(batch: readonly Done[]): void {
+    const pending: Pending[] = [];
+    for (const done of batch) {
+      const { job, cause, result } = done;
+      const { actor } = job;
+      if (job.cause.type === 'due') actor.dueJobs -= 1;
+      if (result.row !== undefined) {
+        actor.row = result.row;
+        actor.writes += 1;
+      }
+      if (result.row === null || result.emitted !== undefined)
+        Object.assign(actor, { index: result.row === null ? 0 : null, latest: result });
+      if (result.failure?.isUnreadable && !this.#unreadable.has(actor.name)) {
+        this.#unreadable.add(actor.name);
+        this.#host.notify({ kind: 'failed actor', text: result.failure.text });
+      }
+      const change = this.#changeOf(done);
+      if (change !== null) pending.push({ ...done, change, bytes: bytesOf(change) });
+      else {
+        // The row is committed, or its commit starts the invocations.
+        if (cause.type === 'recover' && result.failure === undefined && actor.writes === 0)
+          this.#invocations.follow(actor.name, actor.row ?? null, {});
+        this.#finish(done);
+      }
+    }
+    if (pending.length === 0) return;
+    this.#pending += pending.length;
+    for (const { bytes } of pending) this.#pendingBytes += bytes;
+    let next = 0;
+    this.#store.commit(
+      pending.map(({ change }) => change),
+      (index) => this.#committed(pending[next++] as Pending, index),
+    );
+  }
+
+  /** What a step has to commit; null for nothing. */
+  #changeOf({ job: { actor, request }, cause, context, before, result }: Done): ActorChange | null {
+    const { name } = actor;
+    const { row, emitted, sent = [], refusal, isHeld } = result;
+    const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
+      name,
+      timeMs: context.nowMs,
+    };
+    // A repeated request writes nothing. Its commit proves that this owner still owns the actor.
+    if (request !== undefined && request.first !== null) return change;
+    if (row !== undefined) change.row = row;
+    if (emitted !== undefined) change.emitted = emitted;
+    if (sent.length > 0) change.sent = sent;
+    let taken: readonly OutboxMessage[] = [];
+    if (cause.type === 'message') taken = this.#outbox.settle(cause.message, isHeld === true);
+    else if (cause.type === 'remove' && refusal === undefined) taken = this.#outbox.drop(name);
+    else if (emitted !== undefined) this.#outbox.resume(name);
+    if (taken.length > 0) change.taken = taken.map(({ id }) => id);
+    if (request !== undefined) {
+      const { once, hash } = request;
+      const outcome = refusal ?? (cause.type === 'remove' ? ({ type: 'delete_ok' } as const) : undefined);
+      change.request = outcome === undefined ? { once, hash } : { once, hash, outcome };
+    } else if (row === undefined && taken.length === 0) return null;
+    if (this.#host.types.standIns !== null) change.cause = recordedCause(cause, before, result);
+    return change;
+  }
+
+  #committed(pending: Pending, index: number): void {
+    const { job, change, result, bytes } = pending;
+    const { actor, request } = job;
+    const { name, row, sent, emitted } = change;
+    this.#pending -= 1;
+    this.#pendingBytes -= bytes;
+    if (row !== undefined) {
+      actor.writes -= 1;
+      if (actor.latest === result && row !== null) actor.index = index;
+      this.#invocations.follow(name, row, result);
+      if (row?.[2] != null) this.#pollAt(row[2]);
+      if (row !== null && emitted !== undefined) this.#host.observer()?.(this.#stepOf(pending, row, emitted));
+    }
+    if (sent !== undefined) this.#outbox.add(sent);
+    if (request?.first === null) request.reply(outcomeOf(change), index);
+    else if (request !== undefined) this.#repeat(request, name, index);
+    this.#finish(pending);
+    if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
+  }
+
+  #finish({ job: { actor }, result: { failure, row } }: Done): void {
+    if (failure !== undefined && !failure.isUnreadable) {
+      const frames = failure.stack?.match(/^ +at .*/gm)?.slice(0, 3) ?? [];
+      const text = `${failure.text}${row === undefined ? '' : '; it is suspended'}`;
+      this.#host.notify({
+        kind: 'failed actor',
+        text: [text, ...frames.map((frame) => frame.trim())].join(' '),
+      });
+    }
+    actor.jobs -= 1;
+    if (actor.jobs === 0) this.#actors.delete(actor.name);
+  }
+
+  /** Answers a request that was answered before. */
+  #repeat({ first, once, hash, reply }: Request, name: string, index: number): void {
+    if (first === 'expired' || first === null) {
+      const text = 'the request was answered before, and its outcome is no longer known';
+      return reply({ type: 'error', code: ERROR.timeout, text }, index);
+    }
+    const { outcome } = first;
+    if (first.hash !== hash) return reply(reusedKey(once), index);
+    if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, first.index);
+    // The record of a large actor lacks its state. Only the index and the emitted events are those of the first time.
+    this.#store.load(name, null, ({ row }) =>
+      reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW }, first.index),
+    );
+  }
+
+  #stepOf({ job, cause, result }: Done, row: ActorRow, emitted: string): CellStep {
+    const { name } = job.actor;
+    const [type] = partsOf(name);
+    const { machine } = this.#host.types.get(type) ?? {};
+    const event = result.event ?? { type: cause.type === 'create' ? 'xstate.init' : cause.type };
+    const step = { cell: titleOf(name), chart: `${type} actor`, event, before: null, snapshot: viewOf(row) };
+    return { ...step, ...(machine && { machine }), effects: JSON.parse(emitted) };
+  }
+}

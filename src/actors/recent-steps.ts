@@ -1,0 +1,55 @@
+import type { ActorChange, ActorRow } from '../../machines/durable/changes.ts';
+import type { JsonEvent } from '../../machines/operations.ts';
+import { hash } from '../replica/cluster-identity.ts';
+import type { Cause, Edit, StepResult } from './step.ts';
+import { plainText } from './values.ts';
+
+/**
+ * In `actorum sim` and `actorum test`, the cluster keeps every change with its cause. Clients do not see when timers and
+ * invocations end. The trail gives the checker that order, so it needs no search.
+ */
+
+export type TrailEntry = readonly [index: number, change: ActorChange & { readonly cause: string }];
+
+/** The answer to a `TrailOperation`. */
+export type TrailPage = {
+  /** Each `TrailEntry` as JSON. */
+  readonly entries: readonly string[];
+  /** The page has all entries up to this index. */
+  readonly through: number;
+  /** The wall clock of the node that took the request. */
+  readonly nowMs: number;
+};
+
+/** The `cause` of a change, parsed. */
+export type RecordedCause = {
+  readonly type: (Cause | Edit)['type'];
+  /** The key of the timer or the invocation, or the id of the message. */
+  readonly key?: string | null;
+  /** The event that the machine got. */
+  readonly event?: JsonEvent;
+  /** The hash of the row on which the step ran. */
+  readonly before: number;
+  readonly failure?: string;
+};
+
+/** @param before the row on which the step ran */
+export function recordedCause(
+  cause: Cause | Edit,
+  before: ActorRow | null,
+  { event, failure }: StepResult,
+): string {
+  const key =
+    'key' in cause
+      ? cause.key
+      : 'from' in cause
+        ? cause.from
+        : 'message' in cause
+          ? cause.message.id
+          : undefined;
+  return plainText({ type: cause.type, key, event, before: hashOf(before), failure: failure?.text });
+}
+
+export function hashOf(row: ActorRow | null): number {
+  return row === null ? 0 : hash(hash(0, row[0]), row[1]);
+}

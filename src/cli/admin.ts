@@ -1,0 +1,284 @@
+import { numberOption, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
+import { isHttpUrl, readHttpAddress } from '../host/http-address.ts';
+import {
+  AdminError,
+  type Change,
+  type ChangeOptions,
+  changeMembers,
+  everyone,
+  fetchMembers,
+  type Members,
+  type Transport,
+  transferLeadership,
+} from '../maelstrom/admin/changes.ts';
+import { connectHttp } from '../maelstrom/admin/http-transport.ts';
+import { addressOption, TOKEN_OPTION } from '../maelstrom/admin/operators.ts';
+import { openTransport } from '../maelstrom/admin/socket-transport.ts';
+import { type RecoverOptions, recoverCluster } from './recover.ts';
+
+export const ADMIN_HELP = `Usage: actorum admin <action> [nodes] --via ADDRESS [options]
+
+Shows or changes the members of a running cluster, which keeps serving clients. "recover" brings back a cluster that has
+lost its majority for good: it takes the data directories of stopped nodes instead of --via.
+
+Examples:
+  npx actorum admin members --via http://127.0.0.1:7070        (a node of "actorum serve")
+  npx actorum test --listen /tmp/test.sock --time-limit 120    (a cluster to try it on, in another terminal)
+  npx actorum admin members --via /tmp/test.sock
+  npx actorum admin transfer n2 --via /tmp/test.sock
+  npx actorum admin remove n3 --via /tmp/test.sock
+  npx actorum admin recover data/n1 data/n2                    (all nodes stopped; the others are lost)
+
+Actions:
+  members                     show voters, learners, the leader, and how far each node's log reaches
+  add NODE...                 add nodes as learners, wait until they have caught up, then make them voters.
+                              Start each one first, with "npx actorum node --join". Nodes of "actorum serve --join"
+                              add themselves
+  remove NODE...              remove nodes; the leader may be one of them. Stop their processes afterwards
+  replace OLD[,OLD...] NEW[,NEW...]
+                              add new nodes, wait until they have caught up, then swap all in one change
+  transfer NODE               make this voter the leader
+  recover DIR...              compare the data directories of stopped nodes, and say which log is the longest and what may
+                              be lost. With --accept-data-loss, that node becomes the only member of a new cluster
+
+Options:
+  --via ADDRESS               the HTTP address of a node of "actorum serve"; or where "actorum node --listen" or
+                              "actorum test --listen" listens: a socket path, or 127.0.0.1:PORT
+  --token-file FILE           with a URL or a port: the file with the node's token (default: $ACTORUM_TOKEN; for a port
+                              also the file ~/.actorum/token, which nodes of the same user share)
+  --tls-ca FILE               with https: the certificate of the CA that has signed the node's
+  --node NAME                 the node to ask, if several are behind the address
+  --learner                   with add: leave the nodes as learners, which receive the log but do not vote
+  --local                     with members: show what the asked node itself knows, even without a leader
+  --timeout-s N               give up after N seconds (default 60); the change may still happen later
+  --accept-data-loss          with recover: change the directory. Acknowledged writes may be lost
+  --json                      print the final members as JSON, or {"error": {"code", "text"}}
+  -h, --help                  print this text
+
+Exit status: 0 done, 1 not done, 2 wrong usage. Every command is safe to repeat.
+`;
+
+const ACTIONS = ['members', 'add', 'remove', 'replace', 'transfer', 'recover'] as const;
+type Action = Exclude<(typeof ACTIONS)[number], 'recover'>;
+
+const HINT = 'try: npx actorum admin --help';
+
+function readOptions(args: readonly string[]) {
+  const { values, names } = parseOptionsAndNames('admin', args, {
+    via: { type: 'string' },
+    ...TOKEN_OPTION,
+    'tls-ca': { type: 'string' },
+    node: { type: 'string', default: '' },
+    learner: { type: 'boolean', default: false },
+    local: { type: 'boolean', default: false },
+    'timeout-s': { type: 'string', default: '60' },
+    'accept-data-loss': { type: 'boolean', default: false },
+    json: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
+  });
+  if (values.help) return null;
+  const [first, ...rest] = names;
+  const action = ACTIONS.find((one) => one === first);
+  if (action === undefined) {
+    const problem = first === undefined ? 'no action is given' : `there is no action "${first}"`;
+    throw new UsageError(problem, `the actions are ${ACTIONS.join(', ')}`);
+  }
+  const acceptsLoss = values['accept-data-loss'];
+  if (action === 'recover') return recoverOptions(rest, acceptsLoss, values);
+  if (acceptsLoss) {
+    throw new UsageError(`--accept-data-loss does not work with ${action}`, 'it works with recover only');
+  }
+  if (values.via === undefined) {
+    throw new UsageError('--via is missing', 'name the address of a node, such as http://127.0.0.1:7070');
+  }
+  if (values.learner && action !== 'add') {
+    throw new UsageError(`--learner does not work with ${action}`, 'it works with add only');
+  }
+  if (values.local && action !== 'members') {
+    throw new UsageError(`--local does not work with ${action}`, 'it works with members only');
+  }
+  return {
+    action,
+    change: changeOf(action, rest, values.learner),
+    to: action === 'transfer' ? (rest[0] as string) : null,
+    connect: connectorTo(values.via, values),
+    via: values.via,
+    isLocal: values.local,
+    timeoutMs: 1000 * numberOption('--timeout-s', values['timeout-s'], { min: 0.1, max: 86_400 }),
+    isJson: values.json,
+  };
+}
+
+/** @throws UsageError when the address or its options cannot be used */
+function connectorTo(
+  via: string,
+  { node, ...files }: { readonly node: string } & Parameters<typeof readHttpAddress>[2],
+): () => Promise<Transport & { close?(): void }> {
+  if (isHttpUrl(via)) {
+    const address = readHttpAddress('--via', via, files);
+    if (node === '') return () => connectHttp(address);
+    throw new UsageError(`--node does not work with --via ${via}`, 'name the address of that node');
+  }
+  const address = addressOption('--via', via, files['token-file']);
+  if (files['tls-ca'] === undefined) return () => openTransport(address, node);
+  throw new UsageError(`--tls-ca does not work with --via ${via}`, 'leave it out');
+}
+
+function recoverOptions(
+  directories: readonly string[],
+  acceptsLoss: boolean,
+  { via, json }: { readonly via?: string | undefined; readonly json: boolean },
+): RecoverOptions {
+  if (via !== undefined || json) {
+    const option = json ? '--json' : '--via';
+    throw new UsageError(
+      `${option} does not work with recover`,
+      'name the data directories of stopped nodes',
+    );
+  }
+  if (directories.length > 0) return { directories, acceptsLoss };
+  throw new UsageError('recover needs a directory', 'name the data directories of all nodes that are left');
+}
+
+/**
+ * Turns the names on the command line into a change.
+ * @throws UsageError when there are too few or too many names, or one appears twice
+ */
+function changeOf(action: Action, names: readonly string[], asLearners: boolean): Change {
+  const expected = {
+    members: [0, 0],
+    add: [1, 50],
+    remove: [1, 50],
+    replace: [2, 2],
+    transfer: [1, 1],
+  } as const;
+  const [least, most] = expected[action];
+  if (names.length < least || names.length > most) {
+    const wanted =
+      most === 0
+        ? 'no names'
+        : most === 50
+          ? 'one name or more'
+          : `${most === 1 ? 'one name' : 'two lists of names (such as n1,n2 n6,n7)'}`;
+    throw new UsageError(`${action} takes ${wanted}, not ${names.length}`, HINT);
+  }
+  const all = names.flatMap((name) => (action === 'replace' ? name.split(',') : [name]));
+  if (all.includes('')) throw new UsageError('one of the names is empty', HINT);
+  const twice = all.find((name, place) => all.indexOf(name) !== place);
+  if (twice !== undefined) throw new UsageError(`${twice} is named twice`, HINT);
+  switch (action) {
+    case 'add':
+      return asLearners ? { learners: all } : { add: all };
+    case 'remove':
+      return { remove: all };
+    case 'replace': {
+      const [old = '', fresh = ''] = names;
+      return { remove: old.split(','), add: fresh.split(',') };
+    }
+    default:
+      return {};
+  }
+}
+
+type AdminOptions = Exclude<NonNullable<ReturnType<typeof readOptions>>, RecoverOptions>;
+
+/**
+ * Shows or changes the members of a running cluster.
+ * @returns the exit code
+ */
+export async function adminCommand(args: readonly string[]): Promise<number> {
+  const options = readOptions(args);
+  if (options === null) {
+    process.stdout.write(ADMIN_HELP);
+    return 0;
+  }
+  if ('directories' in options) return recoverCluster(options);
+  let transport: Transport & { close?(): void };
+  try {
+    transport = await options.connect();
+  } catch (error) {
+    return fail(options, 0, `cannot connect to ${options.via}: ${(error as Error).message}`);
+  }
+  try {
+    const members = await carryOut(options, transport);
+    process.stdout.write(options.isJson ? `${JSON.stringify(asJson(members))}\n` : table(members));
+    return 0;
+  } catch (error) {
+    if (!(error instanceof AdminError)) throw error;
+    return fail(options, error.code, error.message);
+  } finally {
+    transport.close?.();
+  }
+}
+
+async function carryOut(options: AdminOptions, transport: Transport): Promise<Members> {
+  const { action, change, to, timeoutMs } = options;
+  const how: ChangeOptions = { deadlineMs: timeoutMs, tell: progress() };
+  if (action === 'remove' || action === 'replace') await refuseStrangers(transport, change.remove ?? []);
+  if (to !== null) await transferLeadership(transport, to, how);
+  else if (action !== 'members') return changeMembers(transport, change, how);
+  return membersNow(transport, options);
+}
+
+/** Refuses names that are no members. Otherwise a typing error would look like a node that is removed already. */
+async function refuseStrangers(transport: Transport, names: readonly string[]): Promise<void> {
+  const members = await fetchMembers(transport);
+  if (typeof members === 'string') return;
+  const all = everyone(members);
+  const stranger = names.find((name) => !all.includes(name));
+  if (stranger === undefined) return;
+  throw new AdminError(14, `${stranger} is not a member; the members are ${all.join(', ')}`);
+}
+
+async function membersNow(transport: Transport, { isLocal, timeoutMs }: AdminOptions): Promise<Members> {
+  const endMs = transport.nowMs() + timeoutMs;
+  for (;;) {
+    const members = await fetchMembers(transport, [null], isLocal);
+    if (typeof members !== 'string') return members;
+    if (transport.nowMs() >= endMs) {
+      throw new AdminError(0, `${members}; --local shows what the node itself knows, without a leader`);
+    }
+    await transport.sleep(100);
+  }
+}
+
+/** Prints each message once, and only on a terminal. */
+function progress(): (text: string) => void {
+  let last = '';
+  return (text) => {
+    if (text === last || !process.stderr.isTTY) return;
+    last = text;
+    process.stderr.write(`actorum admin: ${text}\n`);
+  };
+}
+
+function fail({ isJson }: AdminOptions, code: number, text: string): number {
+  if (isJson) process.stdout.write(`${JSON.stringify({ error: { code, text } })}\n`);
+  process.stderr.write(`actorum admin: ${text}\n`);
+  return 1;
+}
+
+function asJson({ isConfirmed, ...members }: Members): object {
+  return { ...members, confirmed: isConfirmed };
+}
+
+function table(members: Members): string {
+  const { leader, index, match, voters, outgoing, learners, recovering = [], isConfirmed } = members;
+  const width = Math.max(4, ...everyone(members).map((name) => name.length));
+  const rows = everyone(members).map((name) => {
+    const isVoter = voters.includes(name);
+    const role = learners.includes(name) ? 'learner' : isVoter ? 'voter' : 'leaving';
+    const note =
+      name === leader
+        ? ', leads'
+        : isVoter && outgoing.length > 0 && !outgoing.includes(name)
+          ? ', joining'
+          : '';
+    const held = Object.hasOwn(match, name) ? `log up to ${match[name]}` : '';
+    const loss = recovering.includes(name) ? ', does not count until it has the log that it lost' : '';
+    const absence = members.unreachable?.includes(name) ? ', unreachable' : '';
+    return `${name.padEnd(width)}  ${`${role}${note}`.padEnd(15)}  ${held}${loss}${absence}`.trimEnd();
+  });
+  const doubt = isConfirmed ? '' : '; this is the view of one node, which no leader has confirmed';
+  return `${rows.join('\n')}\nmembers since index ${index} of the log${doubt}\n`;
+}

@@ -1,0 +1,140 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { basename, extname, join } from 'node:path';
+import { catalogue } from '../../machines/index.ts';
+import { oneOf, parseOptionsAndNames, partOfPackage, UsageError } from '../host/command-line.ts';
+import { isPath, loadModule } from '../host/load-module.ts';
+import { runAfterChanges } from '../host/run-after-changes.ts';
+import { machinesIn } from '../runtime/introspection/machines.ts';
+import { modelOf, type Subject } from '../runtime/introspection/model.ts';
+import type { OutputFile } from '../ui/charts/formats/format.ts';
+import { FORMATS } from '../ui/charts/formats/index.ts';
+import { overviewOf } from '../ui/charts/overview.ts';
+
+const FORMAT_NAMES = FORMATS.map(({ name }) => name);
+const FORMAT_LINES = FORMATS.map(({ name, purpose }) => `                  ${name.padEnd(9)} ${purpose}`);
+const OVERVIEW_FORMATS = FORMATS.filter(({ showsOverviews }) => showsOverviews).map(({ name }) => name);
+const NAME_WIDTH = Math.max(...catalogue.map(({ name }) => name.length)) + 2;
+
+export const CHARTS_HELP = `Usage: actorum charts [FILE... | NAME...] [options]
+
+Draws the XState machines that a module exports. It may be TypeScript or JavaScript. Nothing is sent anywhere.
+
+Options:
+  --out DIR       write a file for each machine into DIR, named by its id, instead of everything to stdout
+  --format FORMAT (default svg with --out, and mermaid without)
+${FORMAT_LINES.join('\n')}
+  --overview      only the transitions that change the state (for ${OVERVIEW_FORMATS.join(', ')})
+  --watch         draw again whenever a module in the folder of FILE changes
+  -h, --help      this text
+
+Examples:
+  npx actorum charts ./src/checkout.ts --out docs
+  npx actorum charts ./src/checkout.ts --out docs --format png --watch
+  npx actorum charts raft --format svg --overview --out .
+
+Without a FILE, it draws the charts that Actorum's own protocols are made of:
+${catalogue.map(({ name, purpose }) => `  ${name.padEnd(NAME_WIDTH)}${purpose}`).join('\n')}
+`;
+
+/**
+ * Draws machines, on stdout or as files.
+ * @returns the exit code
+ */
+export async function chartsCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = parseOptionsAndNames('charts', args, {
+    format: { type: 'string' },
+    overview: { type: 'boolean', default: false },
+    out: { type: 'string' },
+    watch: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
+  });
+  if (values.help) {
+    process.stdout.write(CHARTS_HELP);
+    return 0;
+  }
+  const name = oneOf(
+    '--format',
+    values.format ?? (values.out === undefined ? 'mermaid' : 'svg'),
+    FORMAT_NAMES,
+  );
+  const format = FORMATS.find((one) => one.name === name);
+  if (values.overview && format?.showsOverviews === false) {
+    throw new UsageError(
+      `--overview does not go with --format ${name}`,
+      `it takes --format ${OVERVIEW_FORMATS.join(', ')}`,
+    );
+  }
+  if (values.watch) {
+    const files = names.filter(isPath);
+    if (files.length === 0 || values.out === undefined) {
+      throw new UsageError('--watch needs a FILE and --out DIR', 'try: npx actorum charts --help');
+    }
+    return runAfterChanges(files, ['charts', ...args.filter((arg) => arg !== '--watch')]);
+  }
+  const models = (await subjectsOf(names)).map(modelOf);
+  const charts = values.overview ? models.map(overviewOf) : models;
+  const files = (await partOfPackage(async () => format?.files(charts))) ?? [];
+  if (values.out === undefined) for (const { content } of files) process.stdout.write(content);
+  else write(values.out, files);
+  return 0;
+}
+
+/** The machines of the named modules, and the named charts of the catalogue; the whole catalogue without any name. */
+async function subjectsOf(names: readonly string[]): Promise<readonly Subject[]> {
+  if (names.length === 0) return catalogue;
+  const found: Subject[] = [];
+  for (const name of names) {
+    const entry = catalogue.find((one) => one.name === name);
+    if (entry !== undefined) found.push(entry);
+    else if (isPath(name)) found.push(...(await subjectsIn(name)));
+    else {
+      const known = catalogue.map((one) => one.name).join(', ');
+      throw new UsageError(
+        `there is no chart "${name}"`,
+        `name a file, such as ./${name}.ts, or one of ${known}`,
+      );
+    }
+  }
+  return withUniqueNames(found);
+}
+
+/** @throws UsageError when the module cannot be loaded, or exports no machine */
+async function subjectsIn(path: string): Promise<readonly Subject[]> {
+  const exported = await loadModule(path);
+  const machines = machinesIn(exported, basename(path, extname(path)));
+  if (machines.length > 0) return machines;
+  const names = Object.entries(exported).map(([name, value]) => `${name} (${typeof value})`);
+  throw new UsageError(
+    `${path} exports no machine of XState 5`,
+    `it exports ${names.length === 0 ? 'nothing' : names.join(', ')}`,
+  );
+}
+
+/** Each name becomes a file. Two machines may have the same id. */
+function withUniqueNames(subjects: readonly Subject[]): Subject[] {
+  const taken = new Set<string>();
+  return subjects.map((subject) => {
+    const name = String(subject.name).replace(/[\\/:*?"<>|]/g, '-');
+    let unique = name;
+    for (let copy = 2; taken.has(unique); copy += 1) unique = `${name}-${copy}`;
+    taken.add(unique);
+    return { ...subject, name: unique };
+  });
+}
+
+function write(folder: string, files: readonly OutputFile[]): void {
+  try {
+    mkdirSync(folder, { recursive: true });
+    for (const { name, content } of files) {
+      const path = join(folder, name);
+      writeFileSync(path, content);
+      process.stdout.write(`${path}\n`);
+    }
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new UsageError(
+      `--out is "${folder}", which cannot be written to: ${reason}`,
+      'name another folder',
+    );
+  }
+}

@@ -1,0 +1,338 @@
+import { writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { dirname, relative, resolve, sep } from 'node:path';
+import { monotonicMs } from '../host/clock.ts';
+import { inWords, numberOption, parseOptionsAndNames, UsageError, unwritable } from '../host/command-line.ts';
+import { isPath } from '../host/load-module.ts';
+import { type CheckResult, check } from '../testing/model-check/check.ts';
+import { jsonText, type Model } from '../testing/model-check/model.ts';
+import { PROTOCOLS, type Protocol } from '../testing/model-check/protocols/index.ts';
+import type { Progress } from '../testing/model-check/result.ts';
+import { modelOf } from '../testing/model-check/scenario.ts';
+import { inParts, recordTrace, tellTrace, testOf } from '../testing/model-check/story.ts';
+import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
+import { guessNote, loadUnderTest, scenarioIn } from '../testing/scenario/load.ts';
+import { requestsOf } from '../testing/scenario/world.ts';
+import {
+  OBSERVER_OPTIONS,
+  observerHelp,
+  openObservers,
+  readObservers,
+  withInspectValue,
+} from './observers.ts';
+
+const COLUMN = 24;
+const line = (option: string, help: string) => `  ${option}`.padEnd(COLUMN) + help;
+
+const limitLines = ({ name, purpose, limits }: Protocol) => [
+  `  ${name}: ${purpose}`,
+  ...Object.entries(limits).map(([limit, { help, usual }]) =>
+    line(`  --${limit} N`, `${help} (default ${usual})`),
+  ),
+];
+
+export const CHECK_HELP = `Usage: actorum check FILE|PROTOCOL [options]
+
+Tries everything that can happen in a small system of statecharts: its messages, delays and crashes in every order, with
+messages that are lost, late or repeated. If a property can break, it prints the fewest steps that lead there.
+
+Examples:
+  npx actorum check examples/two-phase-commit.ts
+  npx actorum check raft --timeouts 2 --writes 1
+
+FILE is a module that exports a system of XState machines with their properties. docs/check.md shows how to write one.
+It may also be a module for "actorum serve --actors" (docs/test-your-actors.md); "--actors FILE" means the same.
+
+PROTOCOL is one of these, with limits for what happens in one run:
+${PROTOCOLS.flatMap(limitLines).join('\n')}
+
+Options:
+${line('--max-states N', 'stop after N states')}
+${line('--seconds N', 'stop after N seconds')}
+${line('--jobs N', 'search with N threads (default: one for each core)')}
+${line('--test FILE', 'write a test for vitest that fails until the system is mended')}
+${observerHelp(COLUMN)}
+${line('--json', 'print the result as JSON only')}
+${line('-h, --help', 'this text')}
+
+Exit status: 0 all properties hold, 1 one does not, 2 the search was cut off, or wrong usage.
+`;
+
+const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)))];
+
+/** More threads would mostly repeat each other's work. */
+const MOST_JOBS = 8;
+/** Without another limit. They take about 1.5 GB. */
+const MOST_STATES = 50_000_000;
+
+/** A system to check, with the code that makes its model in a test. */
+type Subject = {
+  readonly name: string;
+  readonly model: Model;
+  readonly recipe: Recipe;
+  /** The code for a test in this file. */
+  readonly code: (test: string) => Parameters<typeof testOf>[1];
+  /** What may happen in a run. */
+  readonly bounds: string;
+};
+
+/** Reads a number from the command line; undefined if the option was not given. */
+type ReadNumber = (option: string, min?: number, max?: number) => number | undefined;
+
+/**
+ * Checks a protocol or the systems of a module.
+ * @returns the exit code
+ */
+export async function checkCommand(args: readonly string[]): Promise<number> {
+  const limits = Object.fromEntries(LIMITS.map((name) => [name, { type: 'string' } as const]));
+  const { values, names } = parseOptionsAndNames('check', withInspectValue(args), {
+    ...limits,
+    ...OBSERVER_OPTIONS,
+    'max-states': { type: 'string' },
+    seconds: { type: 'string' },
+    jobs: { type: 'string' },
+    actors: { type: 'string' },
+    test: { type: 'string' },
+    json: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
+  });
+  if (values.help) {
+    process.stdout.write(CHECK_HELP);
+    return 0;
+  }
+  const [name, ...others] = values.actors === undefined ? names : [values.actors, ...names];
+  const known = PROTOCOLS.map((protocol) => protocol.name);
+  if (name === undefined || others.length > 0) {
+    throw new UsageError(
+      `check takes one name or file, not ${names.length}`,
+      `the names are ${inWords(known, 'and')}`,
+    );
+  }
+  const given = values as unknown as { readonly [option: string]: string | undefined };
+  const number: ReadNumber = (option, min = 0, max = Number.MAX_SAFE_INTEGER) => {
+    const text = given[option];
+    return text === undefined ? undefined : numberOption(`--${option}`, text, { min, max, whole: true });
+  };
+  const bounds = LIMITS.filter((limit) => given[limit] !== undefined);
+  const subjects = isPath(name)
+    ? await systemsIn(name, bounds)
+    : [protocolNamed(name, known, bounds, number)];
+  const watched = readObservers(values);
+  const seconds = number('seconds') ?? Number.POSITIVE_INFINITY;
+  const maxStates = number('max-states') ?? MOST_STATES;
+  let worst = 0;
+  for (const subject of subjects) {
+    const began = monotonicMs();
+    const passed = () => (monotonicMs() - began) / 1000;
+    const show = values.json ? () => {} : progressLine(subject.name, passed);
+    const jobs = number('jobs', 1) ?? Math.min(availableParallelism(), MOST_JOBS);
+    const threads = threadsFor(subject.recipe, jobs, maxStates);
+    let result: CheckResult;
+    try {
+      result = check(subject.model, {
+        ...(threads.crew === undefined ? {} : { crew: threads.crew }),
+        maxStates,
+        onProgress: (progress) => {
+          show(progress);
+          return passed() >= seconds;
+        },
+      });
+    } finally {
+      // Otherwise, they would wait for this one after an error.
+      threads.end();
+    }
+    show(null);
+    const [model, shown] = inParts(subject.model, result);
+    process.stdout.write(
+      values.json ? `${jsonText(toJson(shown))}\n` : tell({ ...subject, model }, shown, passed()),
+    );
+    worst = Math.max(worst, { holds: 0, violated: 1, unknown: 2 }[result.verdict]);
+    if (result.verdict !== 'violated') continue;
+    if (values.test !== undefined) write(values.test, testOf(result, subject.code(values.test)));
+    if (watched !== null && result.violation !== null) {
+      const run = {
+        ran: 'actors',
+        command: `actorum check ${args.join(' ')}`,
+        seed: 0,
+        nodes: [],
+        time: 'virtual',
+      } as const;
+      const observers = await openObservers(watched, run, (text) =>
+        process.stderr.write(`actorum check: ${text}\n`),
+      );
+      recordTrace(model, shown, observers.sink);
+      await observers.linger(process);
+      await observers.close();
+    }
+    return 1;
+  }
+  return worst;
+}
+
+function protocolNamed(
+  name: string,
+  known: readonly string[],
+  given: readonly string[],
+  number: ReadNumber,
+): Subject {
+  const protocol = PROTOCOLS.find((one) => one.name === name);
+  if (protocol === undefined) {
+    throw new UsageError(
+      `there is no protocol "${name}"`,
+      `it takes ${inWords(known)}, or a file such as ./${name}.ts`,
+    );
+  }
+  const wrong = given.find((limit) => !Object.hasOwn(protocol.limits, limit));
+  if (wrong !== undefined) {
+    const possible = Object.keys(protocol.limits).map((limit) => `--${limit}`);
+    throw new UsageError(`${name} has no --${wrong}`, `it takes ${inWords(possible)}`);
+  }
+  const limits = Object.fromEntries(
+    Object.entries(protocol.limits).map(([limit, { least, usual, most }]) => [
+      limit,
+      number(limit, least, most) ?? usual,
+    ]),
+  );
+  return {
+    name,
+    model: protocol.modelOf(limits),
+    recipe: { protocol: name, limits },
+    bounds: Object.entries(limits)
+      .filter(([, count]) => count > 0)
+      .map(([limit, count]) => amount(count, limit))
+      .join(', '),
+    code: () => ({
+      imports: ['PROTOCOLS'],
+      from: null,
+      model: `PROTOCOLS.find(({ name }) => name === '${name}')!.modelOf(${JSON.stringify(limits)})`,
+    }),
+  };
+}
+
+async function systemsIn(path: string, given: readonly string[]): Promise<readonly Subject[]> {
+  if (given[0] !== undefined) {
+    throw new UsageError(
+      `--${given[0]} is a limit of a protocol`,
+      `leave it out; ${path} sets its own limits`,
+    );
+  }
+  const loaded = await loadUnderTest(path);
+  const exported = Object.entries(loaded).filter(([, value]) => isModel(value));
+  if (exported.length === 0) {
+    const guessed = scenarioIn(loaded, path);
+    requestsOf(guessed);
+    const model = modelOf(guessed) as Model;
+    process.stderr.write(`actorum check: ${guessNote(path, guessed)}\n`);
+    const code = () => {
+      throw new UsageError(
+        `--test needs a scenario, and ${path} exports none`,
+        'see docs/test-your-actors.md',
+      );
+    };
+    return [{ name: path, model, recipe: { guessed: resolve(path) }, bounds: model.bounds ?? '', code }];
+  }
+  return exported.map(([name, model]) => ({
+    name: name === 'default' ? path : name,
+    model: model as Model,
+    recipe: { module: resolve(path), name },
+    bounds: (model as Model).bounds ?? 'the events and crashes that the file allows',
+    code: (test) => ({
+      imports: [],
+      from: `import ${name === 'default' ? 'example' : `{ ${name} }`} from '${pathFrom(test, path)}';`,
+      model: name === 'default' ? 'example' : name,
+    }),
+  }));
+}
+
+/** The path by which a file imports another one. */
+function pathFrom(file: string, imported: string): string {
+  const path = relative(dirname(file), imported).split(sep).join('/');
+  return path.startsWith('.') ? path : `./${path}`;
+}
+
+/** Compares fields, because the module has its own copy of this package. */
+function isModel(value: unknown): value is Model {
+  const { actors, step, properties } = (value ?? {}) as Partial<Model>;
+  return Array.isArray(actors) && typeof step === 'function' && Array.isArray(properties);
+}
+
+/** Shows how far the search is, on one line of the terminal. */
+function progressLine(name: string, seconds: () => number): (progress: Progress | null) => void {
+  if (process.stderr.isTTY !== true) return () => {};
+  return (progress) => {
+    if (progress === null) process.stderr.write('\r\u001b[K');
+    else {
+      const { states, depth, open, bytes } = progress;
+      const rate = count(Math.round(states / seconds()));
+      const text = `${count(states)} states, ${rate} a second, ${depth} steps deep, ${count(open)} open, ${Math.round(bytes / 1e6)} MB`;
+      process.stderr.write(`\r\u001b[K${name}: ${text}`);
+    }
+  };
+}
+
+const count = (number: number) => number.toLocaleString('en-US');
+
+/** `1 step`, `2 steps`. @param things their name in the plural */
+const amount = (number: number, things: string) =>
+  `${count(number)} ${number === 1 ? things.replace(/(?<=sh)es$|s$/, '') : things}`;
+
+/** The result for people. */
+function tell({ name, model, bounds }: Subject, result: CheckResult, seconds: number): string {
+  const { verdict, property, states, depth, open, violation, cycle } = result;
+  const size = `${amount(states, 'states')}, up to ${amount(depth, 'steps')} from the start (${seconds.toFixed(1)} s)`;
+  if (verdict === 'holds') {
+    const builtIn = (model.builtIn ?? []).map((claim) => ({ kind: 'always', name: claim }));
+    const claims = [...model.properties, ...builtIn].map(
+      ({ kind, name: claim }) => `  ${kind.padEnd(12)}${claim}`,
+    );
+    return `${name}: ${model.properties.length === 0 && model.builtIn ? 'no failure, but also no properties' : 'all properties hold'}
+${claims.join('\n')}
+
+Explored everything that can happen: ${size}
+Limits: ${bounds}. A run with more of them may still break a property.
+`;
+  }
+  if (verdict === 'unknown') {
+    const covered =
+      open > 0
+        ? `Every run of up to ${amount(Math.max(0, depth - 1), 'steps')} is covered.`
+        : 'The properties "always" and "sometimes" hold; the search for runs that break "eventually" was not completed.';
+    return `${name}: no violation so far, but the search was cut off: ${size}
+${covered} If it seems to have no end: docs/check.md, "When it does not end".
+`;
+  }
+  if (violation === null) {
+    return `${name}: never happens: ${property}
+No state has it, and all were explored: ${size}
+Is an event missing that leads there?
+`;
+  }
+  const isProperty = model.properties.some((one) => one.name === property);
+  const what = cycle !== null ? 'may never happen' : isProperty ? 'does not hold' : 'an actor fails';
+  const trace = tellTrace(model, result);
+  const hint =
+    violation.trace.length === 0
+      ? ''
+      : ' --test FILE makes a test of these steps, --inspect plays them in the browser.';
+  return `${name}: ${what}: ${String(property).replace(/\s+/g, ' ')}
+
+${trace === '' ? 'This is so at the start.' : trace}
+
+Searched ${amount(states, 'states')} (${seconds.toFixed(1)} s).${hint}
+`;
+}
+
+/** The result as docs/check.md describes it. */
+function toJson({ verdict, states, depth, complete, property, violation, cycle }: CheckResult): object {
+  const trace = (violation?.trace ?? []).map(({ actor, event }) => ({ actor, event }));
+  const repeats = cycle === null ? {} : { cycle: cycle.map(({ actor, event }) => ({ actor, event })) };
+  return { verdict, states, depth, complete, property, trace, ...repeats };
+}
+
+function write(file: string, text: string): void {
+  try {
+    writeFileSync(file, text);
+  } catch (error) {
+    throw unwritable('--test', file, error);
+  }
+}

@@ -1,0 +1,167 @@
+import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseOptionsAndNames, partOfPackage, UsageError } from '../host/command-line.ts';
+import { holderOf } from '../storage/files/data-directory.ts';
+import { viewJournal } from '../storage/files/journal-file.ts';
+import { LmdbEngine } from '../storage/files/lmdb-engine.ts';
+import { type Inspection, inspect } from '../storage/inspection.ts';
+import { MemoryEngine } from '../storage/memory-engine.ts';
+import { CheckedRecords } from '../storage/records.ts';
+import { RESTORE, StorageError } from '../storage/storage-error.ts';
+import type { Superblock } from '../storage/superblock.ts';
+
+export const INSPECT_DATA_HELP = `Usage: actorum inspect-data DIR [options]
+
+Shows what the data directory of a node holds, and verifies the checksum of every record: the node's identity, term and
+vote, log, checkpoint, a partly received snapshot, and the items of the conflict store. It changes nothing. Stop the
+node first, or inspect a copy.
+
+Examples:
+  npx actorum inspect-data data/n1
+  npx actorum inspect-data data/n1 --json
+
+Options:
+  --json          print one JSON object
+  -h, --help      print this text
+
+Exit status: 0 no damage, 1 damaged records (each is listed), 2 nothing to inspect.
+`;
+
+/** Prints what the directory of a node contains. Resolves with the exit code. */
+export async function inspectDataCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = parseOptionsAndNames('inspect-data', args, {
+    json: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
+  });
+  if (values.help) {
+    process.stdout.write(INSPECT_DATA_HELP);
+    return 0;
+  }
+  const [directory, ...others] = names;
+  if (directory === undefined || directory === '' || others.length > 0) {
+    throw new UsageError(
+      directory === ''
+        ? 'the path of the directory is empty'
+        : `inspect-data takes one directory, not ${names.length}`,
+      'try: npx actorum inspect-data --help',
+    );
+  }
+  const inspection = await inspectDirectory(directory);
+  process.stdout.write(values.json ? `${JSON.stringify(inspection)}\n` : textOf(directory, inspection));
+  return inspection.damage.length === 0 ? 0 : 1;
+}
+
+/**
+ * Reads and verifies the directory of a stopped node, without changes.
+ * @throws UsageError if the directory is not a node's, cannot be read, or is in use
+ */
+export async function inspectDirectory(directory: string): Promise<Inspection> {
+  if (!existsSync(directory)) {
+    throw new UsageError(`${directory} does not exist`, 'name the --data-dir of a node');
+  }
+  try {
+    const holder = holderOf(directory);
+    if (holder !== null) {
+      throw new UsageError(
+        `${directory} is in use by process ${holder}`,
+        'stop that process first, or inspect a copy of the directory',
+      );
+    }
+    const files = ['data.mdb', 'journal.0', 'journal.1'].map((name) => join(directory, name));
+    if (!files.some((file) => existsSync(file))) {
+      throw new UsageError(`${directory} contains no data of a node`, 'name the --data-dir of a node');
+    }
+    // LMDB cannot open an empty file. Until the first checkpoint, all data is in the journals.
+    if ((statSync(files[0] as string, { throwIfNoEntry: false })?.size ?? 0) === 0) {
+      return inspect(viewJournal(directory, new MemoryEngine()), new CheckedRecords());
+    }
+    const engine = await partOfPackage(() => LmdbEngine.open(directory, { isReadOnly: true }));
+    try {
+      return inspect(viewJournal(directory, engine), new CheckedRecords());
+    } finally {
+      await engine.close();
+    }
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    if (error.kind === 'damaged') return { ...NOTHING, damage: [error.fault] };
+    throw new UsageError(`${directory}: ${error.fault}`, error.advice);
+  }
+}
+
+const NOTHING: Inspection = {
+  superblock: null,
+  members: null,
+  terms: [],
+  state: null,
+  incoming: null,
+  store: { items: 0, bytes: 0 },
+  records: { items: 0, bytes: 0 },
+  torn: 0,
+  replaced: 0,
+  damage: [],
+  mended: [],
+};
+
+function textOf(directory: string, inspection: Inspection): string {
+  const { superblock, records, torn, replaced, damage, mended } = inspection;
+  const lines: string[] = [directory];
+  const line = (name: string, text: string) => lines.push(`  ${`${name}:`.padEnd(14)}${text}`);
+  if (superblock !== null) describeState(inspection, superblock, line);
+  else if (damage.length === 0) line('node', 'none has used this directory yet');
+  line(
+    'records',
+    `${countOf(records)}${torn > 0 ? `, ${torn} left incomplete by a crash` : ''}${replaced > 0 ? `, ${replaced} obsolete` : ''}`,
+  );
+  for (const one of mended)
+    line(
+      'repairable',
+      `${one} is damaged; its other copy is intact, and the node repairs it at its next start`,
+    );
+  for (const one of damage) line('DAMAGE', one);
+  if (damage.length === 0) line('verdict', 'intact: every record passed its checksum');
+  else
+    line(
+      'verdict',
+      `damaged (${damage.length} ${damage.length === 1 ? 'fault' : 'faults'}): no node starts from this directory; ${RESTORE}`,
+    );
+  return `${lines.join('\n')}\n`;
+}
+
+function describeState(
+  { terms, state, incoming, store }: Inspection,
+  superblock: Superblock,
+  line: (name: string, text: string) => void,
+): void {
+  const { format, identity, cluster, incarnation, batch, term, votedFor, recovering } = superblock;
+  const { base, last, checkpoint, counters } = superblock;
+  line('format', `${format}`);
+  line('node', `${identity.node} of ${identity.cluster.join(', ')}`);
+  if (cluster !== undefined) line('cluster', cluster);
+  line('incarnation', String(incarnation));
+  line('batches', `${batch}`);
+  line('term', `${term}, ${votedFor === null ? 'no vote' : `voted for ${votedFor}`}`);
+  line('log', last === base.index ? `empty, after ${base.index}` : `${base.index + 1} to ${last}`);
+  if (base.index > 0) line('log base', `${base.index} in term ${base.term}`);
+  if (recovering) line('  recovering', 'the node had lost entries, and has not got all of them back');
+  for (const { term: of, from } of terms) line(`  term ${of}`, `from ${from}`);
+  if (checkpoint !== null) {
+    const { voters, outgoing, learners } = checkpoint.membership;
+    line('checkpoint', `${checkpoint.index} in term ${checkpoint.term}, of ${voters.join(', ')}`);
+    if (outgoing.length > 0) line('  outgoing', outgoing.join(', '));
+    if (learners.length > 0) line('  learners', learners.join(', '));
+  }
+  if (state !== null) line('state', countOf(state, 'item'));
+  if (incoming !== null) {
+    line(
+      'receiving',
+      `${countOf(incoming, 'item')} of the snapshot at ${incoming.checkpoint.index}, up to ${JSON.stringify(incoming.after)}`,
+    );
+  }
+  line('store', countOf(store, 'item'));
+  for (const [name, value] of Object.entries(counters)) line(`  ${name}`, JSON.stringify(value));
+}
+
+function countOf({ items, bytes }: { readonly items: number; readonly bytes: number }, what = ''): string {
+  const name = what === '' ? '' : ` ${what}${items === 1 ? '' : 's'}`;
+  return `${items}${name}, ${bytes} bytes`;
+}

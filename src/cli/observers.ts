@@ -1,0 +1,186 @@
+import { catalogue } from '../../machines/index.ts';
+import { numberOption, partOfPackage, UsageError, unwritable } from '../host/command-line.ts';
+import { createLineFile, type LineOutput, openLinePipe } from '../host/line-output.ts';
+import { packageVersion } from '../host/package.ts';
+import {
+  TRACE_FORMAT,
+  TRACE_VERSION,
+  type TraceHeader,
+  type TraceRecord,
+  type TraceSink,
+} from '../trace/format.ts';
+import type { LiveView, ViewOptions } from '../ui/inspect/index.ts';
+
+/** The outputs for observers of a run by `node`, `sim` or `test`: a trace file, and a live view for browsers. */
+
+/** The options for this, which all three commands have. */
+export const OBSERVER_OPTIONS = { trace: { type: 'string' }, inspect: { type: 'string' } } as const;
+
+/**
+ * The lines about these options in a command's help.
+ * @param column where the explanations begin
+ */
+export function observerHelp(column: number): string {
+  return [
+    `${'  --trace FILE'.padEnd(column)}record every event, message and fault in FILE; "npx actorum inspect FILE" shows it`,
+    `${'  --inspect[=PORT]'.padEnd(column)}show the run live in the browser, on 127.0.0.1 (default: any free port)`,
+  ].join('\n');
+}
+
+/** The selected outputs. */
+export type Watched = {
+  readonly trace: string | null;
+  /** The port of the live view. */
+  readonly inspect: number | null;
+  /** True if the reader of the trace also carries the messages between the nodes. It then records them itself. */
+  readonly carriesMessages: boolean;
+};
+
+/**
+ * `fd:N` is a file descriptor that the process has inherited. `actorum test` reads the traces of its nodes in this
+ * way.
+ */
+const DESCRIPTOR = /^fd:(\d+)$/;
+
+const BARE = '--inspect';
+
+/**
+ * Adds a value to an `--inspect` without one, which Node's parser of options does not support.
+ * @throws UsageError when a port follows without "="
+ */
+export function withInspectValue(args: readonly string[]): string[] {
+  const next = args[args.indexOf(BARE) + 1] ?? '';
+  if (args.includes(BARE) && /^\d+$/.test(next)) {
+    throw new UsageError(`"${BARE} ${next}" lacks an "="`, `write ${BARE}=${next}`);
+  }
+  return args.map((arg) => (arg === BARE ? `${BARE}=0` : arg));
+}
+
+type Given = { readonly trace?: string | undefined; readonly inspect?: string | undefined };
+
+/**
+ * @returns null when there are no observers
+ * @throws UsageError when `--inspect` is not a port
+ */
+export function readObservers({ trace, inspect }: Given): Watched | null {
+  if (trace === undefined && inspect === undefined) return null;
+  return {
+    trace: trace ?? null,
+    inspect:
+      inspect === undefined ? null : numberOption('--inspect', inspect, { min: 0, max: 65_535, whole: true }),
+    carriesMessages: trace !== undefined && DESCRIPTOR.test(trace),
+  };
+}
+
+export type Observers = {
+  /** Takes each record as it happens. */
+  readonly sink: TraceSink;
+  /** Keeps the live view open until the user interrupts the process. Returns at once when there is none. */
+  linger(signals: SignalSource): Promise<void>;
+  /** Writes all buffered records, and closes the live view. */
+  close(): Promise<void>;
+};
+
+/** The source of SIGINT and SIGTERM: `process`, or a replacement in tests. */
+export type SignalSource = { once(signal: 'SIGINT' | 'SIGTERM', listener: () => void): unknown };
+
+/**
+ * Opens the trace file and the live view.
+ * @param tell called with the address of the page, and once when the trace can no longer be written
+ * @throws UsageError when one of them cannot be opened
+ */
+export async function openObservers(
+  { trace, inspect }: Watched,
+  run: Pick<TraceHeader, 'ran' | 'command' | 'seed' | 'nodes' | 'time' | 'startedAtMs'>,
+  tell: (text: string) => void,
+): Promise<Observers> {
+  const header: TraceHeader = {
+    format: TRACE_FORMAT,
+    version: TRACE_VERSION,
+    program: `actorum ${packageVersion()}`,
+    ...run,
+    charts: catalogue.map(({ machine }) => machine.id),
+  };
+  const output = trace === null ? null : await openTrace(trace, tell);
+  output?.write(JSON.stringify(header));
+  const write = output === null ? null : writerTo(output);
+  const view = inspect === null ? null : await openView('--inspect', inspect, header);
+  if (view !== null) tell(`live view: ${view.url}`);
+  return {
+    sink(record) {
+      view?.feed.push(record);
+      return write === null || write(record);
+    },
+    async linger(signals) {
+      if (view === null) return;
+      view.feed.end();
+      tell(`the run is over; ${view.url} still shows it; press Ctrl-C to end`);
+      await untilInterrupted(signals);
+    },
+    async close() {
+      await view?.close();
+      await output?.close();
+    },
+  };
+}
+
+/** Resolves with the first signal that asks the process to end. */
+export function untilInterrupted(signals: SignalSource): Promise<void> {
+  return new Promise((resolve) => {
+    signals.once('SIGINT', resolve);
+    signals.once('SIGTERM', resolve);
+  });
+}
+
+/**
+ * Opens a live view.
+ * @param option the option with its port
+ * @throws UsageError when the port is in use
+ */
+export async function openView(
+  option: string,
+  port: number,
+  ...more: [TraceHeader, ViewOptions?]
+): Promise<LiveView> {
+  // Loaded only when it is needed, so that nodes start faster.
+  const { openLiveView } = await partOfPackage(() => import('../ui/inspect/index.ts'));
+  return openLiveView(port, ...more).catch((error) => {
+    throw unservable(option, port, error);
+  });
+}
+
+/** The error for a port at which a page cannot be served. */
+export function unservable(
+  option: string,
+  port: number,
+  { code, message }: NodeJS.ErrnoException,
+): UsageError {
+  const reason = code === 'EADDRINUSE' ? 'another process uses it' : message;
+  return new UsageError(
+    `${option} is ${port}, where the page cannot be served: ${reason}`,
+    'choose another port',
+  );
+}
+
+async function openTrace(target: string, warn: (text: string) => void): Promise<LineOutput> {
+  const fd = DESCRIPTOR.exec(target)?.[1];
+  try {
+    return fd === undefined ? createLineFile(target, warn) : await openLinePipe(Number(fd));
+  } catch (error) {
+    throw unwritable('--trace', target, error);
+  }
+}
+
+/** Writes records. After dropped records it writes how many there were. */
+function writerTo(output: LineOutput): TraceSink {
+  let dropped = 0;
+  return (record) => {
+    if (dropped > 0) {
+      const gap: TraceRecord = { kind: 'dropped', t: record.t, count: dropped };
+      if (output.write(JSON.stringify(gap))) dropped = 0;
+    }
+    const written = output.write(JSON.stringify(record));
+    if (!written) dropped += 1;
+    return written;
+  };
+}

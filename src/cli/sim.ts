@@ -1,0 +1,302 @@
+import { pathToFileURL } from 'node:url';
+import type { Mode } from '../../machines/store/operations.ts';
+import { answerParent, coresForOffspring, isOffspring, startOffspring } from '../host/child-process.ts';
+import { eventsHeard } from '../host/clock.ts';
+import { freshSeed } from '../host/entropy.ts';
+import { playPageFile } from '../host/package.ts';
+import { openReport, writeReport } from '../testing/report/file.ts';
+import { guessNote, loadScenario } from '../testing/scenario/load.ts';
+import type { Scenario } from '../testing/scenario/scenario.ts';
+import { requestsOf } from '../testing/scenario/world.ts';
+import { ActorRun } from '../testing/simulator/actor-run.ts';
+import { Seeds } from '../testing/simulator/coverage.ts';
+import { checkNames, linkOf, optionsFor } from '../testing/simulator/given.ts';
+import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
+import { describeOptions, linesAboutFailure } from '../testing/simulator/report.ts';
+import {
+  ACTOR_RUNS,
+  type Outcome,
+  type Reply,
+  type Run,
+  replyTo,
+  runTask,
+  type Task,
+  type Writes,
+} from '../testing/simulator/task.ts';
+import { type Ending, inOrder, mostAhead, type Work } from '../testing/simulator/worker-pool.ts';
+import { explain } from '../ui/play/explain.ts';
+import { explanationLines } from '../ui/play/explanation-text.ts';
+import { counted, formatNumber } from '../util/html/numbers.ts';
+import { type Observers, openObservers } from './observers.ts';
+import { readArguments, type SimArguments } from './sim-options.ts';
+
+export { SIM_HELP } from './sim-options.ts';
+
+/** The argument with which this command starts its worker processes. See src/host/child-process.ts. */
+const WORKER = '--worker';
+
+export type Hire = Work<Task, Reply>['hire'];
+
+/**
+ * Starts a worker process for runs.
+ * @param program its script (default: the one of this process)
+ * @param actors the module of `--actors`
+ */
+export function hireProcess(program?: string, actors = ''): Hire {
+  return ({ onReady, onFinished, onEnd }) => {
+    const onAnswer = (answer: unknown) => onFinished(answer as Reply);
+    const process = startOffspring(['sim', WORKER, actors], { onReady, onAnswer, onEnd }, program);
+    return { give: (task) => process.send(task), dismiss: () => process.kill() };
+  };
+}
+
+const print = (text: string) => process.stdout.write(`${text}\n`);
+const warn = (text: string) => process.stderr.write(`actorum sim: ${text}\n`);
+
+/**
+ * Runs simulations as the arguments say. Resolves with the exit code.
+ * @param hire starts a worker process
+ * @throws UsageError if the command line is wrong, or no process can be started
+ */
+export async function simCommand(args: readonly string[], hire?: Hire): Promise<number> {
+  if (args[0] === WORKER && isOffspring()) {
+    if (args[1]) await loadActors(args[1]);
+    answerParent((task) => replyTo(task as Task));
+    return 0;
+  }
+  const given = readArguments(args);
+  if (given.help) {
+    process.stdout.write(given.help);
+    return 0;
+  }
+  const { actors } = given.fixed;
+  const scenario = actors === undefined ? null : await loadActors(actors);
+  if (scenario?.guess) warn(guessNote(String(actors), scenario));
+  if (given.report !== null) openReport(given.report);
+  const seed = given.seed ?? freshSeed();
+  if (given.runs === 1) return runOne(given, seed);
+  if (given.workers === null) return runMany(given, seed, hire ?? hireProcess(undefined, actors));
+  const { RemoteWorkers } = await import('./worker.ts');
+  const workers = await RemoteWorkers.open<Task, Reply>(given.workers, warn);
+  try {
+    return await runMany(given, seed, workers.hire);
+  } finally {
+    await workers.close();
+  }
+}
+
+/** Lets this process perform runs with the machines of a module. */
+async function loadActors(file: string): Promise<Scenario> {
+  const scenario = await loadScenario(file);
+  requestsOf(scenario);
+  ACTOR_RUNS.set(file, (...given) => new ActorRun(scenario, ...given));
+  return scenario;
+}
+
+/** Performs a single run in this process, with a trace or a live page if requested. */
+async function runOne(given: SimArguments, seed: number): Promise<number> {
+  const options = optionsFor(given, seed);
+  checkNames(options);
+  const observers = await watch(given, options);
+  if (!given.json) print(describeOptions(options));
+  const run = runTask(taskOf(given, options), {
+    observe: print,
+    records: observers?.sink,
+    logsMessages: given.report !== null,
+  });
+  for (const line of run.outcome.lines) print(line);
+  await report(given, run);
+  followUp(given, options, run.outcome);
+  await observers?.linger(process);
+  await observers?.close();
+  return run.outcome.failure === null ? 0 : 1;
+}
+
+/**
+ * Performs many runs, in as many processes as requested. If one needs a trace or a report, it is repeated in this
+ * process.
+ */
+async function runMany(given: SimArguments, seed: number, hire: Hire): Promise<number> {
+  const { runs, json, verbose, tail } = given;
+  const seeds = new Seeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
+  const optionsOf = (index: number) => seeds.optionsOf(index);
+  // Opens the trace once before the runs, so that errors in its options are reported now and not at the end.
+  await (await watch(given, optionsOf(0)))?.close();
+  const progress = progressOf(runs, !json && !verbose && !tail);
+  const work: Work<Task, Reply> = {
+    tasks: runs,
+    workers: Math.min(given.workers === null ? (given.jobs ?? coresForOffspring()) : mostAhead(runs), runs),
+    taskOf: (index) => taskOf(given, optionsOf(index)),
+    hire,
+    decides: ({ outcome }) => outcome?.failure !== null,
+    onProgress: progress.show,
+  };
+  let last: Ending<Reply> | null = null;
+  let virtualSeconds = 0;
+  let unseen: Outcome['unseen'];
+  /** Acknowledged writes of lww-kv over all runs. */
+  const writes = new Map<Mode, Writes>();
+  for await (const ending of work.workers === 1 ? inThisProcess(work) : inOrder(work)) {
+    const outcome = ending.result?.outcome;
+    last = ending;
+    if (!outcome) continue;
+    if (outcome.lines.length > 0) progress.clear();
+    for (const line of outcome.lines) print(line);
+    seeds.learn(ending.index, outcome.reached);
+    virtualSeconds += outcome.virtualSeconds;
+    unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
+    if (outcome.writes === null) continue;
+    const { mode } = optionsOf(ending.index);
+    const { acknowledged = 0, lost = 0 } = writes.get(mode) ?? {};
+    writes.set(mode, {
+      acknowledged: acknowledged + outcome.writes.acknowledged,
+      lost: lost + outcome.writes.lost,
+    });
+  }
+  progress.clear();
+  if (last === null) throw new Error('no run has ended');
+  if (!(await conclude(given, optionsOf(last.index), last))) return 1;
+  if (json) return 0;
+  const time = `${formatNumber(virtualSeconds)} virtual seconds`;
+  print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
+  if (unseen?.length)
+    print(`But no run has seen ${unseen.join('; ')}. Is an event missing that leads there?`);
+  for (const [mode, { acknowledged, lost }] of writes) {
+    const share = `${formatNumber(lost)} of ${counted(acknowledged, 'acknowledged write')}`;
+    print(`${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);
+  }
+  return 0;
+}
+
+/**
+ * Completes the run that decides the result, which is the failed one or else the last: writes its trace and its report.
+ * @returns whether the run succeeded
+ * @throws Error if the simulator itself failed
+ */
+async function conclude(
+  given: SimArguments,
+  options: SimulationOptions,
+  { result, crash }: Ending<Reply>,
+): Promise<boolean> {
+  const isWatched = given.watched !== null || given.report !== null;
+  if (crash !== null) {
+    const failure = `its process ${crash} before the run was over; if memory ran out, try a smaller --jobs`;
+    const about = { valid: false, failure, options, replay: replayCommand(options) };
+    const lines = given.json ? [JSON.stringify(about)] : linesAboutFailure(options, failure, given.isStock);
+    for (const line of lines) print(line);
+    if (isWatched) warn('there is no trace and no report, because the process of this run died');
+    return false;
+  }
+  if (result.outcome === null) {
+    for (const line of result.lines) print(line);
+    throw noVerdict(options, result.error);
+  }
+  const isSame = isWatched ? await watchAgain(given, options, result.outcome) : true;
+  followUp(given, options, result.outcome);
+  return isSame && result.outcome.failure === null;
+}
+
+/** After a failure, prints the link that replays it, and its explanation if that is requested. */
+function followUp(given: SimArguments, options: SimulationOptions, { failure }: Outcome): void {
+  if (failure === null) {
+    if (given.explain) warn('no run has failed, so there is nothing to explain');
+    return;
+  }
+  if (!given.json) printLink(options);
+  if (!given.explain) return;
+  const { isTTY } = process.stderr;
+  const work = explain(options);
+  let step = work.next();
+  for (; !step.done; step = work.next())
+    if (isTTY) process.stderr.write(`\rexplaining: ${step.value.runs} runs`);
+  if (isTTY) process.stderr.write('\r\u001b[K');
+  const explanation = step.value;
+  print(given.json ? JSON.stringify({ explanation }) : explanationLines(explanation).join('\n'));
+  if (!given.json && explanation.smallest !== null) printLink(explanation.smallest.options);
+}
+
+function printLink(options: SimulationOptions): void {
+  const link = linkOf(options);
+  const page = process.env.ACTORUM_PLAY_URL || pathToFileURL(playPageFile()).href;
+  if (link !== null) print(`watch: ${page}#${link}`);
+}
+
+function taskOf({ isStock, verbose, tail, json, runs }: SimArguments, options: SimulationOptions): Task {
+  return { options, isStock, wanted: { verbose: verbose && !json, tail, json, result: runs === 1 } };
+}
+
+/** Like `inOrder` with one run at a time in this process; lines of `--verbose` are printed at once. */
+async function* inThisProcess({ tasks, taskOf, decides, onProgress }: Work<Task, Reply>) {
+  for (let index = 0; index < tasks; index += 1) {
+    const result = replyTo(taskOf(index), { observe: print });
+    onProgress(index + 1);
+    const ending: Ending<Reply> = { index, result, crash: null };
+    yield ending;
+    if (decides(result)) return;
+    // The reader of the output may have closed it. This process can notice that only between two runs.
+    await eventsHeard();
+  }
+}
+
+/**
+ * Repeats a run for its trace and its report.
+ * @returns whether the repeated run was the same, as it must be
+ */
+async function watchAgain(
+  given: SimArguments,
+  options: SimulationOptions,
+  outcome: Outcome,
+): Promise<boolean> {
+  const observers = await watch(given, options);
+  const run = runTask(
+    { ...taskOf(given, options), wanted: NOTHING },
+    { records: observers?.sink, logsMessages: given.report !== null },
+  );
+  await observers?.close();
+  await report(given, run);
+  const isSame = run.outcome.traceHash === outcome.traceHash && run.outcome.failure === outcome.failure;
+  if (!isSame)
+    warn(`seed ${options.seed} gave a different run the second time; this is a bug in the simulator`);
+  return isSame;
+}
+
+const NOTHING = { verbose: false, tail: false, json: false, result: false };
+
+async function report({ report, json }: SimArguments, { source }: Run): Promise<void> {
+  if (report === null) return;
+  await writeReport(report, [source()]);
+  if (!json) print(`report: ${report}`);
+}
+
+async function watch({ watched }: SimArguments, options: SimulationOptions): Promise<Observers | null> {
+  if (watched === null) return null;
+  const { seed } = options;
+  const run = {
+    ran: 'sim',
+    command: replayCommand(options),
+    seed,
+    nodes: simulatedNodes(options),
+    time: 'virtual',
+  } as const;
+  return openObservers(watched, run, warn);
+}
+
+/** Shows the number of finished runs, if stdout is a terminal and nothing else is printed there. */
+function progressOf(runs: number, isWanted: boolean) {
+  const isLive = isWanted && process.stdout.isTTY === true;
+  return {
+    show(finished: number): void {
+      if (isLive) process.stdout.write(`\r${finished} of ${runs} seeds`);
+    },
+    clear(): void {
+      if (isLive) process.stdout.write('\r\u001b[K');
+    },
+  };
+}
+
+/** An error of the simulator, with the stack of the process in which it happened. */
+function noVerdict(options: SimulationOptions, stack: string): Error {
+  const error = new Error(stack);
+  error.stack = `the simulator failed at seed ${options.seed}: ${stack}\nreplay: ${replayCommand(options)}`;
+  return error;
+}

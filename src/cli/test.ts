@@ -1,0 +1,292 @@
+import { rmSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import { monotonicMs, monotonicOriginMs, wallMs } from '../host/clock.ts';
+import { freshSeed } from '../host/entropy.ts';
+import { spellNemesis } from '../testing/faults/grammar.ts';
+import { Narrator, type Screen } from '../testing/processes/narrator.ts';
+import { type Reported, reportLines } from '../testing/processes/report.ts';
+import {
+  combined,
+  judgeRun,
+  lineOf,
+  type Results,
+  resultsOf,
+  sourceOf,
+} from '../testing/processes/results.ts';
+import { Run } from '../testing/processes/run.ts';
+import type { RunOptions } from '../testing/processes/run-options.ts';
+import type { TraceHost } from '../testing/processes/run-trace.ts';
+import { Store } from '../testing/processes/store.ts';
+import { writeIndex } from '../testing/processes/store-index.ts';
+import { coloured, formatMoment, formatPairs, plain, type Style } from '../testing/processes/text.ts';
+import { openReport, writeReport } from '../testing/report/file.ts';
+import type { RunSource } from '../testing/report/source.ts';
+import { summaryOf } from '../testing/report/summary.ts';
+import type { Validity, Workload } from '../testing/workloads/workload.ts';
+import { counted } from '../util/html/numbers.ts';
+import { type Observers, openObservers } from './observers.ts';
+import { FULL_TEST_HELP, TEST_HELP } from './test-help.ts';
+import { readOptions, type TestOptions } from './test-options.ts';
+
+export { TEST_HELP } from './test-help.ts';
+
+/** What the command needs of its process. */
+export type TestEnvironment = {
+  readonly stdout: Screen;
+  /** The environment variables; only NO_COLOR is read. */
+  readonly variables: { readonly [name: string]: string | undefined };
+  /** The source of SIGINT and SIGTERM. */
+  readonly signals: {
+    once(signal: 'SIGINT' | 'SIGTERM', listener: () => void): unknown;
+    off(signal: 'SIGINT' | 'SIGTERM', listener: () => void): unknown;
+  };
+};
+
+const warn = (text: string) => process.stderr.write(`actorum test: ${text}\n`);
+
+/**
+ * `actorum test`: runs a cluster of processes under load and faults, checks the history, and prints the results.
+ * @returns the exit code: 0 valid, 1 not valid, 2 unknown
+ * @throws UsageError if the command line is wrong
+ */
+export async function testCommand(
+  argv: readonly string[],
+  environment: TestEnvironment = { stdout: process.stdout, variables: process.env, signals: process },
+): Promise<number> {
+  const { stdout, variables, signals } = environment;
+  const options = readOptions(argv, freshSeed, await actorsIn(argv));
+  if (options === 'help') {
+    stdout.write(argv.includes('--help-all') ? FULL_TEST_HELP : TEST_HELP);
+    return 0;
+  }
+  for (const name of options.ignored) warn(`--${name} has no effect on ${options.runs[0]?.workload.name}`);
+  for (const model of options.modelsOutOfReach)
+    warn(
+      `with --availability total our nodes are only read committed, and may violate ${model}; write --consistency-models read-committed`,
+    );
+  const style: Style = stdout.isTTY === true && !variables.NO_COLOR ? coloured : plain;
+  const narrator = options.quiet || options.json ? null : new Narrator(stdout, style);
+  const interrupt = new AbortController();
+  const onSignal = (): void => interrupt.abort();
+  // Only once: a second signal ends this process at once.
+  signals.once('SIGINT', onSignal);
+  signals.once('SIGTERM', onSignal);
+  try {
+    if (typeof options.report === 'string') openReport(options.report);
+    const { testCount } = options;
+    const [first] = options.runs as [RunOptions];
+    const observers = await observersOf(options, first, commandOf(argv, first.seed));
+    const trace = observers && { sink: observers.sink, originMs: monotonicOriginMs() };
+    const host = { narrator, interrupted: interrupt.signal, trace };
+    const tests: Tested[] = [];
+    let valid: Validity = true;
+    while (valid === true && tests.length < testCount) {
+      const seed = (first.seed + tests.length) % 2 ** 32;
+      if (testCount > 1)
+        narrator?.say(`${tests.length === 0 ? '' : '\n'}test ${tests.length + 1} of ${testCount}`);
+      const { all, lines, directory } = await test(options, seed, commandOf(argv, seed), host, style);
+      valid =
+        all.valid === true && tests.length + 1 < testCount && host.interrupted.aborted
+          ? 'unknown'
+          : all.valid;
+      tests.push({ seed, valid: all.valid, notExercised: all.notExercised, directory });
+      const isLast = valid !== true || tests.length === testCount;
+      if (!options.json)
+        stdout.write(`${[...lines, ...(isLast ? tallyOf(tests, testCount) : [])].join('\n')}\n`);
+      else if (isLast)
+        stdout.write(`${JSON.stringify({ ...all, valid, ...(testCount > 1 && { tests }) }, null, 2)}\n`);
+    }
+    // After an interrupt, the command does not wait for viewers of the live page.
+    if (!interrupt.signal.aborted) await observers?.linger(signals);
+    await observers?.close();
+    return valid === true ? 0 : valid === false ? 1 : 2;
+  } finally {
+    narrator?.stop();
+    signals.off('SIGINT', onSignal);
+    signals.off('SIGTERM', onSignal);
+  }
+}
+
+/** One test of `--test-count`. */
+type Tested = Pick<Results, 'seed' | 'valid' | 'notExercised'> & { readonly directory: string };
+
+/** What all runs of a command share. */
+type Host = {
+  readonly narrator: Narrator | null;
+  readonly interrupted: AbortSignal;
+  readonly trace: TraceHost | null;
+};
+
+/** Makes one test, with a run for each mode, in a new directory of the store. */
+async function test(options: TestOptions, seed: number, command: string, host: Host, style: Style) {
+  const store = new Store(options.store, wallMs());
+  const runs: Reported[] = [];
+  const results: Results[] = [];
+  for (const run of options.runs) {
+    if (host.interrupted.aborted) break;
+    const performed = await perform({ ...run, seed }, options, command, store, host);
+    runs.push(performed);
+    results.push(resultsOf(performed, host.interrupted.aborted));
+  }
+  const all = combined(results);
+  store.writeResults(all);
+  const sources = runs.map(({ source }) => source);
+  const page = await report(options.report, store, sources);
+  const index = writeIndex(options.store);
+  const written = [
+    ['seed', String(seed)],
+    ...(all.valid === false ? [['run again', command] as const] : []),
+    ['written to', `${store.directory} (history, results.json, node-logs/)`],
+    ...(page === null ? [] : [['report', page] as const]),
+    ...(index === null ? [] : [['all runs', index] as const]),
+  ] as const;
+  return { all, lines: reportLines(runs, written, style), directory: store.directory };
+}
+
+/** The last lines for `--test-count`. */
+function tallyOf(tests: readonly Tested[], testCount: number): string[] {
+  if (testCount === 1) return [];
+  const passed = tests.filter(({ valid }) => valid === true).length;
+  const left = testCount - tests.length;
+  const missed = tests.flatMap(({ notExercised }) => notExercised);
+  const counts = [...new Set(missed)].map(
+    (text) => `${text} in ${counted(missed.filter((one) => one === text).length, 'test')}`,
+  );
+  const parts = [
+    `${passed} of ${testCount} tests were valid`,
+    ...(left === 0 ? [] : [`${left} did not run`]),
+    ...(counts.length === 0 ? [] : [`NOT EXERCISED: ${counts.join(', ')}`]),
+  ];
+  return ['', `${parts.join('; ')}.`];
+}
+
+/** The workload of `--actors FILE`, on which other options depend; undefined without that option. */
+async function actorsIn(argv: readonly string[]): Promise<Workload | undefined> {
+  const { actors } = parseArgs({
+    args: [...argv],
+    strict: false,
+    options: { actors: { type: 'string' } },
+  }).values;
+  if (typeof actors !== 'string') return undefined;
+  const [{ guessNote, loadScenario }, { actorsWorkload }] = await Promise.all([
+    import('../testing/scenario/load.ts'),
+    import('../testing/scenario/workload.ts'),
+  ]);
+  const scenario = await loadScenario(actors);
+  if (scenario.guess !== null) warn(guessNote(actors, scenario));
+  return actorsWorkload(scenario);
+}
+
+/** Performs one run, from the start of the processes to the verdict, and writes its history. */
+async function perform(
+  run: RunOptions,
+  { runs, dataDir, keepsData, listen, checkBudgetMs, availability }: TestOptions,
+  command: string,
+  store: Store,
+  { narrator, interrupted, trace }: Host,
+): Promise<Reported> {
+  const { workload } = run;
+  const part = runs.length === 1 ? '' : (workload.mode ?? '');
+  const data = run.durableArgs === null ? null : store.dataDirOf(part, dataDir);
+  for (const line of prologue(run)) narrator?.say(line);
+  const running = new Run(run, {
+    nowMs: monotonicMs,
+    logDir: store.logDirOf(part),
+    dataDir: data,
+    listen,
+    interrupted,
+    tell: (timeMs, text) => narrator?.tell(timeMs, text),
+    // With --json and --quiet, stdout is only for the result.
+    log: (timeMs, text) =>
+      narrator ? narrator.tell(timeMs, text) : process.stderr.write(`${formatMoment(timeMs)}  ${text}\n`),
+    trace,
+  });
+  narrator?.showProgress(running.recorder.samples, () => running.sinceStartMs());
+  await running.start();
+  narrator?.stop();
+  const { events } = running.recorder;
+  store.writeHistory(events, part);
+  if (events.length > 0) narrator?.tell(running.sinceStartMs(), 'checking the history');
+  const untilMs = monotonicMs() + checkBudgetMs;
+  const judged = workload.judge(events, {
+    isCancelled: () => monotonicMs() > untilMs,
+    circumstances: running.circumstances,
+    settings: run.settings,
+    isStrict: run.program.isOurs === true,
+    messages: [...running.network.sent.totals.values()].reduce((sum, count) => sum + count, 0),
+  });
+  const source = sourceOf(running, judged, command);
+  const summary = summaryOf(source);
+  const judgement = judgeRun(running, judged, summary.servedShare, interrupted.aborted, availability);
+  const { valid, headlines } = judgement;
+  if (data !== null && (keepsData || valid === false))
+    narrator?.say(`The data directories of the nodes are in ${data}.`);
+  else if (data !== null) rmSync(data, { recursive: true, force: true });
+  const last = headlines.at(-1);
+  running.trace?.close(
+    valid === true ? 'ok' : valid === false ? 'illegal' : 'unknown',
+    last === undefined ? '' : lineOf(last),
+  );
+  return { source: { ...source, judgement }, summary };
+}
+
+/** Describes the run before it begins. */
+function prologue(run: RunOptions): string[] {
+  const { nodes, program, concurrency, rate, timeMs, latency, nemesis, workload, seed } = run;
+  const mode = workload.mode === undefined ? '' : `, mode ${workload.mode}`;
+  return formatPairs([
+    ['cluster', `${counted(nodes.length, 'process', 'processes')} of ${program.name}: ${nodes.join(' ')}`],
+    [
+      'clients',
+      `${concurrency}, ${workload.name}${mode}, ${Number.isFinite(rate) ? `${rate} operations a second` : 'as fast as they can'} for ${timeMs / 1000} s`,
+    ],
+    ...(latency.meanMs === 0 ? [] : [['latency', `${latency.meanMs} ms (${latency.kind})`] as const]),
+    ['faults', spellNemesis(nemesis)],
+    ['seed', String(seed)],
+  ]).concat('');
+}
+
+/**
+ * Writes the report. An error ends the command only if the user named the file.
+ * @returns the file, or the reason why there is none; null if no report is wanted
+ */
+async function report(
+  wanted: string | boolean,
+  store: Store,
+  sources: readonly RunSource[],
+): Promise<string | null> {
+  if (wanted === false || sources.length === 0) return null;
+  const file = typeof wanted === 'string' ? wanted : store.fileOf('report.html');
+  try {
+    await writeReport(file, sources);
+    return file;
+  } catch (error) {
+    // A missing report must not hide the verdict.
+    if (typeof wanted === 'string') throw error;
+    return `none: ${error instanceof Error ? error.message : String(error)}`;
+  }
+}
+
+/** The command line that repeats this run. */
+function commandOf(argv: readonly string[], seed: number): string {
+  const end = argv.indexOf('--');
+  const own = end < 0 ? argv : argv.slice(0, end);
+  const isReplaced = (arg: string, place: number) =>
+    /^--(seed|test-count)(=|$)/.test(arg) || /^--(seed|test-count)$/.test(own[place - 1] ?? '');
+  const more = end < 0 ? [] : argv.slice(end);
+  const args = [...own.filter((arg, place) => !isReplaced(arg, place)), '--seed', String(seed), ...more];
+  return ['npx actorum test', ...args.map((arg) => (/^\S+$/.test(arg) ? arg : JSON.stringify(arg)))].join(
+    ' ',
+  );
+}
+
+async function observersOf(
+  { watched }: TestOptions,
+  { seed, nodes }: RunOptions,
+  command: string,
+): Promise<Observers | null> {
+  if (watched === null) return null;
+  const startedAtMs = monotonicOriginMs() + monotonicMs();
+  const run = { ran: 'test', command, seed, nodes, time: 'real', startedAtMs } as const;
+  return openObservers(watched, run, warn);
+}

@@ -1,0 +1,325 @@
+import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import { basename } from 'node:path';
+import { StringDecoder } from 'node:string_decoder';
+import { monotonicMs } from '../host/clock.ts';
+import { numberOption, oneOf, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
+import { Column } from '../testing/histories/column.ts';
+import { HistoryError, type HistoryEvent } from '../testing/histories/history.ts';
+import { withFinalRead } from '../testing/histories/jepsen.ts';
+import { show } from '../testing/histories/json.ts';
+import { readHistory } from '../testing/histories/parse.ts';
+import { readSettings } from '../testing/processes/settings.ts';
+import { coloured, plain } from '../testing/processes/text.ts';
+import { openReport, writeReport } from '../testing/report/file.ts';
+import { Recording } from '../testing/report/recording.ts';
+import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
+import type { JudgeContext, Judgement, Workload } from '../testing/workloads/workload.ts';
+import { counted, formatNumber } from '../util/html/numbers.ts';
+
+export const VERIFY_HELP = `Usage: actorum verify FILE [-w WORKLOAD] [options]
+
+Judges a recorded history with the checkers of "actorum test". FILE is a history.edn of Jepsen or Maelstrom, the same
+operations as JSON or JSON lines (elle-cli), or a history.jsonl of Actorum.
+
+Examples:
+  npx actorum verify store/latest/history.jsonl -w lin-kv
+  npx actorum verify history.edn -w txn-list-append --consistency-models snapshot-isolation --out report.html
+
+Options:
+  -w, --workload NAME         ${WORKLOAD_NAMES.join(', ').replace(/(.{1,88}), /, `$1,\n${' '.repeat(30)}`)}
+                              (default: the one workload that has the operations of FILE)
+  --consistency-models LIST   what transactions must satisfy, such as read-committed or serializable
+                              (default strict-serializable)
+  --check-budget S            seconds for the search for a linearization; what is open then is unknown (default 60)
+  --out FILE                  write the report: one HTML file that needs nothing else
+  --json                      print the result as JSON only
+  -h, --help                  print this text
+
+Exit code: 0 valid, 1 not valid, 2 unknown, malformed input or wrong usage.
+`;
+
+/** The workloads for the models of elle-cli. */
+const OF_MODEL: { readonly [model: string]: string } = {
+  'list-append': 'txn-list-append',
+  'rw-register': 'txn-rw-register',
+  'cas-register': 'lin-kv',
+  set: 'g-set',
+  'set-full': 'g-set',
+  counter: 'pn-counter',
+};
+
+/** The operations, and steps of transactions, that decide the workload. */
+const OF_OPERATION: { readonly [f: string]: string } = {
+  append: 'txn-list-append',
+  w: 'txn-rw-register',
+  echo: 'echo',
+  generate: 'unique-ids',
+  broadcast: 'broadcast',
+  send: 'kafka',
+};
+const SAMPLED_EVENTS = 1000;
+
+const UPDATE = ['add', 'read', 'final_read'];
+/** The operations of workloads whose checkers would give a verdict on the history of another workload. */
+const OPERATIONS: { readonly [workload: string]: readonly string[] } = {
+  echo: ['echo'],
+  'unique-ids': ['generate'],
+  broadcast: UPDATE.with(0, 'broadcast'),
+  'g-set': UPDATE,
+  'g-counter': UPDATE,
+  'pn-counter': UPDATE,
+  kafka: ['send', 'poll', 'final_poll', 'commit_offsets', 'list_committed_offsets'],
+};
+
+const MIB = 2 ** 20;
+/** A smaller file is read too quickly for a display of progress. */
+const LARGE_BYTES = 4 * MIB;
+const COLOURS = { good: 'green', fair: 'yellow', bad: 'red' } as const;
+
+/**
+ * `actorum verify`: judges the history in a file.
+ * @returns the exit code: 0 valid, 1 not valid, 2 unknown or malformed
+ * @throws UsageError if the command line is wrong, or a file cannot be read or written
+ */
+export async function verifyCommand(args: readonly string[]): Promise<number> {
+  try {
+    return await verify(args);
+  } catch (error) {
+    if (!(error instanceof HistoryError)) throw error;
+    process.stderr.write(`actorum verify: ${error.message}\n`);
+    return 2;
+  }
+}
+
+async function verify(args: readonly string[]): Promise<number> {
+  const options = readOptions(args);
+  if (options === 'help') {
+    process.stdout.write(VERIFY_HELP);
+    return 0;
+  }
+  const { file, workload, out, json } = options;
+  if (out !== undefined) openReport(out, '--out');
+  const history = new HistoryFile(file, workload.name);
+  let judgement: Judgement;
+  try {
+    judgement = judge(history, options);
+  } catch (error) {
+    if (!(error instanceof HistoryError)) throw error;
+    history.showProgress('');
+    error.message = history.explain(error);
+    throw error;
+  }
+  history.showProgress('');
+  const command = [
+    'npx actorum verify',
+    ...args.map((arg) => (/^\S+$/.test(arg) ? arg : JSON.stringify(arg))),
+  ].join(' ');
+  const { recording } = history;
+  if (out !== undefined) {
+    const source = recording.sourceOf({ workload: workload.name, command, name: basename(file), judgement });
+    await writeReport(out, [source], '--out');
+  }
+  const { valid, headlines, anomalies, notes = [], details } = judgement;
+  const lines = headlines.map(({ mark, text }) => `${mark}: ${text}`);
+  // The checkers draw nothing at random, but readers of `actorum test --json` expect a seed.
+  const results = { valid, workload: workload.name, seed: 0, file, operations: recording.operations };
+  const text = json
+    ? JSON.stringify({ ...results, headlines: lines, anomalies, notes, ...details }, null, 2)
+    : printed(
+        file,
+        recording,
+        judgement,
+        out === undefined ? `See it drawn: ${command} --out report.html` : `report: ${out}`,
+      );
+  process.stdout.write(`${text}\n`);
+  return valid === true ? 0 : valid === false ? 1 : 2;
+}
+
+function readOptions(args: readonly string[]) {
+  const { values, names } = parseOptionsAndNames('verify', args, {
+    workload: { type: 'string', short: 'w' },
+    'consistency-models': { type: 'string' },
+    'check-budget': { type: 'string', default: '60' },
+    out: { type: 'string' },
+    json: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
+  });
+  if (values.help) return 'help' as const;
+  const { out, json } = values;
+  const [file] = names;
+  if (file === undefined || names.length > 1) {
+    const problem =
+      file === undefined ? 'the file is missing' : `there are ${names.length} files: ${names.join(', ')}`;
+    throw new UsageError(
+      problem,
+      'name one history, as in: npx actorum verify history.edn -w txn-list-append',
+    );
+  }
+  if (out !== undefined && isSameFile(out, file))
+    throw new UsageError(`--out is "${out}", which is the history`, 'name another file, such as report.html');
+  const name = values.workload ?? workloadOf(file);
+  if (Object.hasOwn(OF_MODEL, name))
+    throw new UsageError(`-w is "${name}", which is a model of elle-cli`, `write -w ${OF_MODEL[name]}`);
+  oneOf('--workload', name, WORKLOAD_NAMES);
+  const workload = WORKLOADS.find((one) => one.name === name) as Workload;
+  const settings = readSettings(values, workload);
+  if (values['consistency-models'] !== undefined && settings.consistencyModels === undefined)
+    process.stderr.write(`actorum verify: --consistency-models has no effect on ${name}\n`);
+  const budgetMs = 1000 * numberOption('--check-budget', values['check-budget'], { min: 0.1, max: 86_400 });
+  return { file, workload, settings, budgetMs, out, json };
+}
+
+/**
+ * The workload of a file without `-w`: that of the first operation that only one workload has. Registers, sets and
+ * counters share their operations with other workloads, and a wrong guess would give a wrong verdict.
+ */
+function workloadOf(file: string): string {
+  const history = new HistoryFile(file, '');
+  let left = SAMPLED_EVENTS;
+  // A pipe can be read only once.
+  for (const { process, f, value } of history.isPipe() ? [] : history.events()) {
+    const steps = f === 'txn' && Array.isArray(value) ? value.filter(Array.isArray) : [];
+    const known = [f, ...steps.map(([name]) => String(name))].find((one) => Object.hasOwn(OF_OPERATION, one));
+    if (known !== undefined && process !== 'nemesis') return OF_OPERATION[known] as string;
+    left -= 1;
+    if (left === 0) break;
+  }
+  throw new UsageError(
+    `-w is missing, and the workload does not follow from "${file}"`,
+    `it takes one of ${WORKLOAD_NAMES.join(', ')}`,
+  );
+}
+
+/** Whether two paths lead to one file, also through a link such as `store/latest`. */
+function isSameFile(...paths: [string, string]): boolean {
+  try {
+    const [a, b] = [statSync(paths[0], { bigint: true }), statSync(paths[1], { bigint: true })];
+    return a.dev === b.dev && a.ino === b.ino;
+  } catch {
+    return false;
+  }
+}
+
+function judge(history: HistoryFile, options: Exclude<ReturnType<typeof readOptions>, 'help'>): Judgement {
+  const { workload, settings, budgetMs } = options;
+  if (workload.judgeStream !== undefined) return workload.judgeStream(history.events(), settings);
+  const events = [...history.events()];
+  const untilMs = monotonicMs() + budgetMs;
+  const context: JudgeContext = { isCancelled: () => monotonicMs() > untilMs, circumstances: {}, settings };
+  // Only mode lww of the conflict store answers with timestamps.
+  const mode = events.some(({ ts }) => ts !== undefined) ? 'lww' : 'vv';
+  const chosen = WORKLOADS.find((one) => one.name === workload.name && one.mode === mode) ?? workload;
+  const hasFinalReads = history.isJepsen && OPERATIONS[workload.name]?.includes('final_read');
+  return chosen.judge(hasFinalReads ? withFinalRead(events) : events, context);
+}
+
+function printed(file: string, { operations }: Recording, judgement: Judgement, report: string): string {
+  const { total, ok, refused, fail, info } = operations.all;
+  const { anomalies, notes = [], headlines } = judgement;
+  const style = process.stdout.isTTY && !process.env.NO_COLOR ? coloured : plain;
+  const outcomes = Object.entries({ ok, refused, failed: fail, unknown: info }).filter(
+    ([, count]) => count > 0,
+  );
+  const firsts = anomalies.filter((one) => one === anomalies.find(({ type }) => type === one.type));
+  return [
+    [
+      `${file}: ${counted(total, 'operation')}`,
+      ...outcomes.map(([name, count]) => `${formatNumber(count)} ${name}`),
+    ].join(', '),
+    report,
+    '',
+    ...notes,
+    ...firsts.flatMap(({ text }) => [text, '']),
+    ...headlines.map(({ kind, mark, text }) => `${style(mark, COLOURS[kind])}: ${text}.`),
+  ].join('\n');
+}
+
+/** A history that is read once, in chunks. */
+class HistoryFile {
+  readonly recording = new Recording();
+  isJepsen = false;
+  readonly #file: string;
+  readonly #workload: string;
+  /** The index and the line of each event, for errors that only a checker finds. */
+  readonly #indexes = new Column(Float64Array);
+  readonly #lines = new Column();
+  #isLarge = false;
+
+  constructor(file: string, workload: string) {
+    this.#file = file;
+    this.#workload = workload;
+  }
+
+  *events(): Iterable<HistoryEvent> {
+    const allowed = OPERATIONS[this.#workload];
+    for (const { event, line, isJepsen } of readHistory(this.#chunks(), this.#file, this.#workload)) {
+      if (event.process !== 'nemesis' && allowed?.includes(event.f) === false) {
+        const problem = `is ${show(event.f)}; -w ${this.#workload} has ${allowed.join(', ')}. Check the name of the workload`;
+        throw new HistoryError(`${this.#file} line ${line}`, 'f', problem);
+      }
+      this.isJepsen = isJepsen;
+      this.#indexes.push(event.index);
+      this.#lines.push(line);
+      this.recording.add(event);
+      yield event;
+    }
+    this.showProgress(`checking ${counted(this.recording.operations.all.total, 'operation')}`);
+  }
+
+  isPipe(): boolean {
+    const stats = this.#attempt(() => statSync(this.#file));
+    return !stats.isFile() && !stats.isDirectory();
+  }
+
+  /** The text of an error, with its line. A checker names only the event (`placeOf`). */
+  explain({ message }: HistoryError): string {
+    const index = Number(/^event (\d+) \(process /.exec(message)?.[1]);
+    for (let place = this.#indexes.length - 1; index >= 0 && place >= 0; place -= 1)
+      if (this.#indexes.get(place) === index)
+        return `${this.#file} line ${this.#lines.get(place)}: ${message}`;
+    return message;
+  }
+
+  /** Writes to stderr, and on a terminal into one line. */
+  showProgress(text: string): void {
+    if (this.#isLarge) process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${text}` : text && `${text}\n`);
+  }
+
+  *#chunks(): Iterable<string> {
+    const descriptor = this.#attempt(() => openSync(this.#file, 'r'));
+    try {
+      // The size of a pipe is 0.
+      const { size } = fstatSync(descriptor);
+      const stepBytes = process.stderr.isTTY ? MIB : Math.max(LARGE_BYTES, size / 10);
+      const [buffer, decoder] = [Buffer.alloc(MIB / 16), new StringDecoder()];
+      for (let read = 0, shown = 0; ; ) {
+        const length = this.#attempt(() => readSync(descriptor, buffer));
+        if (length === 0) return;
+        yield decoder.write(buffer.subarray(0, length));
+        read += length;
+        if (read < Math.max(LARGE_BYTES, shown + stepBytes)) continue;
+        [shown, this.#isLarge] = [read, true];
+        this.showProgress(
+          `read ${formatNumber(Math.round(read / MIB))} MiB${size === 0 ? '' : ` (${Math.floor((100 * read) / size)} %)`}`,
+        );
+      }
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+
+  #attempt<T>(work: () => T): T {
+    try {
+      return work();
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException;
+      const why =
+        code === 'ENOENT'
+          ? 'does not exist'
+          : code === 'EISDIR'
+            ? 'is a directory'
+            : `cannot be read: ${message}`;
+      throw new UsageError(`"${this.#file}" ${why}`, 'name a history, such as store/latest/history.edn');
+    }
+  }
+}

@@ -1,0 +1,35 @@
+import { monotonicMs, sleep } from '../../host/clock.ts';
+import type { HttpAddress } from '../../host/http-address.ts';
+import { requestJson } from '../../host/request-json.ts';
+import { isFields } from '../../protocol/values.ts';
+import type { Transport } from './changes.ts';
+
+const PATHS: { readonly [type: string]: string } = {
+  members: '/members?progress=true',
+  change_members: '/members',
+  transfer_leadership: '/leader',
+};
+
+/** Sends admin requests to a node of `actorum serve`. The node passes them to the leader. */
+export function httpTransport({ url, ...access }: HttpAddress): Transport {
+  return {
+    nowMs: monotonicMs,
+    sleep,
+    async request(_to, { type, ...fields }) {
+      const isRead = type === 'members';
+      const path = `${url}${PATHS[type]}${isRead && fields.local === true ? '&local=true' : ''}`;
+      const options = isRead ? access : { ...access, method: 'POST', body: fields };
+      const answer = await requestJson(path, options).catch(() => null);
+      if (answer === null || !isFields(answer.body)) return null;
+      return { outgoing: [], ...answer.body, type: answer.status === 200 ? `${type}_ok` : 'error' };
+    },
+  };
+}
+
+/** @throws Error when no node answers there; the message says why */
+export async function connectHttp(address: HttpAddress): Promise<Transport> {
+  const { status, body } = await requestJson(`${address.url}/health`, address);
+  if (!isFields(body) || (status !== 200 && body.code === undefined))
+    throw new Error('no node answers there');
+  return httpTransport(address);
+}

@@ -1,0 +1,160 @@
+import type { Observable } from 'rxjs';
+import { invariant } from '../../machines/assert.ts';
+import type { MaelstromEffect, MaelstromEvent } from '../../machines/maelstrom/events.ts';
+import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
+import { StoreReplica } from '../replica/gossip/store-replica.ts';
+import { Member } from '../replica/member.ts';
+import type { Notice } from '../replica/notices.ts';
+import { RaftReplica } from '../replica/raft/raft-replica.ts';
+import {
+  type Applied,
+  type LeaderChange,
+  type Memory,
+  type NodeCore,
+  type NodeOptions,
+  type Replica,
+  Streams,
+} from '../replica/replica.ts';
+import { Cell, type CellStep, emit, listen } from '../runtime/chart-actor.ts';
+import type { DiskFailure, Ports } from '../runtime/ports.ts';
+import { createGate } from '../runtime/step.ts';
+
+const ioGate = createGate(maelstromIoMachine);
+
+type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
+
+/**
+ * One node. It starts with the `io` cell, which speaks the Maelstrom protocol. `init` gives the node its name, and
+ * the node creates its replica.
+ *
+ * Time is divided into turns: the node handles all messages that have arrived together, and `endTurn` then sends the
+ * results.
+ */
+export class Node {
+  readonly #streams = new Streams();
+  // Streams for observers. They complete when the node exits, after its last message.
+  /** Every step of every cell. */
+  readonly steps: Observable<CellStep> = this.#streams.steps.asObservable();
+  /** Each leader that this node learns of. */
+  readonly leaderChanges: Observable<LeaderChange> = this.#streams.leaderChanges.asObservable();
+  /** The entries of the log that this node has applied, in order. */
+  readonly applied: Observable<Applied> = this.#streams.applied.asObservable();
+  /** Messages for the operator, for log lines. */
+  readonly notices: Observable<Notice> = this.#streams.notices.asObservable();
+  /** Emits once, if the disk fails. The node then refuses all requests. */
+  readonly failures: Observable<DiskFailure> = this.#streams.failures.asObservable();
+  readonly #ports: Omit<Ports, 'disk'>;
+  readonly #options: NodeOptions;
+  readonly #io: Cell<typeof maelstromIoMachine>;
+  #core: NodeCore | null = null;
+  #memory: Memory | null = null;
+  /** The events that have arrived while the node opens its memory; null at all other times. */
+  #waiting: MaelstromEvent[] | null = null;
+
+  constructor(ports: Omit<Ports, 'disk'>, options: NodeOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    this.#io = new Cell('io', ioGate, this.#streams.steps);
+    listen(this.#io.outlet, (effect) => this.#carryOut(effect));
+    this.#io.start({ workload: options.workload });
+  }
+
+  /** What serves the workload, after `init`. */
+  get core(): NodeCore | null {
+    return this.#core;
+  }
+
+  /** The replica of the workload, after `init`. */
+  get replica(): Replica | null {
+    return this.#core?.replica ?? null;
+  }
+
+  /** The replica of a workload with a log, after `init`. For checks and tools. */
+  get raftReplica(): RaftReplica | null {
+    return this.replica instanceof RaftReplica ? this.replica : null;
+  }
+
+  /** The replica of lww-kv, after `init`. For checks and tools. */
+  get storeReplica(): StoreReplica | null {
+    return this.replica instanceof StoreReplica ? this.replica : null;
+  }
+
+  /**
+   * Whether each message should be a turn of its own. In a cluster of one, larger turns only save syncs, so this
+   * holds for a node without a data directory.
+   */
+  get isAlone(): boolean {
+    if (this.replica === null) return true;
+    return this.replica.isAlone && this.#memory?.isDurable !== true;
+  }
+
+  receive(event: MaelstromEvent): void {
+    if (this.#waiting !== null) this.#waiting.push(event);
+    else if (event.type === 'init.received' && this.replica === null) this.#open(event);
+    else this.#io.inbox.next(event);
+  }
+
+  /** Opens the memory of the node. The node sends nothing before, and later events wait. */
+  #open(event: InitReceived): void {
+    const { client, msgId, nodeId, nodeIds } = event;
+    const waiting: MaelstromEvent[] = [];
+    this.#waiting = waiting;
+    this.#options.open(nodeId, nodeIds, (result) => {
+      this.#waiting = null;
+      if ('disk' in result) {
+        this.#memory = result;
+        this.#io.inbox.next(event);
+      } else if ('refusal' in result) {
+        // The data directory belongs to another node. This one waits for an `init` with the right name.
+        this.#io.inbox.next({ type: 'init.malformed', dest: nodeId, client, msgId, text: result.refusal });
+      } else this.#fail(result);
+      for (const later of waiting) this.receive(later);
+      this.endTurn();
+    });
+  }
+
+  /** Ends the turn: sends everything that the events since the last turn have caused. */
+  endTurn(): void {
+    this.#core?.endTurn();
+  }
+
+  #carryOut(effect: MaelstromEffect): void {
+    switch (effect.type) {
+      case 'reply':
+        return this.#ports.wire.send(effect.src, effect.dest, effect.body);
+      case 'start':
+        return this.#start(effect.nodeId, effect.nodeIds);
+      case 'submit':
+        return this.#core?.submit(effect.requests);
+      case 'deliver':
+        return this.#core?.deliver(effect.messages);
+      case 'drain':
+        return this.#drain();
+      case 'exit':
+        this.#core?.stop?.();
+        return this.#streams.complete();
+    }
+  }
+
+  #start(nodeId: string, nodeIds: readonly string[]): void {
+    invariant(this.#memory !== null, 'a node opens its memory before it starts');
+    const { createCore = (...parts) => new Member(...parts) } = this.#options;
+    const core = createCore(nodeId, nodeIds, this.#memory, this.#ports, this.#options, this.#streams);
+    this.#core = core;
+    listen(core.answers, (answers) => this.#io.inbox.next({ type: 'answers.ready', answers }));
+    listen(core.replica.failures, (failure) => this.#fail(failure));
+    core.start();
+  }
+
+  #fail(failure: DiskFailure): void {
+    // Observers first: a node that has not answered `init` yet exits in the next line.
+    emit(this.#streams.failures, failure);
+    this.#io.inbox.next({ type: 'node.failed', text: failure.text });
+  }
+
+  #drain(): void {
+    const completed = () => this.#io.inbox.next({ type: 'drain.completed' });
+    if (this.replica === null) completed();
+    else this.replica.drain(completed);
+  }
+}

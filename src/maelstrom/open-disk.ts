@@ -1,0 +1,141 @@
+import type { Workload } from '../../machines/operations.ts';
+import { wallMs } from '../host/clock.ts';
+import { partOfPackage, UsageError } from '../host/command-line.ts';
+import type { Logger } from '../host/log.ts';
+import type { NodeOptions } from '../replica/replica.ts';
+import type { Disk, DiskFailure } from '../runtime/ports.ts';
+import { openDisk } from '../storage/durable-disk.ts';
+import { openDirectory } from '../storage/files/durable-directory.ts';
+import { CheckedRecords } from '../storage/records.ts';
+import { type Found, recover } from '../storage/recovery.ts';
+import { StorageError } from '../storage/storage-error.ts';
+import type { Superblock } from '../storage/superblock.ts';
+import { PassingDisk } from '../storage/volatile-disk.ts';
+import { SOLUTIONS } from './handlers/index.ts';
+
+/** The storage of a real node: a directory, or memory that is lost when the process ends. */
+export type NodeMemory = {
+  /** The node that the directory belongs to, and the first members of its cluster; null for an empty one. */
+  readonly identity: Superblock['identity'] | null;
+  readonly open: NodeOptions['open'];
+  /** Syncs all pending writes, and closes the directory. */
+  close(): Promise<void>;
+};
+
+/** Storage that is lost when the process ends. */
+export function passingMemory(): NodeMemory {
+  return {
+    identity: null,
+    open(_node, _cluster, opened) {
+      const restored = { incarnation: wallMs(), raft: null, store: null };
+      opened({ disk: new PassingDisk(), restored, isDurable: false });
+    },
+    close: () => Promise.resolve(),
+  };
+}
+
+/**
+ * Opens a data directory for this process alone.
+ *
+ * @param warn receives a line for each damaged record that had an intact copy
+ * @throws StorageError if the directory is in use, damaged, or not a node's; the message says what to do
+ */
+export async function directoryMemory(
+  path: string,
+  workload: Workload,
+  warn: (text: string) => void,
+): Promise<NodeMemory> {
+  const { engine, close } = await partOfPackage(() => openDirectory(path));
+  const codec = new CheckedRecords();
+  let found: Found;
+  try {
+    found = recover(engine, codec);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  for (const copy of found.repaired) warn(`${path}: ${copy} was damaged; restored from its other copy`);
+  let disk: Disk | null = null;
+  return {
+    identity: found.superblock?.identity ?? null,
+    open(node, cluster, opened) {
+      try {
+        checkWorkload(found, workload);
+        openDisk(engine, codec, found, { identity: { node, cluster }, nowMs: wallMs() }, (result) => {
+          if (!('disk' in result)) return opened(result);
+          disk = result.disk;
+          // Writes keep their order, so the name is durable before any data of the workload.
+          if (workload in SOLUTIONS) disk.write({ type: 'store', changes: [], counters: { workload } });
+          opened({ disk, restored: result.restored, isDurable: true });
+        });
+      } catch (error) {
+        opened(asRefusal(error));
+      }
+    },
+    async close() {
+      if (disk !== null) await synced(disk);
+      await close();
+    },
+  };
+}
+
+/**
+ * Opens a data directory for a command.
+ * @returns null if the data is damaged; the log says what to do
+ * @throws UsageError if the directory cannot be used at all, or another process uses it
+ */
+export async function openMemory(
+  dataDir: string,
+  workload: Workload,
+  log: Pick<Logger, 'warn' | 'error'>,
+): Promise<NodeMemory | null> {
+  try {
+    return await directoryMemory(dataDir, workload, log.warn);
+  } catch (error) {
+    if (!isStorageError(error)) throw error;
+    const { kind, fault, advice, message } = error;
+    if (kind === 'unusable' || kind === 'locked') {
+      throw new UsageError(`--data-dir ${dataDir}: ${fault}`, advice);
+    }
+    log.error(`--data-dir ${dataDir}: ${message}`);
+    return null;
+  }
+}
+
+const LOG = 'a log (lin-kv, ryw-kv)';
+const CONFLICT_STORE = 'a conflict store (lww-kv)';
+
+/** What a directory holds, in words; null for nothing. */
+function contentOf({ term, last, store, counters }: Superblock): string | null {
+  if (counters.workload !== undefined) return `data of ${counters.workload}`;
+  if (term > 0 || last > 0) return LOG;
+  return store.count > 0 || Object.keys(counters).length > 0 ? CONFLICT_STORE : null;
+}
+
+/** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
+function checkWorkload({ superblock }: Found, workload: Workload): void {
+  const content = superblock === null ? null : contentOf(superblock);
+  const expected =
+    workload in SOLUTIONS ? `data of ${workload}` : workload === 'lww-kv' ? CONFLICT_STORE : LOG;
+  if (content === null || content === expected) return;
+  throw new StorageError(
+    'identity',
+    `the directory holds ${content}, and this node was started with --workload ${workload}`,
+    'start it with the workload that wrote the directory, or give it its own directory',
+  );
+}
+
+function asRefusal(error: unknown): { readonly refusal: string } {
+  if (!isStorageError(error)) throw error;
+  return { refusal: error.message };
+}
+
+/** Whether an error is a `StorageError`. Compares names, because each bundle has its own copy of the class. */
+export function isStorageError(error: unknown): error is StorageError {
+  return error instanceof Error && error.name === 'StorageError';
+}
+
+/** Resolves when all writes so far are durable, or have failed. */
+function synced(disk: Disk): Promise<DiskFailure | null> {
+  return new Promise((resolve) => disk.sync(resolve));
+}

@@ -1,0 +1,188 @@
+import type { ClientRequest, MaelstromEvent, NodeMessage } from '../../machines/maelstrom/events.ts';
+import { type ClientOperation, ERROR, hasLog, type Workload } from '../../machines/operations.ts';
+import { actorProtocol } from './actor-messages.ts';
+import { type Calls, protocolOf } from './calls.ts';
+import { type Decoded, decode, decodeHanded, type Refusal, unknownToClients } from './codec.ts';
+import { keyValueProtocol } from './messages.ts';
+import { bytesOfJson, excerpt, KEY_LIMIT_BYTES, wrongField } from './values.ts';
+
+/**
+ * Turns the lines that arrived together into events for the I/O chart. All messages of nodes become one event, and
+ * all requests of clients another, so that a burst costs one proposal. Messages of nodes come first, so that the node
+ * knows the latest term when it handles the requests. A network does not order messages of different senders, and the
+ * order of each sender's messages is kept. No message is moved across an `init`.
+ */
+
+/** One line of input, without its terminator and perhaps without its long strings, and its length in bytes on the wire. */
+export type Line = { readonly text: string; readonly bytes: number; readonly strings?: readonly string[] };
+
+/** A message of another node that was never written as a line. Only the simulator uses this. */
+export type Handed = Parameters<typeof decodeHanded>[0];
+
+/** The longest line that a node accepts: 16 MiB. */
+export const LINE_LIMIT_BYTES = 16 * 1024 * 1024;
+
+/**
+ * The space around one operation in a message between nodes: the envelope, the fields of the message, and the entry's
+ * origin with three node names of MAX_NAME_LENGTH, each unit of which may be an escape of six bytes.
+ */
+const ENVELOPE_BYTES = 64 * 1024;
+
+/** The space around one value in a chunk of a snapshot, including its keys and the members. */
+const CHUNK_ENVELOPE_BYTES = 2 * 1024 * 1024;
+
+/** The largest operation of the conflict store that fits into a line between nodes, in bytes of JSON. */
+export const STORE_OPERATION_LIMIT_BYTES = LINE_LIMIT_BYTES - ENVELOPE_BYTES;
+
+/**
+ * The largest operation of a log that fits into a line between nodes, both as an entry and as an item of a snapshot.
+ */
+export const OPERATION_LIMIT_BYTES = LINE_LIMIT_BYTES - CHUNK_ENVELOPE_BYTES;
+
+/**
+ * A key or value can become this many times longer when it is written again: `1e20` becomes 21 digits. So only
+ * operations that may exceed a limit are measured.
+ */
+const MOST_GROWTH = 5.25;
+
+export type Receiver = {
+  /** Returns the events for a batch of lines, in the order in which the chart must take them. */
+  receive(lines: readonly (Line | Handed)[]): MaelstromEvent[];
+};
+
+type Peer = Extract<Decoded, { type: 'peer' }>;
+
+type Batch = {
+  readonly events: MaelstromEvent[];
+  dest: string;
+  peers: NodeMessage[];
+  requests: ClientRequest[];
+};
+
+/**
+ * Creates a receiver. It takes the nodes of the cluster from the first valid init, as the chart does.
+ *
+ * @param warn called with one sentence for each line that cannot be answered
+ * @param workload selects the requests that clients may send
+ * @param calls the requests of the workload, unless it is a key-value store
+ * @param actorClock the wall clock of a node that runs the user's machines in place of a workload
+ */
+export function createReceiver(
+  warn: (text: string) => void,
+  workload: Workload = 'lin-kv',
+  calls?: Calls,
+  actorClock?: () => number,
+): Receiver {
+  let peers: ReadonlySet<string> | null = null;
+  let self = '';
+  const isStore = !hasLog(workload);
+  const usual = calls === undefined ? keyValueProtocol(workload) : protocolOf(workload, calls);
+  const protocol = actorClock === undefined ? usual : actorProtocol(actorClock);
+
+  function take(batch: Batch, decoded: Decoded): void {
+    switch (decoded.type) {
+      case 'garbage':
+        return warn(decoded.warning);
+      case 'reply':
+        return;
+      case 'peer':
+        return takePeer(batch, decoded);
+      case 'request':
+        return takeRequest(batch, decoded.dest, decoded.request);
+      case 'init.received':
+        flush(batch);
+        if (peers === null) {
+          self = decoded.nodeId;
+          peers = new Set(decoded.nodeIds.filter((name) => name !== self));
+        }
+        batch.events.push(decoded);
+        return;
+      case 'echo.received':
+        batch.events.push(decoded);
+        return;
+      default:
+        refuse(batch, decoded);
+    }
+  }
+
+  function refuse(batch: Batch, event: Refusal): void {
+    const { client, msgId, text } = event;
+    if (msgId === null) warn(`ignored a message without msg_id from ${excerpt(client)}: ${text}`);
+    batch.events.push(event);
+  }
+
+  function takePeer(batch: Batch, decoded: Peer): void {
+    if (!isFromNode(decoded)) refuse(batch, unknownToClients(decoded, protocol));
+    else if (decoded.message !== null) batch.peers.push(decoded.message);
+    else warn(`ignored a malformed ${decoded.messageType} from ${excerpt(decoded.src)}`);
+  }
+
+  /**
+   * Whether a message comes from a node. Before `init` this is unknown, and the chart ignores these messages anyway.
+   * Afterwards the conflict store knows its nodes. In a log, members change, and this node may not know the new ones
+   * yet (thesis section 4.1). So every sender that names a cluster counts as a node, and `src/maelstrom/node.ts` checks
+   * the cluster.
+   */
+  function isFromNode({ src, namesCluster }: Peer): boolean {
+    return peers === null || (namesCluster && (peers.has(src) || (!isStore && src !== self)));
+  }
+
+  function takeRequest(batch: Batch, dest: string, request: ClientRequest): void {
+    // Requests of one event share their `dest`. In practice it is always the name of this node.
+    if (batch.requests.length > 0 && batch.dest !== dest) flush(batch);
+    batch.dest = dest;
+    const { client, msgId } = request;
+    // A node of a log may get further members later, so its limits hold even while it is alone.
+    const staysHere = peers === null || (isStore && peers.size === 0);
+    if (request.bytes * MOST_GROWTH <= KEY_LIMIT_BYTES || staysHere) {
+      batch.requests.push(request);
+      return;
+    }
+    const keyBytes = isStore || !('key' in request.op) ? 0 : bytesOfJson(request.op.key);
+    if (keyBytes > KEY_LIMIT_BYTES) {
+      const found = `one of ${keyBytes} bytes`;
+      const text = wrongField('key', `a value of at most ${KEY_LIMIT_BYTES} bytes as JSON`, found);
+      refuse(batch, { type: 'invalid.received', client, dest, msgId, code: ERROR.malformedRequest, text });
+      return;
+    }
+    const limit = isStore ? STORE_OPERATION_LIMIT_BYTES : OPERATION_LIMIT_BYTES;
+    const bytes = request.bytes * MOST_GROWTH <= limit ? request.bytes : largestPart(request.op);
+    if (bytes <= limit) {
+      batch.requests.push({ ...request, bytes: Math.max(bytes, request.bytes) });
+      return;
+    }
+    const text = `${(request.op.type === 'call' ? request.op.body : request.op).type} takes ${bytes} bytes as JSON; a message between nodes can carry at most ${limit}`;
+    refuse(batch, { type: 'invalid.received', client, dest, msgId, code: ERROR.malformedRequest, text });
+  }
+
+  function flush(batch: Batch): void {
+    if (batch.peers.length > 0) batch.events.push({ type: 'peers.received', messages: batch.peers });
+    if (batch.requests.length > 0) {
+      batch.events.push({ type: 'requests.received', dest: batch.dest, requests: batch.requests });
+    }
+    batch.peers = [];
+    batch.requests = [];
+  }
+
+  return {
+    receive(lines) {
+      const batch: Batch = { events: [], dest: '', peers: [], requests: [] };
+      for (const line of lines) {
+        take(
+          batch,
+          'body' in line
+            ? decodeHanded(line, protocol)
+            : decode(line.text, line.bytes, protocol, line.strings),
+        );
+      }
+      flush(batch);
+      return batch.events;
+    },
+  };
+}
+
+/** The size of the largest part of an operation that one message must carry. Merged entries are sent separately. */
+function largestPart(op: ClientOperation): number {
+  const parts = op.type === 'kv_merge' ? op.entries : [op];
+  return parts.reduce((largest, part) => Math.max(largest, bytesOfJson(part)), 0);
+}

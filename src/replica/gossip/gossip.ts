@@ -1,0 +1,336 @@
+import type { Subject } from 'rxjs';
+import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossip.machine.ts';
+import type { Content, GossipMessage, MessageOf } from '../../../machines/gossip/messages.ts';
+import type { Json } from '../../../machines/json.ts';
+import type { Item } from '../../../machines/store/items.ts';
+import { Cell, type CellStep, emit, listen } from '../../runtime/chart-actor.ts';
+import type { Timers } from '../../runtime/ports.ts';
+import { createGate } from '../../runtime/step.ts';
+import { answer, itemBytes, MESSAGE_BYTES, opening } from './comparison.ts';
+import { placeOf } from './digest-trie.ts';
+import { Items, idOf, isTombstone, isTombstoneText, readItem, spellItem } from './items.ts';
+import { Link } from './link.ts';
+import { Tombstones } from './tombstones.ts';
+
+const gate = createGate(gossipMachine);
+
+/** The time that a peer has to start before the first message to it. */
+const START_DELAY_MS = 500;
+
+/** The ports of `Gossip`. */
+export type GossipHost = {
+  readonly id: string;
+  /** All nodes of the cluster, this one included. */
+  readonly cluster: readonly string[];
+  /** The interval between comparisons with each other node. */
+  readonly intervalMs: number;
+  /** How long a comparison waits for an answer. */
+  readonly replyTimeoutMs: number;
+  /** The shortest time to keep a tombstone. */
+  readonly graceMs: number;
+  readonly seed: number;
+  /** The number of this incarnation, higher than all earlier ones. Milliseconds since 1970 are suitable. */
+  readonly epoch: number;
+  readonly timers: Timers;
+  /** Sends a message, as soon as all earlier changes are durable. */
+  send(to: string, body: { readonly [name: string]: Json }): void;
+  /** Monotonic time in milliseconds. */
+  nowMs(): number;
+  /** Milliseconds since 1970 by the clock of this node. */
+  wallMs(): number;
+  /** Merges an item of a peer. Changes come back through `keep`. */
+  merge(item: Item, from: string): void;
+  /** An item has this new text. */
+  onChange(id: string, text: string): void;
+  /** A tombstone was removed. Its event numbers must not be used again. */
+  onDrop(item: Item): void;
+  /** This incarnation has a new, higher number. */
+  onEpoch(epoch: number): void;
+  /** Ends the turn after a timeout. */
+  endTurn(): void;
+};
+
+type Peer = {
+  readonly name: string;
+  readonly link: Link;
+  readonly cell: Cell<typeof gossipMachine>;
+  /** The epochs of all nodes, as the peer has last reported them. */
+  view: readonly number[];
+};
+
+/**
+ * The items of a replica, and the exchange with its peers. Changes are sent at the end of each turn. Comparisons find
+ * what was lost on the way. Tombstones are removed when all nodes have them.
+ */
+export class Gossip {
+  readonly items = new Items();
+  /**
+   * How many messages were ignored: duplicates, late ones, those to or from an earlier incarnation, and those of
+   * unknown nodes.
+   */
+  passedOver = 0;
+  readonly #host: GossipHost;
+  readonly #peers = new Map<string, Peer>();
+  readonly #tombstones: Tombstones;
+  /** The changes of this turn. */
+  readonly #changed = new Map<string, Item>();
+  #epoch: number;
+  /** The changes at this moment come from a peer, so this node does not send them to others. */
+  #isMerging = false;
+  #sweeps = false;
+  /** The disk has failed: this node sends nothing more. */
+  #stopped = false;
+
+  constructor(host: GossipHost, steps: Subject<CellStep>) {
+    this.#host = host;
+    this.#epoch = host.epoch;
+    for (const name of host.cluster) {
+      if (name === host.id) continue;
+      const cell = new Cell(`gossip ${name}`, gate, steps);
+      const peer = { name, link: new Link(), cell, view: [] };
+      this.#peers.set(name, peer);
+      listen(cell.outlet, (effect) => this.#carryOut(peer, effect));
+    }
+    this.#tombstones = new Tombstones({
+      peers: [...this.#peers.keys()],
+      items: this.items,
+      graceMs: host.graceMs,
+      nowMs: host.nowMs,
+      isPast: (item) => this.#isPast(item),
+      onDrop: host.onDrop,
+      onStep: (step) => {
+        if (steps.observed) emit(steps, step);
+      },
+    });
+  }
+
+  /** Restores the items from the disk. The age of tombstones starts from zero again. */
+  restore(items: Iterable<readonly [id: string, text: string]>): void {
+    for (const [id, text] of items) {
+      this.items.set(id, text);
+      if (isTombstoneText(id, text)) this.#tombstones.track(id, true);
+    }
+  }
+
+  /** Sends nothing from now on. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  start(): void {
+    this.#scheduleSweep();
+    const { id, seed, intervalMs, replyTimeoutMs } = this.#host;
+    for (const { name, cell } of this.#peers.values()) {
+      cell.start({
+        intervalMs,
+        startDelayMs: START_DELAY_MS,
+        replyTimeoutMs,
+        seed: (seed ^ placeOf(`${id} ${name}`)) >>> 0,
+      });
+    }
+  }
+
+  /** Stores a changed item. @returns whether the change is this node's own */
+  keep(item: Item): boolean {
+    const id = idOf(item);
+    const text = spellItem(item);
+    this.items.set(id, text);
+    this.#host.onChange(id, text);
+    this.#tombstones.track(id, isTombstone(item));
+    this.#scheduleSweep();
+    // If a peer changes an item after this node did in the same turn, the merged item is sent.
+    const isOwn = !this.#isMerging || this.#changed.has(id);
+    if (isOwn && item.kind !== 'crdt' && this.#peers.size > 0) this.#changed.set(id, item);
+    return isOwn;
+  }
+
+  /** Sends the registers that have changed in this turn to all peers that this node has heard from. */
+  endTurn(): void {
+    if (this.#changed.size === 0) return;
+    const chunks = this.#chunks(this.#changed);
+    this.#changed.clear();
+    for (const { cell } of this.#peers.values()) {
+      for (const items of chunks) cell.inbox.next({ type: 'items.changed', items });
+    }
+  }
+
+  /** Sends items of a CRDT to one peer, even before its first message. */
+  push(to: string, ids: readonly string[]): void {
+    const found = ids.map((id) => [id, readItem(id, this.items.text(id) as string)] as const);
+    const peer = this.#peers.get(to) as Peer;
+    for (const items of this.#chunks(found)) this.#send(peer, { type: 'gossip.push', items });
+  }
+
+  #chunks(items: Iterable<readonly [id: string, item: Item]>): Item[][] {
+    const chunks: Item[][] = [];
+    let room = 0;
+    for (const [id, item] of items) {
+      const bytes = itemBytes(id, this.items.text(id) ?? '');
+      if (bytes > room) {
+        chunks.push([]);
+        room = MESSAGE_BYTES;
+      }
+      room -= bytes;
+      chunks.at(-1)?.push(item);
+    }
+    return chunks;
+  }
+
+  deliver(message: GossipMessage): void {
+    const peer = this.#peers.get(message.from);
+    if (peer === undefined) {
+      this.passedOver += 1;
+      return;
+    }
+    const { taken, isNewLife, greets, outlivedBy } = peer.link.receive(message, this.#epoch);
+    if (outlivedBy !== null) this.#raiseEpoch(outlivedBy + 1);
+    if (outlivedBy !== null || isNewLife) this.#tombstones.startOver();
+    if (isNewLife) peer.cell.inbox.next({ type: 'peer.met' });
+    if (greets) this.#send(peer, { type: 'gossip.hello' });
+    // Epochs protect the removal of tombstones. A CRDT has none, so its items are valid at any time.
+    const isCrdt = message.type === 'gossip.push' && message.items[0]?.kind === 'crdt';
+    if (taken || isCrdt) this.#take(peer, message);
+    else this.passedOver += 1;
+  }
+
+  #raiseEpoch(epoch: number): void {
+    this.#epoch = epoch;
+    this.#host.onEpoch(epoch);
+  }
+
+  #take(peer: Peer, message: GossipMessage): void {
+    switch (message.type) {
+      case 'gossip.hello':
+        return;
+      case 'gossip.push':
+        this.#merge(message);
+        return;
+      case 'gossip.compare': {
+        this.#merge(message);
+        const { round, step } = message;
+        const found = answer(this.items, message, round);
+        return peer.cell.inbox.next({ type: 'step.asked', round, step, answer: found });
+      }
+      case 'gossip.differ':
+        return this.#takeAnswer(peer, message);
+      case 'gossip.tell': {
+        if (!isSameView(message.view, this.#view())) return;
+        const refused = this.#tombstones.take(peer.name, message.statements);
+        return this.#send(peer, { type: 'gossip.told', number: message.number, refused });
+      }
+      case 'gossip.told':
+        return this.#tombstones.outbox(peer.name).acknowledge(message.number, message.refused);
+    }
+  }
+
+  #takeAnswer(peer: Peer, message: MessageOf<'gossip.differ'>): void {
+    peer.view = message.view;
+    const received = this.#merge(message);
+    const { round, step, cut } = message;
+    const found = answer(this.items, message, round);
+    peer.cell.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
+  }
+
+  /** @returns how many items have changed */
+  #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>): number {
+    let changed = 0;
+    this.#isMerging = true;
+    for (const item of items) {
+      const id = idOf(item);
+      const before = this.items.text(id);
+      this.#host.merge(item, from);
+      if (this.items.text(id) !== before) changed += 1;
+      else if (this.items.isAside(id) && spellItem(item) !== before) this.#tombstones.doubt(id);
+    }
+    this.#isMerging = false;
+    return changed;
+  }
+
+  #carryOut(peer: Peer, effect: GossipEffect): void {
+    switch (effect.type) {
+      case 'greet':
+        return this.#send(peer, { type: 'gossip.hello' });
+      case 'push':
+        return this.#send(peer, { type: 'gossip.push', items: effect.items });
+      case 'open':
+        return this.#send(peer, {
+          type: 'gossip.compare',
+          round: effect.round,
+          step: 0,
+          ...opening(this.items),
+        });
+      case 'ask': {
+        const { round, step, findings } = effect;
+        return this.#send(peer, { type: 'gossip.compare', round, step, ...findings });
+      }
+      case 'answer': {
+        const { round, step, findings } = effect;
+        return this.#send(peer, { type: 'gossip.differ', round, step, view: this.#view(), ...findings });
+      }
+      case 'tell':
+        return this.#tell(peer);
+      case 'timer.set':
+        return this.#host.timers.set(`gossip ${peer.name} ${effect.timer}`, effect.ms, () => {
+          if (this.#stopped) return;
+          peer.cell.inbox.next({ type: `${effect.timer}.timeout` });
+          this.#host.endTurn();
+        });
+      case 'timer.clear':
+        return this.#host.timers.clear(`gossip ${peer.name} ${effect.timer}`);
+    }
+  }
+
+  /** Sends statements about tombstones, if both nodes know the same epochs. */
+  #tell(peer: Peer): void {
+    const view = this.#view();
+    if (!isComplete(view) || !isSameView(view, peer.view)) return;
+    const batch = this.#tombstones.outbox(peer.name).next();
+    if (batch === null) return;
+    peer.link.raiseFence();
+    this.#send(peer, { type: 'gossip.tell', view, ...batch });
+  }
+
+  #send({ name, link }: Peer, content: Content): void {
+    const body = { ...link.fields(this.#epoch), ...content };
+    this.#host.send(name, body as { readonly [name: string]: Json });
+  }
+
+  /** The epochs of all nodes as this one knows them, in the order of their names; 0 for an unknown one. */
+  #view(): readonly number[] {
+    const { id, cluster } = this.#host;
+    return [...cluster]
+      .sort()
+      .map((name) => (name === id ? this.#epoch : (this.#peers.get(name)?.link.theirEpoch ?? 0)));
+  }
+
+  #isPast(item: Item): boolean {
+    if (item.kind === 'lww') return this.#host.wallMs() / 1000 > item.entry.ts;
+    if (item.kind === 'crdt') return false;
+    // A single node continues above the event numbers of removed tombstones. Beyond this limit it could run out of
+    // numbers.
+    return this.#peers.size > 0 || item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
+  }
+
+  #scheduleSweep(): void {
+    if (this.#sweeps || this.#tombstones.ageing === 0) return;
+    this.#sweeps = true;
+    this.#host.timers.set('gossip sweep', this.#host.intervalMs, () => {
+      this.#sweeps = false;
+      if (this.#stopped) return;
+      this.#tombstones.sweep();
+      this.#scheduleSweep();
+      this.#host.endTurn();
+    });
+  }
+}
+
+/** A single node keeps tombstones whose events have higher numbers. */
+const MAX_DROPPED_COUNT = 2 ** 40;
+
+function isComplete(view: readonly number[]): boolean {
+  return view.every((epoch) => epoch > 0);
+}
+
+function isSameView(a: readonly number[], b: readonly number[]): boolean {
+  return a.length === b.length && a.every((epoch, i) => epoch === b[i]);
+}

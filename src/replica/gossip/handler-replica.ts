@@ -1,0 +1,84 @@
+import { invariant } from '../../../machines/assert.ts';
+import { itemId } from '../../../machines/gossip/messages.ts';
+import type { Json } from '../../../machines/json.ts';
+import type { ClientRequest } from '../../../machines/maelstrom/events.ts';
+import type { ClientOutcome } from '../../../machines/operations.ts';
+import type { Item } from '../../../machines/store/items.ts';
+import type { Ports } from '../../runtime/ports.ts';
+import { Charts, type Handlers, type LeaderlessNode, type LeaderlessSolution } from '../handler.ts';
+import type { ReplicaOptions, Streams } from '../replica.ts';
+import { LeaderlessReplica } from './leaderless-replica.ts';
+
+/** With more peers than this, a node compares less often with each. Otherwise messages would grow quadratically. */
+const PEERS_PER_INTERVAL = 4;
+
+/** The replica of a leaderless solution. The values of its state are the items of `Gossip`. */
+export class SolutionReplica extends LeaderlessReplica {
+  readonly #handlers: Handlers;
+  /** The nodes that get every change of this one. */
+  readonly #receivers: readonly string[];
+  /** The ids of the items that this node has changed in this turn. */
+  readonly #changed = new Set<string>();
+
+  constructor(
+    id: string,
+    cluster: readonly string[],
+    ports: Ports,
+    options: ReplicaOptions & { readonly solution: LeaderlessSolution },
+    streams: Streams,
+  ) {
+    const { solution, incarnation, store } = options;
+    const intervalMs = store.gossipIntervalMs * Math.max(1, (cluster.length - 1) / PEERS_PER_INTERVAL);
+    super(id, solution.replication === 'none' ? [id] : cluster, ports, options, streams, intervalMs);
+    this.#receivers = solution.replication === 'gossip' ? cluster.filter((name) => name !== id) : [];
+    this.#handlers = solution.start({
+      id,
+      cluster,
+      // The number increases as long as the node has its disk. The random name covers a lost disk with a wrong clock.
+      incarnation: `${id}-${Math.floor(incarnation).toString(36)}-${store.life}`,
+      charts: new Charts(streams.steps),
+      state: this.#state(),
+      push: (to, names) =>
+        this.gossip.push(
+          to,
+          names.map((name) => itemId('crdt', name)),
+        ),
+      setTimer: (ms, fire) =>
+        ports.timers.set('solution', ms, () => {
+          fire();
+          this.endTurn();
+        }),
+    });
+  }
+
+  override endTurn(): void {
+    const ids = [...this.#changed];
+    this.#changed.clear();
+    if (ids.length > 0) for (const to of this.#receivers) this.gossip.push(to, ids);
+    super.endTurn();
+  }
+
+  #state(): LeaderlessNode['state'] {
+    const { gossip } = this;
+    return {
+      get(name) {
+        const text = gossip.items.text(itemId('crdt', name));
+        return text === null ? undefined : (JSON.parse(text) as Json);
+      },
+      set: (name, value) => {
+        if (gossip.keep({ kind: 'crdt', name, value })) this.#changed.add(itemId('crdt', name));
+      },
+      entries: () =>
+        [...gossip.items].flatMap((item) => (item.kind === 'crdt' ? [[item.name, item.value]] : [])),
+    };
+  }
+
+  protected override operate({ op }: ClientRequest): ClientOutcome {
+    invariant(op.type === 'call', 'a node accepts only operations of its workload', () => op.type);
+    return this.#handlers.answer(op.body);
+  }
+
+  protected override merge(item: Item, from: string): void {
+    if (item.kind === 'crdt') this.#handlers.merge?.(item.name, item.value, from);
+  }
+}

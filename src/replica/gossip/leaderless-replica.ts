@@ -1,0 +1,180 @@
+import { Subject } from 'rxjs';
+import { isGossip } from '../../../machines/gossip/messages.ts';
+import type { Json } from '../../../machines/json.ts';
+import type { ClientAnswer, ClientRequest, NodeMessage } from '../../../machines/maelstrom/events.ts';
+import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
+import type { Item } from '../../../machines/store/items.ts';
+import { emit } from '../../runtime/chart-actor.ts';
+import { PersistFirst } from '../../runtime/persist-first.ts';
+import type { DiskFailure, Ports } from '../../runtime/ports.ts';
+import type { Replica, ReplicaOptions, Streams } from '../replica.ts';
+import { Gossip } from './gossip.ts';
+import { idOf } from './items.ts';
+import { resumeCounting, type StoreCounters, StoreJournal } from './store-journal.ts';
+
+/** How long a comparison waits for an answer, in intervals. */
+const REPLY_TIMEOUT_INTERVALS = 4;
+/** How many answers may wait for the disk. Further requests are refused before they have any effect. */
+const MAX_HELD_BACK = 10_000;
+const OVERLOADED: ClientOutcome = {
+  type: 'error',
+  code: ERROR.temporarilyUnavailable,
+  text: `${MAX_HELD_BACK} requests are waiting for the disk of this node already; try again later, or ask another node`,
+};
+
+/** An output of the replica: answers to clients, or a message to another node. */
+type Output =
+  | { readonly answers: readonly ClientAnswer[] }
+  | { readonly to: string; readonly body: { readonly [name: string]: Json } };
+
+/**
+ * A replica without a leader. It answers each request from its own state, and sends changes to the other nodes at the end
+ * of the turn.
+ *
+ * With a disk, all outputs wait until the changes before them are durable. That includes messages, because the other
+ * nodes remove a tombstone once this node says that it has it.
+ */
+export abstract class LeaderlessReplica implements Replica {
+  readonly answers = new Subject<readonly ClientAnswer[]>();
+  readonly failures = new Subject<DiskFailure>();
+  readonly isAlone: boolean;
+  readonly #ports: Ports;
+  protected readonly gossip: Gossip;
+  readonly #queue: PersistFirst<Output>;
+  /** Null without a disk: then no output waits. */
+  protected readonly journal: StoreJournal | null;
+  #onDrained: (() => void) | null = null;
+  /** How many answers wait for the disk. */
+  #heldBack = 0;
+  /** The counters at the start. */
+  protected readonly counters: StoreCounters;
+
+  /** @param intervalMs the interval between comparisons with each other node */
+  constructor(
+    id: string,
+    cluster: readonly string[],
+    ports: Ports,
+    options: ReplicaOptions,
+    { steps }: Streams,
+    intervalMs = options.store.gossipIntervalMs,
+  ) {
+    const { life, gossipIntervalMs, tombstoneGraceMs, restored } = options.store;
+    this.isAlone = cluster.length === 1;
+    this.#ports = ports;
+    this.#queue = new PersistFirst(ports.disk, {
+      release: (output) => this.#release(id, output),
+      onSync: () => this.endTurn(),
+      onFailure: (failure, waiting) => this.#fail(failure, waiting),
+    });
+    const counters = resumeCounting(restored ?? null, life, options.incarnation);
+    this.counters = counters;
+    this.journal = restored === undefined ? null : new StoreJournal(this.#queue);
+    this.gossip = new Gossip(
+      {
+        id,
+        cluster,
+        intervalMs,
+        replyTimeoutMs: REPLY_TIMEOUT_INTERVALS * gossipIntervalMs,
+        graceMs: tombstoneGraceMs,
+        seed: options.seed,
+        epoch: counters.epoch,
+        timers: ports.timers,
+        send: (to, body) => this.#send({ to, body }),
+        nowMs: ports.nowMs,
+        wallMs: ports.wallMs,
+        merge: (item, from) => this.merge(item, from),
+        onChange: (itemId, text) => this.journal?.note(itemId, text),
+        onDrop: (item) => {
+          this.journal?.note(idOf(item), null);
+          this.forget(item);
+        },
+        onEpoch: (epoch) => this.journal?.count('epoch', epoch),
+        endTurn: () => this.endTurn(),
+      },
+      steps,
+    );
+    if (restored != null) this.gossip.restore(restored.items);
+    this.journal?.count('epoch', counters.epoch);
+  }
+
+  /** Carries out a request on the state of this node. */
+  protected abstract operate(request: ClientRequest): ClientOutcome;
+  /** Merges an item of the node `from`. */
+  protected abstract merge(item: Item, from: string): void;
+  /** Called when a tombstone was removed. */
+  protected forget(_item: Item): void {}
+
+  /** The digest of all items that are compared with other nodes. Nodes with the same items have the same digest. */
+  get digest(): string {
+    return this.gossip.items.shared.digest('');
+  }
+
+  /** All items of this node. */
+  items(): Iterable<Item> {
+    return this.gossip.items;
+  }
+
+  start(): void {
+    this.gossip.start();
+  }
+
+  deliver(messages: readonly NodeMessage[]): void {
+    for (const message of messages) if (isGossip(message)) this.gossip.deliver(message);
+  }
+
+  endTurn(): void {
+    if (this.#queue.hasFailed) return;
+    this.gossip.endTurn();
+    this.journal?.endTurn();
+    this.#queue.endTurn();
+    if (this.#queue.isClear) this.#finishDraining();
+  }
+
+  /** Calls back when all answers are durable and sent. No request waits for another node. */
+  drain(completed: () => void): void {
+    this.#onDrained = completed;
+    this.endTurn();
+  }
+
+  #finishDraining(): void {
+    const completed = this.#onDrained;
+    this.#onDrained = null;
+    completed?.();
+  }
+
+  submit(requests: readonly ClientRequest[]): void {
+    const isFull = this.#heldBack >= MAX_HELD_BACK;
+    const answers = requests.map((request) => ({
+      client: request.client,
+      msgId: request.msgId,
+      outcome: isFull ? OVERLOADED : this.operate(request),
+      index: null,
+    }));
+    this.#heldBack += answers.length;
+    this.#send({ answers });
+  }
+
+  /** An output may depend on any earlier change, so it waits until the latest one is durable. */
+  #send(output: Output): void {
+    this.#queue.put(output, this.journal?.latestSync ?? 0);
+  }
+
+  #release(id: string, output: Output): void {
+    if ('answers' in output) {
+      this.#heldBack -= output.answers.length;
+      emit(this.answers, output.answers);
+    } else this.#ports.wire.send(id, output.to, output.body);
+  }
+
+  /** The changes behind the waiting answers may be on the disk or not, so the outcome of these requests is unknown. */
+  #fail(failure: DiskFailure, waiting: readonly Output[]): void {
+    this.gossip.stop();
+    const outcome = { type: 'error', code: ERROR.crash, text: failure.text } as const;
+    const answers = waiting.flatMap((output) => ('answers' in output ? output.answers : []));
+    emit(
+      this.answers,
+      answers.map((answer) => ({ ...answer, outcome })),
+    );
+    emit(this.failures, failure);
+  }
+}

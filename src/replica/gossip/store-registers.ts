@@ -1,0 +1,203 @@
+import type { Subject } from 'rxjs';
+import type { EventFromLogic, SnapshotFrom } from 'xstate';
+import { invariant } from '../../../machines/assert.ts';
+import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
+import type { Json } from '../../../machines/json.ts';
+import {
+  type LwwEffect,
+  type LwwOutcome,
+  lwwRegisterMachine,
+} from '../../../machines/register/lww.machine.ts';
+import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
+import { isAlone, type Owner, raisedFloor } from '../../../machines/register/owner.ts';
+import { type SiblingsEffect, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
+import { NO_VERSIONS, read, type Version, type Versions } from '../../../machines/register/versions.ts';
+import type { Item } from '../../../machines/store/items.ts';
+import { type CellStep, emit } from '../../runtime/chart-actor.ts';
+import { createGate, type Gate } from '../../runtime/step.ts';
+import type { Gossip } from './gossip.ts';
+
+type Lww = typeof lwwRegisterMachine;
+type Siblings = typeof siblingsRegisterMachine;
+
+const lwwGate = createGate(lwwRegisterMachine);
+const siblingsGate = createGate(siblingsRegisterMachine);
+
+const noEntry = lwwGate.start(undefined).snapshot;
+const [liveEntry, deletedEntry] = (['live', 'deleted'] as const).map((value) =>
+  lwwGate.machine.resolveState({ value, context: noEntry.context }),
+) as [SnapshotFrom<Lww>, SnapshotFrom<Lww>];
+const noVersions = siblingsGate.start(undefined).snapshot;
+const [deletedVersions, settledVersions, conflictedVersions] = (
+  ['deleted', 'settled', 'conflicted'] as const
+).map((value) => siblingsGate.machine.resolveState({ value, context: noVersions.context })) as [
+  SnapshotFrom<Siblings>,
+  SnapshotFrom<Siblings>,
+  SnapshotFrom<Siblings>,
+];
+
+/**
+ * The registers of the conflict store. Each key has two independent ones: one with timestamps, and one with version
+ * vectors. They are virtual actors: the chart of a key is created for each operation from its stored value.
+ */
+export class StoreRegisters {
+  readonly #gossip: Gossip;
+  readonly #keepFloor: (floor: number) => void;
+  readonly #steps: Subject<CellStep>;
+  #owner: Owner;
+  /** The random state for the gaps between event numbers. */
+  #random: number;
+
+  /**
+   * @param gossip stores the values, by the canonical texts of their keys
+   * @param keepFloor stores the highest event number that was used. New events must have higher numbers (owner.ts)
+   * @param seed of the gaps between event numbers
+   */
+  constructor(
+    gossip: Gossip,
+    owner: Owner,
+    keepFloor: (floor: number) => void,
+    seed: number,
+    steps: Subject<CellStep>,
+  ) {
+    this.#gossip = gossip;
+    this.#keepFloor = keepFloor;
+    this.#owner = owner;
+    this.#random = seed;
+    this.#steps = steps;
+  }
+
+  /** Writes or deletes for a client of this node. */
+  put(name: string, entry: LwwEntry): LwwOutcome {
+    return answerOf(this.#stepEntry(name, { type: 'entry.put', entry }));
+  }
+
+  readEntry(name: string): LwwOutcome {
+    return answerOf(this.#stepEntry(name, { type: 'entry.read' }));
+  }
+
+  /**
+   * Merges an entry of another node.
+   * @returns whether it has changed the register
+   */
+  mergeEntry(name: string, entry: LwwEntry): boolean {
+    return this.#stepEntry(name, { type: 'entry.merged', entry }).length > 0;
+  }
+
+  /**
+   * Writes for a client.
+   * @returns the version vector of the write
+   */
+  write(name: string, value: Json, context: VersionVector, client: string): VersionVector {
+    return this.#mint(name, { type: 'version.write', value, context, client, owner: this.#owner });
+  }
+
+  /**
+   * Deletes for a client.
+   * @returns the version vector of the deletion
+   */
+  remove(name: string, context: VersionVector, client: string): VersionVector {
+    return this.#mint(name, { type: 'version.delete', context, client, owner: this.#owner });
+  }
+
+  readVersions(name: string): readonly Version[] {
+    const outcome = answerOf(this.#stepVersions(name, { type: 'versions.read' }));
+    invariant(outcome.type === 'siblings', 'a read is answered with values', () => outcome);
+    return outcome.values;
+  }
+
+  /**
+   * Merges versions of another node.
+   * @returns whether they have changed the register
+   */
+  mergeVersions(name: string, versions: Versions): boolean {
+    return this.#stepVersions(name, { type: 'versions.merged', versions, owner: this.#owner }).length > 0;
+  }
+
+  /**
+   * Handles the removal of a tombstone. A single node numbers events by key, so it must continue above the removed
+   * ones.
+   */
+  forget(item: Item): void {
+    if (item.kind !== 'vv' || !isAlone(this.#owner)) return;
+    this.#raise(item.versions.reduce((most, { count }) => Math.max(most, count), this.#owner.floor));
+  }
+
+  #mint(name: string, event: EventFromLogic<Siblings>): VersionVector {
+    const outcome = answerOf(this.#stepVersions(name, event));
+    invariant(outcome.type === 'versioned', 'a write is answered with its vector', () => outcome);
+    return outcome.vc;
+  }
+
+  #stepEntry(name: string, event: EventFromLogic<Lww>) {
+    const { effects } = this.#step(`lww ${name}`, lwwGate, this.#activateEntry(name), event);
+    for (const effect of effects) {
+      if (effect.type === 'entry.changed') this.#gossip.keep({ kind: 'lww', name, entry: effect.entry });
+    }
+    return effects;
+  }
+
+  #stepVersions(name: string, event: EventFromLogic<Siblings>) {
+    const { effects } = this.#step(`siblings ${name}`, siblingsGate, this.#activateVersions(name), event);
+    for (const effect of effects) {
+      if (effect.type === 'versions.changed')
+        this.#gossip.keep({ kind: 'vv', name, versions: effect.versions });
+      else if (effect.type === 'number.spent') this.#spend();
+    }
+    return effects;
+  }
+
+  #step<M extends Lww | Siblings>(
+    cell: string,
+    gate: Gate<M>,
+    before: SnapshotFrom<M>,
+    event: EventFromLogic<M>,
+  ) {
+    const step = gate.step(before, event);
+    if (this.#steps.observed) {
+      emit(this.#steps, { cell, chart: gate.machine.id, event, before: null, ...step });
+    }
+    return step;
+  }
+
+  /** Raises the floor after a new event. Not on a single node: it numbers the events of each key separately. */
+  #spend(): void {
+    if (isAlone(this.#owner)) return;
+    const { floor, random } = raisedFloor(this.#owner.floor, this.#random);
+    this.#raise(floor);
+    this.#random = random;
+  }
+
+  #raise(floor: number): void {
+    if (floor === this.#owner.floor) return;
+    this.#owner = { ...this.#owner, floor };
+    this.#keepFloor(floor);
+  }
+
+  #activateEntry(name: string): SnapshotFrom<Lww> {
+    const entry = this.#gossip.items.entry(name);
+    if (entry === null) return noEntry;
+    return lwwGate.at(entry.deleted ? deletedEntry : liveEntry, { entry });
+  }
+
+  #activateVersions(name: string): SnapshotFrom<Siblings> {
+    const versions = this.#gossip.items.versions(name);
+    if (versions === NO_VERSIONS) return noVersions;
+    const alive = read(versions).length;
+    const state = alive === 0 ? deletedVersions : alive === 1 ? settledVersions : conflictedVersions;
+    return siblingsGate.at(state, { versions, vc: null });
+  }
+}
+
+type Effect = LwwEffect | SiblingsEffect;
+type Answer<E extends Effect> = Extract<E, { type: 'answer' }>;
+
+function answerOf<E extends Effect>(effects: readonly E[]): Answer<E>['outcome'] {
+  const [answer, ...more] = effects.filter((effect): effect is Answer<E> => effect.type === 'answer');
+  invariant(
+    answer !== undefined && more.length === 0,
+    'a register answers every request once',
+    () => effects,
+  );
+  return answer.outcome;
+}

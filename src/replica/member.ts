@@ -1,0 +1,104 @@
+import type { ClientRequest, NodeMessage } from '../../machines/maelstrom/events.ts';
+import { emit, listen } from '../runtime/chart-actor.ts';
+import type { Ports } from '../runtime/ports.ts';
+import { ClusterIdentity, identityOf } from './cluster-identity.ts';
+import { SolutionReplica } from './gossip/handler-replica.ts';
+import type { LeaderlessReplica } from './gossip/leaderless-replica.ts';
+import { StoreReplica } from './gossip/store-replica.ts';
+import { strangerNotice } from './notices.ts';
+import { RaftReplica } from './raft/raft-replica.ts';
+import type { Memory, NodeCore, NodeOptions, Replica, ReplicaOptions, Streams } from './replica.ts';
+
+/**
+ * A node as a member of its cluster: its replica, and the identity that its messages carry. Requests of clients come
+ * from the I/O chart of `Node`, or from the doors of `actorum serve`.
+ */
+export class Member implements NodeCore {
+  readonly replica: RaftReplica | LeaderlessReplica;
+  readonly #identity: ClusterIdentity;
+  readonly #streams: Streams;
+  /** The sender of the latest message from another cluster. */
+  #stranger: string | null = null;
+
+  /**
+   * Creates the replica of the workload.
+   * @param ids the names of the first members
+   */
+  constructor(
+    id: string,
+    ids: readonly string[],
+    { disk, restored, isDurable }: Memory,
+    ports: Omit<Ports, 'disk'>,
+    options: NodeOptions,
+    streams: Streams,
+  ) {
+    const { joins, store } = options;
+    const identity = new ClusterIdentity(
+      restored.raft?.cluster ?? (joins === true ? null : identityOf(ids)),
+      (cluster) => disk.write({ type: 'persist', hardState: null, log: null, cluster }),
+    );
+    const wire: Ports['wire'] = {
+      send: (src, dest, body) => ports.wire.send(src, dest, identity.sign(body)),
+    };
+    const replicaOptions: ReplicaOptions = {
+      ...options,
+      incarnation: restored.incarnation,
+      ...(restored.raft === null ? {} : { restored: restored.raft }),
+      store: isDurable ? { ...store, restored: restored.store } : store,
+    };
+    this.replica = createReplica(id, ids, { ...ports, disk, wire }, replicaOptions, streams);
+    this.#identity = identity;
+    this.#streams = streams;
+    listen(streams.applied, ({ index, entries }) => {
+      const [first] = entries;
+      if (index === entries.length && first?.origin === null) identity.complete(first.number);
+    });
+  }
+
+  /** Starts the replica. Its streams must have their listeners. */
+  start(): void {
+    this.replica.start();
+  }
+
+  get answers(): Replica['answers'] {
+    return this.replica.answers;
+  }
+
+  submit(requests: readonly ClientRequest[]): void {
+    this.replica.submit(requests);
+  }
+
+  endTurn(): void {
+    this.replica.endTurn();
+  }
+
+  /** Takes messages of other nodes, except those of another cluster. */
+  deliver(messages: readonly NodeMessage[]): void {
+    const replica: Replica = this.replica;
+    replica.deliver(messages.filter((message) => this.#isOfCluster(message)));
+  }
+
+  #isOfCluster(message: NodeMessage): boolean {
+    if (this.#identity.includes(message)) return true;
+    // One log line for each such sender is enough. A node that joins ignores all messages until a leader adds it.
+    if (this.#identity.isKnown && message.from !== this.#stranger) {
+      this.#stranger = message.from;
+      emit(this.#streams.notices, strangerNotice(message.from));
+    }
+    return false;
+  }
+}
+
+function createReplica(
+  id: string,
+  ids: readonly string[],
+  ports: Ports,
+  options: ReplicaOptions,
+  streams: Streams,
+) {
+  const { workload, solution } = options;
+  if (workload === 'lww-kv') return new StoreReplica(id, ids, ports, options, streams);
+  if (solution === undefined || solution.replication === 'log')
+    return new RaftReplica(id, ids, ports, options, streams);
+  return new SolutionReplica(id, ids, ports, { ...options, solution }, streams);
+}

@@ -1,0 +1,375 @@
+import { Subject } from 'rxjs';
+import { invariant } from '../../../machines/assert.ts';
+import type { ClientAnswer, ClientRequest } from '../../../machines/maelstrom/events.ts';
+import { isLeaders } from '../../../machines/operations.ts';
+import type { RaftInput } from '../../../machines/raft/context.ts';
+import type {
+  Entry,
+  OwnerRequest,
+  PeerMessage,
+  RaftEffect,
+  RaftEvent,
+} from '../../../machines/raft/events.ts';
+import { lastIndex } from '../../../machines/raft/log.ts';
+import { membersReply } from '../../../machines/raft/members-reply.ts';
+import { isMember, membershipOf } from '../../../machines/raft/membership.ts';
+import { impossibility } from '../../../machines/raft/possible.ts';
+import { isRecovering } from '../../../machines/raft/recovery.ts';
+import type { Result, Submission } from '../../../machines/requests/events.ts';
+import { adminEventOf } from '../../../machines/requests/forwarding.ts';
+import { emit, listen } from '../../runtime/chart-actor.ts';
+import type { DiskFailure, Ports } from '../../runtime/ports.ts';
+import { impossibleNotice, lossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
+import type { ReplicaOptions, Streams } from '../replica.ts';
+import { AppliedState } from './applied-state.ts';
+import { firstIncarnation, hasEarlierIncarnation, raftInput, refusalFor } from './incarnation.ts';
+import { RaftCore, type RaftTask } from './raft-core.ts';
+import { Readers, type ReadRequest, Sessions } from './readers.ts';
+import { Requests } from './requests.ts';
+import { Registers } from './state-machine.ts';
+
+/** How many clients a node remembers by name; a session takes about a hundred bytes. */
+const MAX_SESSIONS = 100_000;
+/** How many reads may wait for their token at one node. */
+const MAX_READERS = 10_000;
+
+/**
+ * The replica of workloads with a log: the `raft` cell, open requests, waiting reads, and the registers that the
+ * log changes.
+ */
+export class RaftReplica {
+  readonly answers = new Subject<readonly ClientAnswer[]>();
+  readonly failures = new Subject<DiskFailure>();
+  /** Requests for durable actors that have reached this node as the leader of `term`. */
+  readonly ownerRequests = new Subject<{
+    readonly term: number;
+    readonly requests: readonly OwnerRequest[];
+  }>();
+  readonly registers: Registers;
+  readonly sessions: Sessions;
+  readonly readers: Readers;
+  readonly requests: Requests;
+  readonly #id: string;
+  readonly #ports: Ports;
+  readonly #streams: Streams;
+  readonly #core: RaftCore;
+  readonly #state: AppliedState;
+  readonly #input: RaftInput;
+  #hasEarlierIncarnation: boolean;
+  /** The disk has failed, and this node handles nothing more. */
+  #stopped = false;
+  #onDrained: (() => void) | null = null;
+  /** The time at which this turn first read the clock; null before. */
+  #turnMs: number | null = null;
+  /** Answers of this turn that did not need the leader, and reads by token for the leader. */
+  #readAnswers: ClientAnswer[] = [];
+  #redirects: Submission[] = [];
+
+  constructor(
+    id: string,
+    voters: readonly string[],
+    ports: Ports,
+    options: ReplicaOptions,
+    streams: Streams,
+  ) {
+    this.#id = id;
+    const { steps } = streams;
+    // A joining node belongs to no cluster until a leader adds it.
+    this.#input = raftInput(id, options.joins === true ? [] : voters, options);
+    this.#ports = ports;
+    this.#streams = streams;
+    // A joining node may replace another one with the same name.
+    this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
+    // Replies of lin-kv contain no index, so there is nothing to remember for a client.
+    this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
+    this.registers = new Registers(steps, membershipOf(this.#input.voters), options.solution);
+    this.#state = new AppliedState(this.registers, ports.disk, {
+      onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
+      endTurn: () => this.endTurn(),
+      onFailure: (failure) => this.#core.fail(failure),
+    });
+    this.readers = new Readers(
+      {
+        id,
+        waitMs: options.rywWaitMs,
+        maxReaders: MAX_READERS,
+        timers: ports.timers,
+        nowMs: () => this.#nowMs(),
+        appliedIndex: () => this.registers.appliedIndex,
+        leads: () => this.raft.snapshot.matches('leader'),
+        isMember: () => isMember(this.raft.snapshot.context.membership, id),
+        serve: (key) => this.registers.serve(key),
+        redirect: (submission) => this.#redirects.push(submission),
+        endTurn: () => this.endTurn(),
+        answer: (answer) => this.#readAnswers.push(answer),
+      },
+      steps,
+    );
+    this.#core = new RaftCore(
+      id,
+      ports.disk,
+      {
+        release: (effect) => this.#carryOut(effect),
+        onSync: () => this.endTurn(),
+        onFailure: (failure) => this.#fail(failure),
+      },
+      steps,
+      options.raftGate,
+    );
+    this.requests = new Requests(
+      {
+        setTimer: (ms) => ports.timers.set('requests', ms, () => this.#checkRequests()),
+        answer: (answers) => this.#answer(answers),
+        settleRead: (read) => this.readers.settle(read),
+        send: (to, message) => (to === id ? this.#take({ ...message, from: id }) : this.#send(to, message)),
+      },
+      { ...options.requests, id, incarnation: firstIncarnation(options) },
+      steps,
+    );
+    listen(streams.applied, ({ index }) => this.readers.advance(index));
+    listen(streams.leaderChanges, ({ leader }) => this.readers.changeLeader(leader === id));
+  }
+
+  get raft(): RaftCore['cell'] {
+    return this.#core.cell;
+  }
+
+  /** Whether the log has this node as its only member. That may change. */
+  get isAlone(): boolean {
+    // If the disk fails at the start, the raft cell has no snapshot.
+    if (this.#stopped) return false;
+    const { peers, membership } = this.raft.snapshot.context;
+    return peers.length === 0 && membership.voters.length > 0;
+  }
+
+  start(): void {
+    const { restored } = this.#input;
+    if (restored?.checkpoint != null) this.#state.restore(restored.checkpoint);
+    if (this.#stopped) return;
+    this.#followIncarnation();
+    this.#core.start(this.#input);
+    this.endTurn();
+  }
+
+  /** Takes requests of clients. Reads by token start here; all others go to the leader. */
+  submit(requests: readonly ClientRequest[]): void {
+    const nowMs = this.#nowMs();
+    const submissions: Submission[] = [];
+    for (const request of requests) {
+      const { client, msgId, op, bytes } = request;
+      if (op.type === 'ryw_read') {
+        this.#beginRead({ ...request, op });
+      } else if (op.type === 'members' && op.local) {
+        const outcome = membersReply(this.raft.snapshot.context, op, this.registers.appliedIndex);
+        this.#readAnswers.push({ client, msgId, outcome, index: null });
+      } else {
+        invariant(isLeaders(op), 'a node accepts only operations of its workload', () => op.type);
+        submissions.push({ client, msgId, op, bytes, reader: null, sinceMs: nowMs, minIndex: 0 });
+      }
+    }
+    if (submissions.length > 0) this.requests.submit(submissions, nowMs);
+  }
+
+  #beginRead(request: ReadRequest): void {
+    const { client, op } = request;
+    if (op.lastWriteIndex !== null) return this.readers.begin(request, op.lastWriteIndex, true);
+    // The node does not know which answers the client got before a restart. With an empty disk there may have been
+    // one.
+    const isNew = !this.#hasEarlierIncarnation && !isRecovering(this.raft.snapshot.context);
+    this.readers.begin(request, this.sessions.tokenOf(client), isNew || this.sessions.knows(client));
+  }
+
+  deliver(messages: readonly PeerMessage[]): void {
+    if (this.#stopped) return;
+    for (const message of messages) this.#take(message);
+  }
+
+  /**
+   * Appends entries of this node as the leader of `term`. Call it outside of any step, and end the turn afterwards.
+   * @returns false if none was appended, because the node does not lead that term, or is handing the leadership over
+   */
+  append(term: number, entries: readonly Entry[]): boolean {
+    if (this.#stopped) return false;
+    const before = lastIndex(this.raft.snapshot.context.log);
+    this.#core.tell({ type: 'requests.proposed', from: this.#id, term, entries, reads: [] });
+    return lastIndex(this.raft.snapshot.context.log) > before;
+  }
+
+  /** Asks the raft cell to transfer its leadership to another node, if it leads. */
+  transferLeadership(to: string): void {
+    this.#core.tell({ type: 'transfer.requested', to });
+    this.endTurn();
+  }
+
+  /** Ends the turn, and all turns that its effects open. */
+  endTurn(): void {
+    if (this.#stopped) return;
+    this.#settleReads();
+    while (this.#core.endTurn()) this.#settleReads();
+    this.#turnMs = null;
+    if (this.#core.isClear && !this.#stopped) this.#finishDraining();
+  }
+
+  /** Calls back when all requests are answered that need no further message. */
+  drain(completed: () => void): void {
+    this.#onDrained = completed;
+    this.#core.openTurn();
+    this.endTurn();
+  }
+
+  #finishDraining(): void {
+    const completed = this.#onDrained;
+    this.#onDrained = null;
+    if (completed === null) return;
+    // A cluster of one gets no messages that could still answer a request, so all of them time out now.
+    if (this.isAlone) {
+      this.requests.checkTimes(Number.MAX_SAFE_INTEGER);
+      this.#settleReads();
+    }
+    this.readers.end();
+    this.#state.endAllChunks();
+    completed();
+  }
+
+  #answer(answers: readonly ClientAnswer[]): void {
+    for (const { client, index } of answers) if (index !== null) this.sessions.show(client, index);
+    emit(this.answers, answers);
+  }
+
+  /** All events of a turn have the same time. */
+  #nowMs(): number {
+    this.#turnMs ??= this.#ports.nowMs();
+    return this.#turnMs;
+  }
+
+  /** Answers all requests with an error, except forwarded ones: the other nodes send those to the next leader. */
+  #fail(failure: DiskFailure): void {
+    this.#stopped = true;
+    this.#state.endAllChunks();
+    this.#redirects = [];
+    this.requests.fail(failure.text);
+    this.readers.fail(failure.text);
+    this.#settleReads();
+    emit(this.failures, failure);
+  }
+
+  #take(message: PeerMessage): void {
+    if (message.type === 'forward.request') {
+      const { registers } = this;
+      const refusal = refusalFor(message, registers.incarnationOf(message.from), registers.appliedIndex);
+      if (refusal !== null && message.from !== this.#id) this.#send(message.from, refusal);
+      const { term, actors, entries, reads } = message;
+      if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
+      if (actors !== undefined && entries.length + reads.length === 0) return;
+      return this.#core.tell({ type: 'requests.proposed', from: message.from, term, entries, reads });
+    }
+    if (message.type === 'forward.refusal') {
+      return this.requests.followIncarnation(message.incarnation, message.index, this.#nowMs());
+    }
+    if (message.type === 'admin.request') return this.#core.tell(adminEventOf(message));
+    if (message.type === 'forward.response') return this.requests.takeResponse(message, this.#nowMs());
+    const reason = impossibility(this.raft.snapshot.context, message);
+    if (reason === null) this.#core.receive(message);
+    else emit(this.#streams.notices, impossibleNotice(message, reason));
+  }
+
+  /** Checks whether the log has accepted another incarnation of this node. */
+  #followIncarnation(): void {
+    const { registers } = this;
+    this.requests.followIncarnation(registers.incarnationOf(this.#id), registers.appliedIndex, this.#nowMs());
+  }
+
+  /** Sends all answers of this turn at once, and passes all reads for the leader on at once. */
+  #settleReads(): void {
+    if (this.#readAnswers.length > 0) {
+      const answers = this.#readAnswers;
+      this.#readAnswers = [];
+      this.#answer(answers);
+    }
+    if (this.#redirects.length > 0) {
+      const requests = this.#redirects;
+      this.#redirects = [];
+      this.requests.submit(requests, this.#nowMs());
+    }
+  }
+
+  #carryOut(effect: RaftTask): void {
+    switch (effect.type) {
+      case 'send':
+        return this.#send(effect.to, effect.message);
+      case 'timer.set':
+        return this.#setTimer(effect.timer, effect.ms);
+      case 'timer.clear':
+        return this.#ports.timers.clear(effect.timer);
+      case 'apply':
+        return this.#apply(effect);
+      case 'checkpoint':
+        return this.#state.checkpoint(effect.checkpoint);
+      case 'snapshot.send':
+        return this.#sendChunk(effect);
+      case 'snapshot.end':
+        return this.#state.endChunks(effect.to);
+      case 'state.restore':
+        this.#state.restore(effect.checkpoint);
+        this.#followIncarnation();
+        return emit(this.#streams.applied, { index: this.registers.appliedIndex, entries: [] });
+      case 'reads.confirmed':
+        return this.report(this.registers.read(effect.index, effect.reads, this.raft.snapshot.context));
+      case 'request.answered':
+        return this.report([effect]);
+      case 'recovery':
+        return emit(this.#streams.notices, recoveryNotice(effect.node, effect.isOver));
+      case 'leader.changed':
+        if (effect.leader !== this.#id) this.#state.endAllChunks();
+        this.requests.changeLeader(effect.leader, effect.term, this.#nowMs());
+        if (isRecovering(this.raft.snapshot.context)) this.#hasEarlierIncarnation ||= effect.leader !== null;
+        for (const notice of lossNotices(this.raft.snapshot.context)) emit(this.#streams.notices, notice);
+        return emit(this.#streams.leaderChanges, {
+          node: this.#id,
+          leader: effect.leader,
+          term: effect.term,
+        });
+    }
+  }
+
+  #apply({ firstIndex, entries }: Extract<RaftEffect, { type: 'apply' }>): void {
+    const before = this.registers.appliedIndex;
+    this.report(this.#state.apply(firstIndex, entries));
+    this.#followIncarnation();
+    const index = this.registers.appliedIndex;
+    if (index > before) emit(this.#streams.applied, { index, entries });
+  }
+
+  #sendChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
+    const { to, term, round, checkpoint, after } = effect;
+    const { maxMessageBytes } = this.raft.snapshot.context.settings;
+    const chunk = this.#state.chunk(to, checkpoint, after, maxMessageBytes);
+    if (chunk === null) return this.#core.tell({ type: 'snapshot.unavailable', to });
+    this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
+  }
+
+  #send(to: string, body: Parameters<Ports['wire']['send']>[2]): void {
+    this.#ports.wire.send(this.#id, to, body);
+  }
+
+  #setTimer(timer: Extract<RaftEffect, { type: 'timer.set' }>['timer'], ms: number): void {
+    const event: RaftEvent = { type: `${timer}.timeout` };
+    // A timeout of 0 ms fires in this turn.
+    if (ms === 0) return this.#core.tell(event);
+    this.#ports.timers.set(timer, ms, () => {
+      this.#core.tell(event);
+      this.endTurn();
+    });
+  }
+
+  /** Answers requests, wherever they have arrived. */
+  report(results: readonly Result[]): void {
+    if (results.length > 0) this.requests.takeResults(results, this.#nowMs());
+  }
+
+  #checkRequests(): void {
+    if (this.#stopped) return;
+    this.requests.checkTimes(this.#nowMs(), recoveryHint(this.raft.snapshot.context));
+    this.endTurn();
+  }
+}

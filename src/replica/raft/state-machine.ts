@@ -1,0 +1,259 @@
+import type { Subject } from 'rxjs';
+import { invariant } from '../../../machines/assert.ts';
+import { type CommitOperation, outcomeOf } from '../../../machines/durable/changes.ts';
+import type { Json } from '../../../machines/json.ts';
+import {
+  ERROR,
+  type LoggedOperation,
+  type LookOperation,
+  type Outcome,
+  type TrailOperation,
+  type UnloggedOperation,
+} from '../../../machines/operations.ts';
+import type { RaftContext } from '../../../machines/raft/context.ts';
+import type { Entry, QueuedRead } from '../../../machines/raft/events.ts';
+import { membersReply } from '../../../machines/raft/members-reply.ts';
+import { membershipOf } from '../../../machines/raft/membership.ts';
+import type { Checkpoint, Membership, StateItem } from '../../../machines/raft/types.ts';
+import type { Result } from '../../../machines/requests/events.ts';
+import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { StateChange } from '../../runtime/ports.ts';
+import type { ActorStore, ActorType, Stored } from '../actor-type.ts';
+import { type Solution, solutionActors } from '../handler.ts';
+import { Repeats } from './idempotency.ts';
+import { KeyRegisters } from './key-registers.ts';
+import { Origins } from './origins.ts';
+
+/** Prefixes of items of the replicated state: origins by their node, and named requests by the name of their series. */
+const ORIGIN = 'origin/';
+const REPEATS = 'once/';
+/** A durable actor by its name, a message of the outbox by its id, and a step of a cluster under test by its index. */
+export const ACTOR = 'actor/';
+export const OUTBOX = 'outbox/';
+export const TRAIL = 'trail/';
+
+const NO_ACTORS = {
+  type: 'error',
+  code: ERROR.notSupported,
+  text: 'the leader runs no durable actors',
+} as const;
+
+/** A change of a key or an actor, by its name in the state; undefined for a deletion. */
+export type RegisterChange = {
+  readonly name: string;
+  readonly index: number;
+  readonly stored: Stored | undefined;
+  /** What a step of a durable actor has emitted, as a JSON list. Undefined for other changes. */
+  readonly emitted?: string | undefined;
+};
+
+/** The part of a node that runs durable actors. `Registers` only copies their data. */
+export type ActorHooks = {
+  /** Called before the first entry of each term is applied. */
+  onTerm(term: number): void;
+  /** Called when a change is applied. */
+  onCommit(change: CommitOperation, index: number, term: number): void;
+  /** Called when a checkpoint has replaced the state. */
+  onRestore(): void;
+  read(op: LookOperation | TrailOperation): Outcome;
+};
+
+/**
+ * The state machine that the log drives: a register for each key, and the data of durable actors. Registers are virtual:
+ * between operations a register is only its data, and its chart is created for each operation. So a million fit into memory.
+ */
+export class Registers {
+  #stored = new Map<string, Stored>();
+  #origins = new Origins();
+  /** The idempotency records of keys and actors. */
+  repeats = new Repeats();
+  /** The term of the last entry applied; 0 before the first one of this process. */
+  appliedTerm = 0;
+  /** Null in a node without durable actors. */
+  actors: ActorHooks | null = null;
+  /** Called with each change of a key or an actor. */
+  onChange: ((change: RegisterChange) => void) | null = null;
+  /** The types of actors, by the types of their operations. */
+  readonly #types: ReadonlyMap<string, ActorType>;
+  #appliedIndex = 0;
+  #membership: Membership;
+  /** The names of what has changed since the last `takeChanges`. */
+  readonly #changed = new Set<string>();
+
+  /**
+   * @param steps emits each step; costs nothing without an observer
+   * @param membership the members before the first entry
+   * @param solution applies the calls in the log
+   */
+  constructor(steps?: Subject<CellStep>, membership: Membership = membershipOf([]), solution?: Solution) {
+    this.#membership = membership;
+    const store: ActorStore = {
+      get: (name) => this.#stored.get(name),
+      set: (name, stored) => this.#set(name, stored),
+    };
+    const all: readonly ActorType[] = [
+      new KeyRegisters(store, steps),
+      solutionActors(solution, store, steps),
+    ];
+    this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
+  }
+
+  /** The index of the last entry applied. */
+  get appliedIndex(): number {
+    return this.#appliedIndex;
+  }
+
+  /** The incarnation of a node whose requests were applied last; null for none. */
+  incarnationOf(node: string): number | null {
+    return this.#origins.incarnationOf(node);
+  }
+
+  /** The members as of the last entry applied. */
+  get membership(): Membership {
+    return this.#membership;
+  }
+
+  /**
+   * Applies committed entries, in the order of their indices.
+   * @returns the outcomes of the operations that were applied for the first time
+   */
+  apply(firstIndex: number, entries: readonly Entry[]): readonly Result[] {
+    invariant(firstIndex === this.#appliedIndex + 1, 'entries are applied in order, each once', () => ({
+      firstIndex,
+      appliedIndex: this.#appliedIndex,
+    }));
+    const results: Result[] = [];
+    for (const { op, origin, number, term } of entries) {
+      if (term !== this.appliedTerm) {
+        this.appliedTerm = term;
+        this.actors?.onTerm(term);
+      }
+      this.#appliedIndex += 1;
+      if (op?.type === 'members') this.#membership = op.membership;
+      if (op?.type === 'commit') this.#commit(op, term);
+      if (op === null || op.type === 'commit' || origin === null) continue;
+      // A change of members is sent only once, so there are no copies.
+      if (op.type !== 'members' && !this.#origins.admit(origin, number)) continue;
+      const index = this.#appliedIndex;
+      if (op.type === 'members') {
+        const outcome: Outcome = { type: 'change_members_ok', membership: op.membership, index };
+        results.push({ origin, number, index, outcome });
+      } else results.push({ origin, number, ...this.#change(op, index) });
+    }
+    return results;
+  }
+
+  /**
+   * Serves reads that the leader has confirmed at `index`.
+   * @param context answers requests for the members of the cluster
+   */
+  read(index: number, reads: readonly QueuedRead[], context: RaftContext): readonly Result[] {
+    invariant(
+      this.#appliedIndex >= index,
+      'a read is served from what was committed when it was confirmed',
+      () => ({ index, appliedIndex: this.#appliedIndex }),
+    );
+    return reads.map(({ origin, number, op, bytes }) => ({
+      origin,
+      number,
+      index: this.#appliedIndex,
+      outcome:
+        op.type === 'members' || op.type === 'change_members'
+          ? membersReply(context, op, this.#appliedIndex)
+          : this.#perform(op),
+      room: bytes,
+    }));
+  }
+
+  /** The current value of a key. The caller checks that this node is recent enough. */
+  serve(key: Json): Extract<Outcome, { type: 'read_ok' }> {
+    const outcome = this.#perform({ type: 'read', key });
+    invariant(outcome.type === 'read_ok', 'a register answers a read with a value', () => outcome);
+    return outcome;
+  }
+
+  /**
+   * The items that have changed since the last call, in no particular order. A checkpoint therefore costs as much as
+   * the changes, not as much as the state.
+   */
+  takeChanges(): readonly StateChange[] {
+    const changes: StateChange[] = [];
+    for (const name of this.#changed) changes.push([name, this.#stored.get(name)]);
+    for (const [node, value] of this.#origins.takeChanges()) changes.push([ORIGIN + node, value]);
+    for (const [series, value] of this.repeats.takeChanges()) changes.push([REPEATS + series, value]);
+    this.#changed.clear();
+    return changes;
+  }
+
+  /**
+   * Replaces the state by a checkpoint.
+   * @param items all items of the checkpoint
+   */
+  restore({ index, membership }: Checkpoint, items: Iterable<StateItem>): void {
+    invariant(index >= this.#appliedIndex, 'the applied index never decreases', () => ({
+      index,
+      appliedIndex: this.#appliedIndex,
+    }));
+    this.#stored = new Map();
+    this.#origins = new Origins();
+    this.repeats = new Repeats();
+    this.#changed.clear();
+    this.#appliedIndex = index;
+    this.#membership = membership;
+    const repeats: StateItem[] = [];
+    for (const [name, value] of items) {
+      if (name.startsWith(ORIGIN)) this.#origins.restore(name.slice(ORIGIN.length), value);
+      else if (name.startsWith(REPEATS)) repeats.push([name.slice(REPEATS.length), value]);
+      else this.#stored.set(name, value as unknown as Stored);
+    }
+    this.repeats.restore(repeats);
+    this.actors?.onRestore();
+  }
+
+  /** All keys and actors that exist, by their names in the state. */
+  entries(): ReadonlyMap<string, Stored> {
+    return this.#stored;
+  }
+
+  #change(op: LoggedOperation, index: number): { readonly index: number; readonly outcome: Outcome } {
+    if (op.type === 'forget') {
+      this.repeats.forget(op.through);
+      return { index, outcome: { type: 'forget_ok' } };
+    }
+    const apply = () => this.#perform(op);
+    if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
+    // Stored hashes were computed from this form.
+    return this.repeats.apply(op.once, JSON.stringify({ ...op, once: null, nowMs: null }), index, apply);
+  }
+
+  /** Copies the result of a step. No code of the user runs here, so no deploy can change it. */
+  #commit(change: CommitOperation, term: number): void {
+    const { name, row, emitted, sent = [], taken = [], request, cause } = change;
+    const index = this.#appliedIndex;
+    if (row === null) this.#set(ACTOR + name, undefined);
+    else if (row !== undefined) {
+      const written = emitted === undefined ? (this.#stored.get(ACTOR + name)?.[0] ?? index) : index;
+      this.#set(ACTOR + name, [written, row], emitted);
+    }
+    for (const [place, message] of sent.entries()) this.#set(OUTBOX + message.id, [index, [place, message]]);
+    for (const id of taken) this.#set(OUTBOX + id, undefined);
+    if (request !== undefined) this.repeats.record(request.once, request.hash, index, outcomeOf(change));
+    if (cause !== undefined) this.#set(TRAIL + index, [index, JSON.stringify([index, change])]);
+    this.actors?.onCommit(change, index, term);
+  }
+
+  #perform(op: LoggedOperation | UnloggedOperation): Outcome {
+    if (op.type === 'look' || op.type === 'trail') return this.actors?.read(op) ?? NO_ACTORS;
+    const type = this.#types.get(op.type);
+    invariant(type !== undefined, 'each operation belongs to a type of actors', () => op);
+    return type.perform(op, this.#appliedIndex);
+  }
+
+  /** @param stored undefined deletes it */
+  #set(name: string, stored: Stored | undefined, emitted?: string): void {
+    if (stored !== undefined) this.#stored.set(name, stored);
+    else if (!this.#stored.delete(name)) return;
+    this.#changed.add(name);
+    this.onChange?.({ name, index: this.#appliedIndex, stored, emitted });
+  }
+}

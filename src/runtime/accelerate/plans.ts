@@ -1,0 +1,218 @@
+import type { EventObject } from 'xstate';
+import type { Test } from './guards.ts';
+import { type Operation, Slot } from './operations.ts';
+import type { Twin } from './recording-copy.ts';
+import type { DirectScope } from './scope.ts';
+import type { Machine, Snapshot, StateNode } from './xstate.ts';
+
+/** A compiled function for one type of event in one configuration: see `program.ts`. */
+export type Program = (snapshot: Snapshot, event: EventObject, scope: DirectScope) => Snapshot;
+
+/** The operations of a microstep, and the configuration after it. */
+export type Plan = {
+  readonly operations: readonly Operation[];
+  readonly next: Configuration;
+  /** Whether XState creates a new snapshot even if nothing is assigned. */
+  readonly isNew: boolean;
+  readonly isDone: boolean;
+  /** The output of the machine, or the `Slot` for it. */
+  readonly output: unknown;
+};
+
+/**
+ * A node in the decision tree for selecting transitions: a predicate to call, or the result. Branches are added when
+ * their answer occurs for the first time.
+ */
+export type Choice = {
+  readonly configuration: Configuration;
+  /** The type of the event; null for eventless transitions. */
+  readonly type: string | null;
+  readonly answers: readonly boolean[];
+  readonly test: Test | null;
+  /** The selected microstep; null when there is none, or `test` must be called first. */
+  readonly plan: Plan | null;
+  /** For the root of a tree: how often it was used since it was last compiled. */
+  uses: number;
+  yes: Choice | null;
+  no: Choice | null;
+};
+
+/** The active state nodes in order, and what was recorded for them. */
+export type Configuration = {
+  readonly twin: Twin;
+  readonly nodes: readonly StateNode[];
+  readonly value: unknown;
+  readonly tags: ReadonlySet<string>;
+  /** The snapshot of the twin for this configuration. */
+  readonly likeness: Snapshot;
+  readonly choices: Map<string, Choice>;
+  /** The compiled programs, by type of event. */
+  readonly programs: Map<string, Program>;
+  eventless: Choice | null;
+  /** By the numbers of the transitions that are taken. */
+  readonly plans: Map<string, Plan>;
+};
+
+/** The configuration of a list of nodes, and the state value that was compared with it. */
+type Met = { readonly configuration: Configuration; readonly value: unknown };
+
+/**
+ * The key under which a list of nodes stores its configuration. Looking it up in a WeakMap would take a large part of
+ * a step's time.
+ */
+const MET = Symbol('met');
+type Known = readonly StateNode[] & { readonly [MET]?: Met };
+
+/** The cache for one machine. When it is full, it is cleared. */
+export class Plans {
+  readonly machine: Machine;
+  readonly #nodes: readonly StateNode[];
+  readonly #makeTwin: () => Twin;
+  readonly #limit: number;
+  #twin: Twin;
+  #size = 0;
+  #configurations = new Map<string, Configuration>();
+
+  /** @param limit the most configurations, choices and plans in the cache */
+  constructor(machine: Machine, makeTwin: () => Twin, limit: number) {
+    this.machine = machine;
+    this.#nodes = [...machine.idMap.values()];
+    this.#makeTwin = makeTwin;
+    this.#twin = makeTwin();
+    this.#limit = limit;
+  }
+
+  /** The number of configurations, choices and plans in the cache. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** The configuration of a snapshot; null if XState cannot have created the snapshot from its nodes. */
+  configurationOf(snapshot: Snapshot): Configuration | null {
+    const met = (snapshot._nodes as Known)[MET];
+    // A configuration of another twin belongs to another machine, or was cleared.
+    if (met !== undefined && met.value === snapshot.value && met.configuration.twin === this.#twin)
+      return met.configuration;
+    const orders: number[] = [];
+    for (const node of snapshot._nodes) {
+      if (this.#nodes[node.order] !== node) return null;
+      orders.push(node.order);
+    }
+    const found = this.#configurations.get(orders.join()) ?? this.#meet(snapshot, orders);
+    if (JSON.stringify(found.value) !== JSON.stringify(snapshot.value)) return null;
+    note(snapshot._nodes, { configuration: found, value: snapshot.value });
+    return found;
+  }
+
+  /** The root of the decision tree for an event of this type. */
+  choice(configuration: Configuration, type: string): Choice {
+    const known = configuration.choices.get(type);
+    if (known !== undefined) return known;
+    const choice = this.#learn(configuration, type, []);
+    configuration.choices.set(type, choice);
+    return choice;
+  }
+
+  /** The root of the decision tree for eventless transitions. */
+  eventlessChoice(configuration: Configuration): Choice {
+    configuration.eventless ??= this.#learn(configuration, null, []);
+    return configuration.eventless;
+  }
+
+  /** Adds the branch for an answer that has occurred for the first time. */
+  follow(choice: Choice, answer: boolean): Choice {
+    const next = this.#learn(choice.configuration, choice.type, [...choice.answers, answer]);
+    if (answer) choice.yes = next;
+    else choice.no = next;
+    return next;
+  }
+
+  /** The error that XState throws when the predicate of a choice throws `error`. */
+  errorOf({ configuration, type, answers }: Choice, error: unknown): unknown {
+    return configuration.twin.errorOf(configuration.likeness, type, answers, error);
+  }
+
+  /** The error that XState throws when the machine exceeds the limit of microsteps. */
+  limitError({ twin, likeness }: Configuration, limit: number): unknown {
+    return twin.limitError(likeness, limit);
+  }
+
+  #learn(configuration: Configuration, type: string | null, answers: readonly boolean[]): Choice {
+    this.#grow();
+    const { twin, likeness } = configuration;
+    const { test, transitions } = twin.select(likeness, type, answers);
+    const isTaken = transitions !== null && transitions.length > 0;
+    const plan = isTaken ? this.#plan(configuration, transitions) : null;
+    return { configuration, type, answers, test, plan, uses: 0, yes: null, no: null };
+  }
+
+  #plan(configuration: Configuration, transitions: Parameters<Twin['take']>[1]): Plan {
+    const { twin, likeness, plans } = configuration;
+    const name = twin.nameOf(transitions);
+    const known = plans.get(name);
+    if (known !== undefined) return known;
+    this.#grow();
+    const { operations, snapshot } = twin.take(likeness, transitions);
+    const plan = {
+      operations,
+      next: snapshot._nodes === likeness._nodes ? configuration : this.#reached(snapshot),
+      isNew: snapshot !== likeness,
+      isDone: snapshot.status === 'done',
+      output: snapshot.output,
+    };
+    plans.set(name, plan);
+    return plan;
+  }
+
+  /** The configuration after a step of the twin. */
+  #reached(snapshot: Snapshot): Configuration {
+    const orders = snapshot._nodes.map(({ order }) => order);
+    return this.#configurations.get(orders.join()) ?? this.#keep(snapshot, orders);
+  }
+
+  /** The configuration of a snapshot that was not created here. */
+  #meet(snapshot: Snapshot, orders: readonly number[]): Configuration {
+    const likeness = this.#twin.snapshotAt(snapshot, orders, snapshot.value);
+    return this.#keep(this.#twin.recomputed(likeness), orders);
+  }
+
+  #keep(like: Snapshot, orders: readonly number[]): Configuration {
+    this.#grow();
+    const likeness = this.#twin.snapshotAt(like, orders, like.value);
+    const nodes = orders.map((order) => this.#nodes[order] as StateNode);
+    const { value, tags } = likeness;
+    const learnt = { choices: new Map(), programs: new Map(), eventless: null, plans: new Map() };
+    const configuration: Configuration = { twin: this.#twin, nodes, value, tags, likeness, ...learnt };
+    this.#configurations.set(orders.join(), configuration);
+    note(nodes, { configuration, value });
+    return configuration;
+  }
+
+  /** Reserves space for a program if there is any. The cache is never cleared for a program. */
+  hasRoomFor(pieces: number): boolean {
+    if (this.#size + pieces > this.#limit) return false;
+    this.#size += pieces;
+    return true;
+  }
+
+  #grow(): void {
+    if (this.#size >= this.#limit) this.#forget();
+    this.#size += 1;
+  }
+
+  #forget(): void {
+    this.#size = 0;
+    // XState stores something for every type of event at every state node. A new twin frees that memory.
+    this.#twin = this.#makeTwin();
+    this.#configurations = new Map();
+  }
+}
+
+function note(nodes: readonly StateNode[], met: Met): void {
+  Object.defineProperty(nodes, MET, { value: met, configurable: true });
+}
+
+/** The output of a plan, with the value of its `Slot`. */
+export function outputOf(output: unknown, slots: readonly unknown[]): unknown {
+  return output instanceof Slot ? slots[output.index] : output;
+}

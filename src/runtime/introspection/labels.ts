@@ -1,0 +1,153 @@
+import type { AnyStateNode } from 'xstate';
+import { shortened } from '../../util/html/markup.ts';
+
+/** Texts for the parts of a machine that have no name of their own, or one that only XState reads. */
+
+/** A function from the config, or one that XState made, with the fields that it adds. */
+type Made = ((...args: never) => unknown) & { readonly [field: string]: unknown };
+
+/** The longest source of a function that is shown as a whole, in characters. */
+const LONGEST = 40;
+
+/**
+ * The text for an action: its name with its params, or what it does, such as `assign count` or `raise TICK`.
+ * @param written as in the config, or as XState resolved it
+ */
+export function actionText(written: unknown): string {
+  if (typeof written !== 'function') return namedText(written);
+  const { type, assignment, event, to, src, id, actorRef, sendId } = written as Made;
+  const what = (value: unknown) => (typeof value === 'string' ? ` ${value}` : '');
+  const sent = what(typeof event === 'function' ? TYPE.exec(String(event))?.[2] : typeOf(event));
+  switch (type) {
+    case 'xstate.assign':
+      return typeof assignment === 'object' ? `assign ${Object.keys(assignment ?? {}).join(', ')}` : 'assign';
+    case 'xstate.raise':
+      return `raise${sent}`;
+    case 'xstate.emit':
+      return `emit${sent}`;
+    case 'xstate.sendTo':
+      return `send${sent}${typeof to === 'string' ? ` to ${to.replace('#_', '')}` : ''}`;
+    case 'xstate.spawnChild':
+      return `spawn${what(src) || what(id)}`;
+    case 'xstate.stopChild':
+      return `stop${what(actorRef)}`;
+    case 'xstate.cancel':
+      return `cancel${what(sendId)}`;
+    case 'xstate.log':
+      return 'log';
+    case 'xstate.enqueueActions':
+      return 'several actions';
+    default:
+      return functionText(written as Made) ?? 'inline action';
+  }
+}
+
+/** The text for a guard: its name with its params, or its condition if that is short. */
+export function guardText(written: unknown): string {
+  if (typeof written !== 'function') return namedText(written);
+  const { guards, stateValue, name } = written as Made;
+  if (Array.isArray(guards)) {
+    const inner = guards.map(guardText);
+    return name === 'not' ? `not ${inner[0]}` : inner.join(` ${name} `);
+  }
+  if (stateValue !== undefined)
+    return `in ${typeof stateValue === 'string' ? stateValue : JSON.stringify(stateValue)}`;
+  return functionText(written as Made) ?? 'inline guard';
+}
+
+/** The type of the event that a function returns, in its source. */
+const TYPE = /\btype:\s*(['"`])(.*?)\1/;
+
+function typeOf(event: unknown): unknown {
+  return typeof event === 'object' && event !== null ? (event as { readonly type: unknown }).type : event;
+}
+
+/** The name of an action or guard, followed by its params. */
+function namedText(written: unknown): string {
+  if (typeof written === 'string') return written;
+  const { type, params } = written as { readonly type: string; readonly params?: unknown };
+  if (params === undefined || typeof params === 'function') return type;
+  return `${type}(${JSON.stringify(params)
+    .replace(/"(\w+)":/g, '$1: ')
+    .replace(/,(?=\w+: )/g, ', ')
+    .replaceAll('"', "'")})`;
+}
+
+/** The name of an action or guard without its params. */
+export function baseName(text: string): string {
+  return text.replace(/(?<=.)\(.*$/s, '');
+}
+
+/** The names that JavaScript gives to a function after the field of the config that it stands in. */
+const FIELDS = new Set(['', 'actions', 'entry', 'exit', 'guard', 'src']);
+
+/**
+ * The name of a function, or the start of its source if that is one expression. Tools that transform modules write
+ * imported names and quotes differently, so the text is the same whichever tool has loaded the module.
+ */
+function functionText(made: Made): string | null {
+  if (!FIELDS.has(made.name)) return made.name;
+  const [, body = ''] = /^(?:async\s*)?(?:\([^()]*\)|\w+)\s*=>\s*(\S.*)$/s.exec(String(made)) ?? [];
+  const source = body
+    .replace(/^\{\s*(?:return\s)?(.*?);?\s*\}$/s, '$1')
+    .replace(/\(0,\s*[\w$]+\.([\w$]+)\)/g, '$1')
+    .replace(/\b(?:__vi_import_\d+__|_[\w$]+|import_[\w$]+)\.(?=[A-Za-z])/g, '')
+    .replace(/\s+/g, ' ')
+    .replace(/(?<=[([]) |,? (?=[)\]])/g, '')
+    .replace(/"/g, "'")
+    .trim();
+  return source === '' || /[;]|^(?:const|let|if|for|switch|try)\b/.test(source)
+    ? null
+    : shortened(source, LONGEST);
+}
+
+/** The text for an invoked actor: its name in `setup`, or that of the function or machine in the config. */
+export function invokedText({
+  src,
+  id,
+}: {
+  readonly src: unknown;
+  readonly id?: string | undefined;
+}): string {
+  if (typeof src === 'string') return src;
+  const { id: machine, config } = src as { readonly id?: string; readonly config?: unknown };
+  const creator = typeof config === 'function' && !FIELDS.has(config.name) ? config.name : undefined;
+  return id ?? machine ?? creator ?? 'actor';
+}
+
+/**
+ * The text for an event of a transition: `after 5 s`, `done`, `error`, or the type of the event.
+ * @param type empty for an eventless transition
+ */
+export function eventText(node: AnyStateNode, type: string): string {
+  if (type === '') return 'always';
+  if (type === '*') return 'any other event';
+  const after = node.after.find(({ eventType }) => eventType === type);
+  if (after !== undefined) return `after ${delayText(node, after.delay)}`;
+  const [, outcome = '', owner = ''] =
+    /^xstate\.(done|error|snapshot)(?:\.(?:actor|state))?\.(.*)$/s.exec(type) ?? [];
+  if (outcome === '') return type;
+  const place = node.invoke.findIndex(({ id }) => id === owner);
+  const invoked = [node.config.invoke].flat()[place];
+  const isOnly = node.invoke.length + (node.config.onDone === undefined ? 0 : 1) === 1;
+  if (owner === node.id || (invoked !== undefined && isOnly)) return outcome;
+  return `${invoked === undefined ? owner : invokedText(invoked)} ${outcome}`;
+}
+
+function delayText({ machine }: AnyStateNode, delay: unknown): string {
+  if (typeof delay === 'number') return durationText(delay);
+  const known = (machine.implementations.delays as { readonly [name: string]: unknown })[String(delay)];
+  return typeof known === 'number' ? `${delay} (${durationText(known)})` : String(delay);
+}
+
+const UNITS = [
+  ['h', 3_600_000],
+  ['min', 60_000],
+  ['s', 1000],
+] as const;
+
+/** A duration in its largest unit that needs at most one decimal: `250 ms`, `1.5 s`, `90 s`, `2 min`. */
+export function durationText(ms: number): string {
+  const [unit, size] = UNITS.find(([, one]) => ms >= one && (ms * 10) % one === 0) ?? ['ms', 1];
+  return `${ms / size} ${unit}`;
+}

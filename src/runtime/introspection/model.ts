@@ -1,0 +1,269 @@
+import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
+import { type Declarations, NOTHING_DECLARED } from './declarations.ts';
+import { actionText, baseName, eventText, guardText, invokedText } from './labels.ts';
+
+/** A chart as plain data, from which all drawings and pages are generated. */
+
+/** A machine, and what its drawings and pages say about it. */
+export type Subject = {
+  readonly machine: AnyStateMachine;
+  /** The name of its files. Without it, the machine's id. */
+  readonly name?: string;
+  /** Without it, the name. */
+  readonly title?: string;
+  /** Without it, the machine's description. */
+  readonly purpose?: string;
+  /** The works that it implements, each with its section and a short summary. */
+  readonly sources?: readonly string[];
+  readonly overview?: OverviewWords;
+  /** What only the TypeScript types say. */
+  readonly declared?: Declarations;
+};
+
+/** Texts for a chart's overview, which replace the names in the chart. */
+export type OverviewWords = {
+  /** The descriptions of states, by path. */
+  readonly states: { readonly [path: string]: string };
+  /**
+   * The descriptions of events, by event, or by event and guard: `vote.request`, `turn.ended [isRemoved]`,
+   * `always [hasMajority]`. The labels of arrows keep this order.
+   */
+  readonly transitions: { readonly [name: string]: string };
+};
+
+export type ChartModel = Required<Omit<Subject, 'machine' | 'overview'>> & {
+  /** Null when the overview uses the names in the chart. */
+  readonly overview: OverviewWords | null;
+  /**
+   * Whether this is an overview (`overview.ts`), which only contains transitions that change the state. It is drawn
+   * smaller.
+   */
+  readonly isOverview: boolean;
+  /** The root state. Its handlers apply in every state that does not handle the event itself. */
+  readonly root: StateModel;
+  /** All states except the root. Outer states come before their inner states. */
+  readonly states: readonly StateModel[];
+  /** All handled events that somebody sends, in the order in which they first appear in the chart. */
+  readonly events: readonly string[];
+  /** The names in the chart's `setup`, in its order, and then the texts of those that it does not name. */
+  readonly guards: readonly string[];
+  readonly actions: readonly ActionModel[];
+  /** The config of the chart, without functions. */
+  readonly definition: unknown;
+};
+
+export type ActionModel = { readonly name: string; readonly kind: ActionKind };
+
+/** An action may have no implementation, because a program adds it later with `machine.provide`. */
+export type ActionKind = 'updates the context' | 'emits effects' | 'is not implemented here';
+
+export type StateModel = {
+  /** The id of the chart, followed by the path. It is XState's id, unless the config gives the state another. */
+  readonly id: string;
+  /** The keys from the root to this state, separated by dots; empty for the root. */
+  readonly path: string;
+  readonly key: string;
+  readonly type: 'atomic' | 'compound' | 'parallel' | 'final' | 'history';
+  /** Whether it is active together with the states beside it. */
+  readonly isRegion: boolean;
+  /** For a history state, whether it also restores the states inside the last active one. */
+  readonly isDeep: boolean;
+  readonly description: string;
+  readonly tags: readonly string[];
+  /** The `meta` of the config as JSON; empty if there is none. */
+  readonly meta: string;
+  /** The actors that run while the state is active. */
+  readonly invoked: readonly string[];
+  /** The path of the initial state; null if there are no inner states. */
+  readonly initial: string | null;
+  readonly initialId: string | null;
+  readonly entry: readonly string[];
+  readonly exit: readonly string[];
+  readonly transitions: readonly TransitionModel[];
+  readonly children: readonly StateModel[];
+};
+
+export type TransitionModel = {
+  /** The type of the event, also if XState made it; null for an eventless transition. */
+  readonly event: string | null;
+  /** The event as people call it: `after 5 s`, `done`, `always`, or its type. */
+  readonly label: string;
+  /** The index among the state's transitions for the event. The first one whose guard holds is taken. */
+  readonly place: number;
+  readonly guard: string | null;
+  /** The paths of the target states; empty when the transition does not change the state. */
+  readonly targets: readonly string[];
+  readonly targetIds: readonly string[];
+  readonly actions: readonly string[];
+  /** Empty when the chart has no description for it. */
+  readonly description: string;
+  /** In an overview, the text that replaces the event and the guard. */
+  readonly words?: string | undefined;
+};
+
+export function modelOf({ machine, ...about }: Subject): ChartModel {
+  const root = stateOf(machine.root);
+  const name = about.name ?? machine.id;
+  return {
+    name,
+    title: about.title ?? name,
+    purpose: about.purpose ?? root.description,
+    sources: about.sources ?? [],
+    overview: about.overview ?? null,
+    declared: about.declared ?? NOTHING_DECLARED,
+    isOverview: false,
+    root,
+    states: root.children.flatMap(withInner),
+    events: machine.events.filter((event) => event !== '*' && !event.startsWith('xstate.')),
+    ...implementationsOf(machine),
+    definition: definitionOf(machine),
+  };
+}
+
+/** A state and all states inside it, in the order of the chart. */
+export function withInner(state: StateModel): StateModel[] {
+  return [state, ...state.children.flatMap(withInner)];
+}
+
+function stateOf(node: AnyStateNode): StateModel {
+  const first = node.type === 'compound' ? (node.initial.target[0] as AnyStateNode) : undefined;
+  return {
+    id: idOf(node),
+    path: pathOf(node),
+    key: node.parent === undefined && node.key === '(machine)' ? '' : node.key,
+    type: node.type,
+    isRegion: node.parent?.type === 'parallel',
+    isDeep: node.history === 'deep',
+    description: node.description ?? '',
+    tags: node.tags,
+    meta: node.meta === undefined ? '' : JSON.stringify(plain(node.meta, '')),
+    invoked: listOf(node.config.invoke).map(invokedText),
+    initial: first === undefined ? null : pathOf(first),
+    initialId: first === undefined ? null : idOf(first),
+    // XState adds actions for delayed transitions to `node.entry` and `node.exit`.
+    entry: listOf(node.config.entry).map(actionText),
+    exit: listOf(node.config.exit).map(actionText),
+    transitions: [
+      ...historyDefaultOf(node),
+      ...transitionListsOf(node).flatMap((list) =>
+        list.map((transition, place) => transitionOf(node, transition, place)),
+      ),
+    ],
+    children: Object.values(node.states).map(stateOf),
+  };
+}
+
+/** The transitions of a state, in a list for each event. */
+function transitionListsOf(node: AnyStateNode): (readonly AnyTransitionDefinition[])[] {
+  return [...node.transitions.values(), node.always ?? []];
+}
+
+function transitionOf(
+  node: AnyStateNode,
+  { eventType, guard, target, actions, description }: AnyTransitionDefinition,
+  place: number,
+): TransitionModel {
+  return {
+    place,
+    event: eventType === '' ? null : eventType,
+    label: eventText(node, eventType),
+    guard: guard === undefined ? null : guardText(guard),
+    targets: (target ?? []).map(pathOf),
+    targetIds: (target ?? []).map(idOf),
+    actions: actions.map(actionText),
+    description: description ?? '',
+  };
+}
+
+/** Where a history state leads while there is no history, if its config says so. */
+function historyDefaultOf(node: AnyStateNode): TransitionModel[] {
+  const { target } = node.config as { readonly target?: string };
+  if (node.type !== 'history' || target === undefined) return [];
+  const state = target.startsWith('#')
+    ? node.machine.getStateNodeById(target)
+    : target
+        .split('.')
+        .reduce((outer, key) => outer.states[key] as AnyStateNode, node.parent as AnyStateNode);
+  return [
+    {
+      event: null,
+      label: 'the first time',
+      place: 0,
+      guard: null,
+      targets: [pathOf(state)],
+      targetIds: [idOf(state)],
+      actions: [],
+      description: '',
+    },
+  ];
+}
+
+function pathOf(node: AnyStateNode): string {
+  return node.path.join('.');
+}
+
+function idOf(node: AnyStateNode): string {
+  return [node.machine.id, ...node.path].join('.');
+}
+
+/** A field of a config, which may be missing, one value or a list. */
+function listOf<T>(written: T | readonly T[] | undefined): readonly T[] {
+  return written === undefined ? [] : ([written].flat() as T[]);
+}
+
+function implementationsOf(machine: AnyStateMachine): Pick<ChartModel, 'guards' | 'actions'> {
+  const { actions, guards } = machine.implementations;
+  const kinds = new Map(Object.entries(actions).map(([name, made]) => [name, kindOf(made)]));
+  const names = new Set(Object.keys(guards));
+  const visit = (node: AnyStateNode) => {
+    const transitions = transitionListsOf(node).flat();
+    for (const action of [
+      ...listOf(node.config.entry),
+      ...listOf(node.config.exit),
+      ...transitions.flatMap((transition) => transition.actions),
+    ]) {
+      const name = baseName(actionText(action));
+      if (!kinds.has(name)) kinds.set(name, kindOf(action));
+    }
+    for (const { guard } of transitions) if (guard !== undefined) names.add(baseName(guardText(guard)));
+    for (const inner of Object.values(node.states)) visit(inner);
+  };
+  visit(machine.root);
+  return { guards: [...names], actions: [...kinds].map(([name, kind]) => ({ name, kind })) };
+}
+
+function kindOf(action: unknown): ActionKind {
+  // `assign count` is the text for an action in a definition that was made from another machine.
+  if (typeof action === 'string' && /^assign\b/.test(action)) return 'updates the context';
+  if (typeof action !== 'function') return 'is not implemented here';
+  return 'type' in action && action.type === 'xstate.assign' ? 'updates the context' : 'emits effects';
+}
+
+/** The config as JSON data, in which functions and actors are replaced by their texts. */
+export function definitionOf({ config }: Pick<AnyStateMachine, 'config'>): unknown {
+  // Leaves out the fields that are only for types, and puts the most important ones first.
+  const { schemas: _, types: __, id, description, context, ...rest } = config as Fields;
+  return plain({ id, description, context, ...rest }, '');
+}
+
+type Fields = { readonly [name: string]: unknown };
+
+/** @param field the name of the field that contains the value */
+function plain(value: unknown, field: string): unknown {
+  if (typeof value === 'function') {
+    if (field === 'guard') return guardText(value);
+    return ['actions', 'entry', 'exit'].includes(field) ? actionText(value) : undefined;
+  }
+  if (Array.isArray(value)) return value.map((one) => plain(one, field));
+  if (typeof value !== 'object' || value === null) return value;
+  if ('getInitialSnapshot' in value) return invokedText({ src: value });
+  const isPlain = [Object.prototype, null].includes(Object.getPrototypeOf(value));
+  if (!isPlain) return undefined;
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, inner]) => {
+      // Without a transition, the state ignores the event, although an outer state may handle it.
+      const copy = field === 'on' && inner === undefined ? {} : plain(inner, name);
+      return copy === undefined ? [] : [[name, copy]];
+    }),
+  );
+}

@@ -1,0 +1,118 @@
+import type { Json } from '../../machines/json.ts';
+import type { RestoredState } from '../../machines/raft/context.ts';
+import type { RaftEffect } from '../../machines/raft/events.ts';
+import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
+
+/** The ports of a node. `src/cli/node.ts` connects them to the operating system, the simulator to virtual time. */
+
+/** Named one-shot timers. Setting a name again replaces its timer; a cleared or replaced timer never fires. */
+export type Timers = {
+  set(name: string, delayMs: number, fire: () => void): void;
+  clear(name: string): void;
+};
+
+/**
+ * The names of the timers that fire when a node has not heard from the others. While it has unread input, it cannot know
+ * that, so these timers wait.
+ */
+export const JUDGES_OF_SILENCE: ReadonlySet<string> = new Set(['election', 'quorum']);
+
+/** One write. All writes between two syncs become durable together, or none of them. */
+export type DiskWrite =
+  /** The writes of Raft: term, vote, log entries, truncation of the log, and snapshots from the leader. */
+  | Extract<RaftEffect, { type: 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install' }>
+  /** Changed items and counters of the conflict store. All others stay as they are. */
+  | {
+      readonly type: 'store';
+      readonly changes: readonly StoreChange[];
+      readonly counters: { readonly [name: string]: Json };
+    };
+
+/** The id of an item and its text; null for a deleted item. */
+export type StoreChange = readonly [id: string, text: string | null];
+
+/** An item of the replicated state that has changed; undefined for a removed one. */
+export type StateChange = readonly [key: string, value: Json | undefined];
+
+/** The failure of a disk. It is final: no later write becomes durable. */
+export type DiskFailure = {
+  /**
+   * - `full`: the device has no space left.
+   * - `io`: a write failed.
+   * - `sync`: a sync failed. The data may be lost, even if a second sync reports success.
+   * - `damaged`: a record differs from what was written.
+   */
+  readonly kind: 'full' | 'io' | 'sync' | 'damaged';
+  /** What failed, where, and what to do. */
+  readonly text: string;
+};
+
+/**
+ * Durable state. Writes keep their order. While one sync is running, later writes wait for the next one (group
+ * commit). After the first failure the disk accepts nothing more.
+ */
+export type Disk = {
+  write(write: DiskWrite): void;
+  /**
+   * Makes all earlier writes durable, and calls back with null; or with the failure of the disk. Callbacks keep the
+   * order of the calls, and may come before `sync` returns.
+   */
+  sync(done: (failure: DiskFailure | null) => void): void;
+  /**
+   * Writes a checkpoint in the background. Writes and syncs do not wait for it. Only one checkpoint may be under way.
+   * @param changes the items that have changed since the last call
+   * @param done called once, when this checkpoint or a later one is durable, or with the failure of the disk
+   */
+  checkpoint(
+    checkpoint: Checkpoint,
+    changes: readonly StateChange[],
+    done: (failure: DiskFailure | null) => void,
+  ): void;
+  /**
+   * Opens the latest durable checkpoint. Later writes do not change what the reader sees. Returns null without a
+   * checkpoint.
+   */
+  openSnapshot(): SnapshotReader | null;
+};
+
+/** Reads a checkpoint in chunks. The disk keeps the checkpoint until the reader is closed. */
+export type SnapshotReader = {
+  readonly checkpoint: Checkpoint;
+  /**
+   * Reads about `maxBytes` of items, and at least one, in ascending order of their keys. Keys above 400 bytes with
+   * the same beginning have another order, which is the same on all nodes.
+   * @param after the last key of the previous chunk; null for the first chunk
+   * @returns `next`: the last key of this chunk; null if it is the last one
+   * @throws StorageError when a record is damaged
+   */
+  read(
+    after: string | null,
+    maxBytes: number,
+  ): { readonly items: readonly StateItem[]; readonly next: string | null };
+  close(): void;
+};
+
+/** The state on a node's disk at its start. */
+export type Restored = {
+  /** The number of this incarnation: durable, and higher than all earlier ones. */
+  readonly incarnation: number;
+  /** Null if Raft has never written anything. Read the state at its checkpoint with `openSnapshot`. */
+  readonly raft: RestoredState | null;
+  /** Null if the conflict store has never written anything. `items` can be iterated once. */
+  readonly store: {
+    readonly items: Iterable<readonly [id: string, text: string]>;
+    readonly counters: { readonly [name: string]: Json };
+  } | null;
+};
+
+export type Wire = { send(src: string, dest: string, body: { readonly [name: string]: Json }): void };
+
+export type Ports = {
+  /** Monotonic time in milliseconds. */
+  nowMs(): number;
+  /** Milliseconds since 1970 by the clock of this node, which may stop, jump and go back. */
+  wallMs(): number;
+  readonly timers: Timers;
+  readonly disk: Disk;
+  readonly wire: Wire;
+};

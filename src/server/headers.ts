@@ -1,0 +1,118 @@
+import type { FastifyRequest } from 'fastify';
+import type { Json } from '../../machines/json.ts';
+import type { Once } from '../../machines/operations.ts';
+import { inexactNumber, nestsTooDeep, storageFault } from '../protocol/values.ts';
+import { malformed } from './errors.ts';
+
+/** Reads the parts of a request. Every function throws an `HttpError` that names what is wrong. */
+
+/** The longest key, in bytes of UTF-8. */
+export const KEY_LIMIT_BYTES = 1024;
+
+const IDEMPOTENCY_KEY_LIMIT = 255;
+
+/** The part of the path after `prefix`, decoded. Slashes in it need no encoding. */
+export function keyIn(request: FastifyRequest, prefix: string): string {
+  const { url } = request;
+  const end = url.indexOf('?');
+  if (!url.startsWith(prefix))
+    throw malformed(`write the path as ${prefix}…, without a host and without escapes in it`);
+  const encoded = url.slice(prefix.length, end < 0 ? undefined : end);
+  let key: string;
+  try {
+    key = decodeURIComponent(encoded);
+  } catch {
+    throw malformed(`the key ${JSON.stringify(encoded)} is not percent-encoded UTF-8`);
+  }
+  return checkKey(key, 'key');
+}
+
+/** @param name what the error calls the key */
+export function checkKey(key: string, name: string): string {
+  if (key === '') throw malformed(`the ${name} is empty; it must have 1 to ${KEY_LIMIT_BYTES} bytes`);
+  if (key === '.' || key === '..') {
+    throw malformed(
+      `the ${name} is ${JSON.stringify(key)}, which clients remove from addresses; choose another one`,
+    );
+  }
+  const bytes = Buffer.byteLength(key);
+  if (bytes <= KEY_LIMIT_BYTES) return key;
+  throw malformed(`the ${name} has ${bytes} bytes; at most ${KEY_LIMIT_BYTES} are allowed`);
+}
+
+/** The body as JSON that can be stored unchanged. */
+export function jsonIn({ body }: FastifyRequest): Json {
+  if (typeof body !== 'string' || body === '') throw malformed('the body is empty; it must be a JSON value');
+  if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
+  let value: unknown;
+  try {
+    value = JSON.parse(body);
+  } catch (error) {
+    throw malformed(`the body is not JSON: ${(error as Error).message}`);
+  }
+  const fault = storageFault(value);
+  if (fault !== null) throw malformed(`the body must not contain ${fault}`);
+  const number = inexactNumber(`{"body":{"value":${body}}}`);
+  if (number !== null) {
+    const literal = number.literal.slice(0, 60);
+    throw malformed(
+      `the number ${literal} would come back as ${Number(number.literal)}, because numbers are doubles; send it as a string`,
+    );
+  }
+  return value as Json;
+}
+
+/** The index in a header or a parameter; null if it is not given. */
+export function indexIn(text: unknown, name: string): number | null {
+  if (text === undefined || text === '') return null;
+  const index = typeof text === 'string' && /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
+  if (Number.isSafeInteger(index)) return index;
+  throw malformed(
+    `${name} is ${JSON.stringify(text)}; it must be a whole number, such as an index of an earlier answer`,
+  );
+}
+
+/**
+ * The name of a request that the client may repeat (`Idempotency-Key`); null if it has none.
+ *
+ * A client with many requests numbers them: `Idempotency-Key: CLIENT-17`. With `Idempotency-Floor: 12` it says that it
+ * never repeats one before 12, so that the cluster can forget those at once, and not only after an hour.
+ */
+export function repetitionIn({ headers }: FastifyRequest): Once | null {
+  const name = headers['idempotency-key'];
+  return name === undefined ? null : onceOf(name, indexIn(headers['idempotency-floor'], 'Idempotency-Floor'));
+}
+
+/** @see repetitionIn */
+export function onceOf(name: unknown, floor: number | null = null): Once {
+  if (typeof name !== 'string' || name === '' || name.length > IDEMPOTENCY_KEY_LIMIT) {
+    throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
+  }
+  if (floor === null) return { series: name, number: 0, floor: 0 };
+  const [, series, number] = /^(.+)-(\d{1,15})$/.exec(name) ?? [];
+  if (series === undefined || Number(number) < floor) {
+    throw malformed('with Idempotency-Floor: N, Idempotency-Key must be a name, a dash and a number from N');
+  }
+  return { series: `${series}-`, number: Number(number), floor };
+}
+
+/** The indexes in a list of ETags; `*` for any version. A proxy that compresses answers marks ETags with `W/`. */
+export function versionsIn(header: string | undefined, name: string): readonly number[] | '*' | null {
+  if (header === undefined) return null;
+  const text = header.trim();
+  if (text === '*') return '*';
+  return text.split(',').map((part) => {
+    const version = /^\s*(?:W\/)?"(\d{1,16})"\s*$/.exec(part)?.[1];
+    if (version !== undefined) return Number(version);
+    throw malformed(`${name} is ${JSON.stringify(header)}; it must be an ETag such as "17", or *`);
+  });
+}
+
+export function etag(index: number): string {
+  return `"${index}"`;
+}
+
+/** Whether the client asks for a stream of server-sent events. */
+export function wantsEvents({ method, headers }: FastifyRequest): boolean {
+  return method === 'GET' && /\btext\/event-stream\b/i.test(headers.accept ?? '');
+}

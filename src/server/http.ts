@@ -1,0 +1,261 @@
+import type { Socket } from 'node:net';
+import Fastify, {
+  type FastifyError,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+} from 'fastify';
+import { ERROR } from '../../machines/operations.ts';
+import { monotonicMs, NamedTimers, pause } from '../host/clock.ts';
+import type { Logger } from '../host/log.ts';
+import type { Timers } from '../runtime/ports.ts';
+import { type AccessOptions, checkToken, createRateLimit, originCheck } from './access.ts';
+import { addActorRoutes } from './actor-routes.ts';
+import { ChangeStreams } from './change-streams.ts';
+import { HttpError, malformed, unavailable } from './errors.ts';
+import { wantsEvents } from './headers.ts';
+import { addKeyRoutes } from './key-routes.ts';
+import { createMetrics } from './metrics.ts';
+import { OpenResponses } from './open-responses.ts';
+import { addOperatorRoutes } from './operator-routes.ts';
+import { RequestLog } from './request-log.ts';
+import { addResource, type Door } from './route-context.ts';
+import type { ServedNode } from './served-node.ts';
+import { addTraceRoute } from './trace-route.ts';
+
+/** The HTTP interface of a node, for applications and operators. */
+
+export type HttpOptions = {
+  readonly node: ServedNode;
+  readonly host: string;
+  /** 0 for any free port. */
+  readonly port: number;
+  readonly log: Logger;
+  /** Certificate and key in PEM; null for HTTP without TLS. */
+  readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | null;
+  /** The tokens of clients (`readClientTokens`); null lets everybody in. */
+  readonly tokens?: AccessOptions['tokens'];
+  /** Names under which clients reach this node. IP addresses and names without a dot are always accepted. */
+  readonly hosts?: readonly string[];
+  readonly limits?: Partial<Limits>;
+};
+
+export type Limits = {
+  /** The longest body of a request. */
+  readonly bodyBytes: number;
+  /** Requests that have no answer yet. Further ones get 429. */
+  readonly openRequests: number;
+  /** The memory for answers that clients have not read. Beyond it, the connection with the oldest one is closed. */
+  readonly unreadBytes: number;
+  /** Requests from one address. Further ones get 429. */
+  readonly requestsPerSecond: number;
+  readonly connections: number;
+  /** A client must send the headers, and the whole request, within these times. */
+  readonly headersMs: number;
+  readonly requestMs: number;
+  /** The memory for recent changes, from which watching clients resume. */
+  readonly historyBytes: number;
+  readonly keepAliveMs: number;
+  /** Requests that take longer are logged. */
+  readonly slowMs: number;
+  /** When the node closes, clients have this time to use their connections once more, and learn that they end. */
+  readonly drainMs: number;
+};
+
+const LIMITS: Limits = {
+  bodyBytes: 1024 * 1024,
+  openRequests: 10_000,
+  unreadBytes: 128 * 1024 * 1024,
+  requestsPerSecond: Number.POSITIVE_INFINITY,
+  connections: 10_000,
+  headersMs: 10_000,
+  requestMs: 30_000,
+  historyBytes: 32 * 1024 * 1024,
+  keepAliveMs: 15_000,
+  slowMs: 1_000,
+  drainMs: 1_000,
+};
+
+export type HttpDoor = {
+  /** `http://HOST:PORT` */
+  readonly url: string;
+  /** Stops accepting connections, and finishes all requests that are under way. */
+  close(): Promise<void>;
+};
+
+/** @throws Error when the address cannot be used */
+export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
+  const { node, host, port, log, tls = null, tokens = null, hosts = [] } = options;
+  const limits = { ...LIMITS, ...options.limits };
+  const timers: Timers & { clearAll(): void } = new NamedTimers();
+  const streams = new ChangeStreams(node, { ...limits, timers });
+  const actorStreams = new ChangeStreams(
+    { changes: node.actors.changes, status: () => node.status(), get: (name) => node.actors.get(name) },
+    { ...limits, timers, dataOf: ({ value }) => value ?? 'null' },
+  );
+  const metrics = createMetrics(node, () => streams.size + actorStreams.size);
+  const access: AccessOptions = { tokens, hosts, host, certificate: tls?.cert ?? null };
+  const checkOrigin = originCheck(access);
+  const isWithinRate = createRateLimit(limits.requestsPerSecond);
+  const requestLog = new RequestLog(log);
+  const closing = new AbortController();
+
+  const app = createApp(limits, tls);
+  app.server.maxConnections = limits.connections;
+  const openResponses = new OpenResponses(app.server, limits.unreadBytes);
+  app.addHook('onRequest', (request, reply, done) => {
+    reply.headers(HEADERS);
+    checkOrigin(request);
+    // Node still parses the requests that it has read from a closed connection.
+    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
+    if (openResponses.count - streams.size - actorStreams.size > limits.openRequests)
+      throw unavailable('too many requests are open', 429);
+    if (!isWithinRate(request.ip)) {
+      throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
+    }
+    done();
+  });
+  app.addHook('onSend', (_request, reply, payload, done) => {
+    if (typeof payload === 'string') openResponses.reserve(reply.raw, Buffer.byteLength(payload));
+    if (closing.signal.aborted) reply.header('connection', 'close');
+    done();
+  });
+  app.addHook('onResponse', (request, reply, done) => {
+    const { elapsedTime: ms, statusCode: status } = reply;
+    // A stream is open for as long as the client wants.
+    if (!wantsEvents(request) || status !== 200) {
+      metrics.answered(request.method, request.routeOptions.url ?? 'unknown', status, ms / 1000);
+      if (status < 500 && ms > limits.slowMs) requestLog.add(request, reply, status, 'this is slow');
+    }
+    done();
+  });
+  app.setErrorHandler<FastifyError>((error, request, reply) => {
+    const failure = error instanceof HttpError ? error : frameworkError(error, limits.bodyBytes);
+    const reason = failure.status === 500 ? (error.stack ?? error.message) : failure.message;
+    // Load balancers ask again and again. The log has the changes of the leader.
+    const isProbe = request.url === '/ready' || request.url === '/health';
+    if (failure.status >= 500 && !isProbe) requestLog.add(request, reply, failure.status, reason);
+    send(reply, failure);
+  });
+  app.setNotFoundHandler(({ url }) => {
+    const text = `there is no ${url.slice(0, 100)}; try /kv/KEY, /kv?prefix=, /members, /health, /ready or /metrics`;
+    throw new HttpError(404, ERROR.notSupported, text);
+  });
+  const door: Door = {
+    app,
+    node,
+    streams,
+    openResponses,
+    authorize: (request, rights) => checkToken(access, request, rights),
+  };
+  addKeyRoutes(door);
+  addActorRoutes(door, actorStreams);
+  addOperatorRoutes(door, closing.signal);
+  addTraceRoute(door, closing.signal);
+  addResource(door, '/metrics', {
+    GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
+  });
+
+  const url = await app.listen({ host, port }).catch((error: Error) => {
+    streams.close();
+    actorStreams.close();
+    timers.clearAll();
+    throw error;
+  });
+  return {
+    url,
+    async close() {
+      closing.abort();
+      streams.close();
+      actorStreams.close();
+      await until(async () => (await countConnections(app)) === 0, limits.drainMs);
+      const closed = app.close();
+      // A connection may be so new that its request is still on its way.
+      await until(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
+      // Then only connections without a request are left, and clients that do not read their answer.
+      await until(() => openResponses.count === 0, limits.requestMs);
+      app.server.closeAllConnections();
+      await closed;
+      timers.clearAll();
+    },
+  };
+}
+
+const POLL_MS = 10;
+const ARRIVAL_MS = 100;
+
+const HEADERS = {
+  'cache-control': 'no-store',
+  'cross-origin-resource-policy': 'same-origin',
+  'x-content-type-options': 'nosniff',
+} as const;
+
+function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
+  const server = {
+    headersTimeout: limits.headersMs,
+    connectionsCheckingInterval: Math.min(1_000, limits.headersMs),
+    keepAlive: true,
+    noDelay: true,
+  };
+  const options = {
+    bodyLimit: limits.bodyBytes,
+    // The type of an actor is the id of its machine.
+    routerOptions: { maxParamLength: 4096 },
+    requestTimeout: limits.requestMs,
+    forceCloseConnections: 'idle',
+    // Requests on open connections are still served while the node closes.
+    return503OnClosing: false,
+    clientErrorHandler: refuseConnection,
+    frameworkErrors: (error: FastifyError, _request: FastifyRequest, reply: FastifyReply) => {
+      send(reply, malformed(error.message));
+    },
+  } as const;
+  const app = (
+    tls === null || tls === undefined
+      ? Fastify({ ...options, http: server })
+      : Fastify({ ...options, https: { ...server, ...tls } })
+  ) as FastifyInstance;
+  // All bodies are JSON, whatever their type: curl names another one by default.
+  app.removeAllContentTypeParsers();
+  app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
+  return app;
+}
+
+function send(reply: FastifyReply, error: HttpError): void {
+  reply.code(error.status).headers(error.headers).send(error.body);
+}
+
+function frameworkError({ statusCode = 500, message }: FastifyError, bodyLimit: number): HttpError {
+  const tooLarge = `the body is too large; the limit is ${bodyLimit} bytes`;
+  const text = statusCode === 413 ? tooLarge : message;
+  if (statusCode < 500) return new HttpError(statusCode, ERROR.malformedRequest, text);
+  return new HttpError(500, ERROR.crash, 'an internal error; the log of the node has the details');
+}
+
+/** Answers a client whose request cannot be read, and closes the connection. */
+function refuseConnection(error: NodeJS.ErrnoException, socket: Socket): void {
+  if (error.code === 'ECONNRESET' || !socket.writable) {
+    socket.destroy();
+    return;
+  }
+  const [status, text] = REFUSALS[error.code ?? ''] ?? ['400 Bad Request', 'this is not an HTTP request'];
+  const body = JSON.stringify({ code: ERROR.malformedRequest, text, applied: false });
+  socket.end(
+    `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+  );
+}
+
+const REFUSALS: { readonly [code: string]: readonly [status: string, text: string] } = {
+  ERR_HTTP_REQUEST_TIMEOUT: ['408 Request Timeout', 'the request did not arrive in time'],
+  HPE_HEADER_OVERFLOW: ['431 Request Header Fields Too Large', 'the headers are too long'],
+};
+
+function countConnections({ server }: FastifyInstance): Promise<number> {
+  return new Promise((resolve) => server.getConnections((_, count) => resolve(count)));
+}
+
+/** Resolves when this holds, and at the latest after `timeoutMs`. */
+async function until(holds: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
+  const endMs = monotonicMs() + timeoutMs;
+  while (!(await holds()) && monotonicMs() < endMs) await pause(POLL_MS);
+}

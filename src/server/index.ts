@@ -1,0 +1,176 @@
+import type { AnyStateMachine } from 'xstate';
+import type { ActorView, JsonEvent } from '../../machines/operations.ts';
+import { ActorTypes } from '../actors/actor-types.ts';
+import { createLogger, type LogLevel } from '../host/log.ts';
+import { type ActorCall, callActor } from './actor-routes.ts';
+import { HttpError } from './errors.ts';
+import { indexIn, onceOf } from './headers.ts';
+import { readServeOptions } from './options.ts';
+import type { ServedNode } from './served-node.ts';
+import { serve } from './serving.ts';
+
+export type { DurableMeta } from '../actors/actor-types.ts';
+export type { StoredClass } from '../actors/values.ts';
+
+/**
+ * A node of a cluster inside your own program (`actorum/node`).
+ *
+ * @example
+ * const node = await startNode({ dataDir: 'data', actors: { order } });
+ * await node.send('order', 'o-17', { type: 'PAY', amount: 5 });
+ */
+
+export type NodeOptions = {
+  /** The name of this node; `n1` by default. */
+  readonly id?: string;
+  /** All first members, and where other nodes reach them: `{ n1: '10.0.0.1:7071' }`. Default: this node alone. */
+  readonly cluster?: { readonly [node: string]: string };
+  /** Become a member of a running cluster, through the HTTP address of any member. */
+  readonly join?: string;
+  /** The directory for durable state; `actorum-data/<id>` by default. */
+  readonly dataDir?: string;
+  /** The address of the HTTP interface; `127.0.0.1:7070` by default. Port 0 takes any free port. */
+  readonly http?: string;
+  /** The machines that the cluster runs, by the names of their types. A list has several versions of one type. */
+  readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] };
+  /** The deadline of one step of an actor; 250 by default. It must be well below the election timeout. */
+  readonly stepTimeoutMs?: number;
+  /** The shortest time without a leader before an election; 400 by default. */
+  readonly electionTimeoutMs?: number;
+  /** PEM files: the certificate and the key of this node, and the CA that has signed the certificates of all nodes. */
+  readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string };
+  readonly tokenFile?: string;
+  /** Allow other machines without TLS. */
+  readonly insecure?: boolean;
+  /** What goes to stderr; `warn` by default. */
+  readonly logLevel?: LogLevel;
+};
+
+/** An actor after a step, as plain JSON. HTTP answers with the same. */
+export type SentEvent = ActorView & {
+  /** The index of the step. Later steps of the actor have higher ones. */
+  readonly index: number;
+  readonly emitted: readonly JsonEvent[];
+};
+
+export type CallOptions = {
+  /** A call that is repeated with the same key within an hour is applied once, and answered alike. */
+  readonly idempotencyKey?: string;
+  /** Only if the actor's latest step has this index. Otherwise the call fails with status 412. */
+  readonly ifIndex?: number;
+};
+
+/** A call that has failed. It has the status and the fields that HTTP would give (docs/http.md). */
+export class ActorCallFailed extends Error {
+  override readonly name = 'ActorCallFailed';
+  readonly status: number;
+  /** One of the codes of docs/protocol.md. */
+  readonly code: number;
+  /** False: the call has not happened and never will. `unknown`: it may have; repeat it with its idempotency key. */
+  readonly applied: false | 'unknown';
+  /** When an actor does not take an event: its state, and the types of events that it takes. */
+  readonly value?: unknown;
+  readonly takes?: readonly string[];
+
+  constructor(error: Pick<HttpError, 'message' | 'status' | 'code' | 'applied' | 'details'>) {
+    super(error.message);
+    this.status = error.status;
+    this.code = error.code;
+    this.applied = error.applied;
+    Object.assign(this, error.details);
+  }
+}
+
+/** Each call goes to whichever node owns the actor, and rejects with `ActorCallFailed`. */
+export type EmbeddedNode = {
+  readonly id: string;
+  /** The address of the HTTP interface, for `connect` of `actorum/client`. */
+  readonly url: string;
+  /** Sends an event to an actor. It may hold dates, maps and all other values that a context can. */
+  send<Event extends { readonly type: string }>(
+    type: string,
+    id: string,
+    event: Event,
+    options?: CallOptions,
+  ): Promise<SentEvent>;
+  /** Creates an actor with this input, or with `{ id }`. Fails with status 409 if it exists. */
+  create(type: string, id: string, options?: CallOptions & { readonly input?: unknown }): Promise<SentEvent>;
+  /** Lets a suspended actor go on. */
+  retry(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  /** Deletes an actor, and ends its timers and invocations. */
+  delete(type: string, id: string, options?: CallOptions): Promise<{ readonly index: number }>;
+  /** Hands the leadership over, finishes the open requests, and stops. */
+  stop(): Promise<void>;
+};
+
+/**
+ * Starts a node, and resolves when it can serve requests.
+ * @throws Error when an option, an address or the data directory cannot be used; the message says what to do
+ */
+export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
+  const { actors = {}, cluster, tls, logLevel = 'warn' } = options;
+  const members =
+    cluster &&
+    Object.entries(cluster)
+      .map(([id, address]) => `${id}=${address}`)
+      .join();
+  const args = Object.entries({
+    id: options.id,
+    cluster: members,
+    join: options.join,
+    'data-dir': options.dataDir,
+    http: options.http,
+    'tls-cert': tls?.cert,
+    'tls-key': tls?.key,
+    'tls-ca': tls?.ca,
+    'token-file': options.tokenFile,
+    'step-timeout-ms': options.stepTimeoutMs,
+    'election-timeout-ms': options.electionTimeoutMs,
+  }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}=${value}`]));
+  const checked = readServeOptions(options.insecure === true ? [...args, '--insecure'] : args, {});
+  if (checked === null) throw new Error('the options ask for help');
+  const types = new ActorTypes(
+    Object.entries(actors).flatMap(([name, some]) => [some].flat().map((machine) => ({ name, machine }))),
+  );
+  const problems: string[] = [];
+  const log = createLogger(logLevel);
+  let onError = (text: string): void => void problems.push(text);
+  const serving = await serve(checked, types, { ...log, error: (text) => onError(text) }, false);
+  onError = log.error;
+  if (serving === null) throw new Error(problems.join('; '));
+  const { node, url, close } = serving;
+  node.failures.subscribe(log.error);
+  await node.ready();
+  const { failure } = node;
+  if (failure !== null) {
+    await close();
+    throw new Error(failure);
+  }
+  return {
+    id: node.id,
+    url,
+    send: (actor, id, event, given) => call(node, { type: 'send', actor, id, event }, given),
+    create: (actor, id, given = {}) =>
+      call(node, { type: 'create', actor, id, ...('input' in given ? { input: given.input } : {}) }, given),
+    retry: (actor, id, given) => call(node, { type: 'retry', actor, id }, given),
+    delete: (actor, id, given) => call(node, { type: 'remove', actor, id }, given),
+    stop: close,
+  };
+}
+
+async function call(
+  node: ServedNode,
+  given: ActorCall,
+  { idempotencyKey, ifIndex }: CallOptions = {},
+): Promise<SentEvent> {
+  try {
+    const { body } = await callActor(node, {
+      ...given,
+      ...(idempotencyKey === undefined ? {} : { once: onceOf(idempotencyKey) }),
+      ...(ifIndex === undefined ? {} : { ifIndex: indexIn(String(ifIndex), 'ifIndex') ?? 0 }),
+    });
+    return JSON.parse(body);
+  } catch (error) {
+    throw error instanceof HttpError ? new ActorCallFailed(error) : error;
+  }
+}

@@ -1,0 +1,218 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import {
+  type ClientOperation,
+  type DeleteOperation,
+  ERROR,
+  type WriteOperation,
+} from '../../machines/operations.ts';
+import { HttpError, malformed, operationFailed, preconditionFailed, unavailable } from './errors.ts';
+import { checkKey, etag, indexIn, jsonIn, keyIn, repetitionIn, versionsIn, wantsEvents } from './headers.ts';
+import { addResource, type Door } from './route-context.ts';
+import type { Answer, ServedNode, StoredItem } from './served-node.ts';
+
+/** `/kv`: the keys of the store and their changes. */
+
+const PREFIX = '/kv/';
+const DEFAULT_PAGE = 100;
+const LONGEST_PAGE = 1000;
+/** A page ends earlier when its values have more characters than this. */
+const PAGE_CHARACTERS = 4 * 1024 * 1024;
+/** How long a node may take to apply an index that the client has seen elsewhere. */
+const CATCH_UP_MS = 5_000;
+/** The space of an operation around its key and value. */
+export const ENVELOPE_BYTES = 100;
+
+export function addKeyRoutes(door: Door): void {
+  const { node } = door;
+
+  addResource(door, `${PREFIX}*`, {
+    GET: (request, reply) => {
+      const key = keyIn(request, PREFIX);
+      return wantsEvents(request) ? watch(door, request, reply, { key }) : read(node, key, request, reply);
+    },
+    PUT: (request, reply) => {
+      const key = keyIn(request, PREFIX);
+      return change(node, { type: 'write', key, value: jsonIn(request) }, request, reply);
+    },
+    DELETE: (request, reply) => change(node, { type: 'delete', key: keyIn(request, PREFIX) }, request, reply),
+  });
+
+  addResource(door, '/kv', {
+    GET: (request, reply) => {
+      const { prefix = '' } = request.query as Query;
+      if (typeof prefix !== 'string') throw malformed('prefix is given twice');
+      return wantsEvents(request)
+        ? watch(door, request, reply, { prefix })
+        : list(node, prefix, request, reply);
+    },
+  });
+}
+
+type Query = { readonly [name: string]: string | readonly string[] | undefined };
+
+async function read(
+  node: ServedNode,
+  key: string,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
+  const seen = indexIn(request.headers['actorum-index'], 'Actorum-Index');
+  const expected = versionsIn(request.headers['if-match'], 'If-Match');
+  const known = versionsIn(request.headers['if-none-match'], 'If-None-Match');
+  const op: ClientOperation =
+    seen === null
+      ? { type: 'read', key }
+      : { type: 'ryw_read', key, lastWriteIndex: seen, preferFollower: true };
+  const { outcome, index } = await node.request(op, key.length + ENVELOPE_BYTES);
+  if (outcome.type !== 'read_ok' && outcome.type !== 'ryw_read_ok') throw failure(outcome);
+  reply.header('actorum-index', outcome.type === 'ryw_read_ok' ? outcome.index : (index ?? 0));
+  const { value, written } = outcome;
+  if (written === undefined) {
+    const text = `the key ${JSON.stringify(key)} does not exist`;
+    throw expected === null
+      ? operationFailed({ code: ERROR.keyDoesNotExist, text })
+      : preconditionFailed(text);
+  }
+  reply.header('etag', etag(written));
+  if (expected !== null && !includes(expected, written)) throw changedSince(key, written);
+  if (known !== null && includes(known, written)) return reply.code(304).send();
+  return reply.type('application/json').send(JSON.stringify(value));
+}
+
+/** Carries out a write or a deletion. */
+async function change(
+  node: ServedNode,
+  op: WriteOperation | DeleteOperation,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<{ readonly index: number }> {
+  const ifIndex = conditionIn(request);
+  const once = repetitionIn(request);
+  const length = typeof request.body === 'string' ? request.body.length : 0;
+  const { outcome, index } = await node.request(
+    { ...op, ...(ifIndex === null ? {} : { ifIndex }), ...(once === null ? {} : { once }) },
+    length + ENVELOPE_BYTES,
+  );
+  if (index === null || outcome.type === 'error') throw failure(outcome);
+  reply.header('actorum-index', index);
+  if (op.type === 'write') reply.header('etag', etag(index));
+  return { index };
+}
+
+/** The index at which the key must have been written last; 0 if it must not exist, null without a condition. */
+export function conditionIn({ headers }: FastifyRequest): number | null {
+  const expected = versionsIn(headers['if-match'], 'If-Match');
+  const known = versionsIn(headers['if-none-match'], 'If-None-Match');
+  if (known !== null) {
+    if (known === '*' && expected === null) return 0;
+    throw malformed('If-None-Match must be * for a change, without If-Match');
+  }
+  if (expected === null) return null;
+  const [version] = expected === '*' ? [] : expected;
+  if (expected.length !== 1 || version === undefined) {
+    throw malformed('If-Match must be one ETag for a change, such as "17"');
+  }
+  // No key was written at index 0, and the node takes it for a key that does not exist.
+  if (version === 0) throw preconditionFailed('no key was last written at index 0');
+  return version;
+}
+
+/** A page of the keys with a prefix, as the node has them. */
+async function list(
+  node: ServedNode,
+  prefix: string,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
+  const { limit, after } = pageOf(request);
+  await catchUp(
+    node,
+    indexIn(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
+  );
+  const found = node.list(prefix, after, limit + 1);
+  const items: string[] = [];
+  let characters = 0;
+  let last: StoredItem | undefined;
+  for (const item of found.slice(0, limit)) {
+    if (characters > PAGE_CHARACTERS) break;
+    const text = JSON.stringify({ key: item.key, value: item.value, index: item.index });
+    characters += text.length;
+    items.push(text);
+    last = item;
+  }
+  const next = items.length < found.length ? (last?.key ?? null) : null;
+  const { appliedIndex } = node.status();
+  reply.header('actorum-index', appliedIndex).type('application/json');
+  return reply.send(`{"items":[${items.join()}],"next":${JSON.stringify(next)},"index":${appliedIndex}}`);
+}
+
+/** The page that a client wants: how many items, and after which one. */
+export function pageOf(request: FastifyRequest): { readonly limit: number; readonly after: string | null } {
+  const { limit: wanted, after } = request.query as Query;
+  const limit = wanted === undefined ? DEFAULT_PAGE : Number(wanted);
+  if (!Number.isInteger(limit) || limit < 1 || limit > LONGEST_PAGE) {
+    throw malformed(`limit is ${JSON.stringify(wanted)}; it must be a number from 1 to ${LONGEST_PAGE}`);
+  }
+  if (after !== undefined && typeof after !== 'string') throw malformed('after is given twice');
+  return { limit, after: after === undefined || after === '' ? null : checkKey(after, 'after') };
+}
+
+/** Sends the changes of keys as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
+export async function watch(
+  { node, streams, openResponses }: Door,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  watched: { readonly key: string } | { readonly prefix: string },
+): Promise<FastifyReply> {
+  const { since } = request.query as Query;
+  const resumed = indexIn(request.headers['last-event-id'], 'Last-Event-ID') ?? indexIn(since, 'since');
+  // A node that is cut off from the cluster would send nothing, and the client would notice nothing.
+  const latest = await latestIndex(node);
+  const index = resumed ?? latest;
+  await catchUp(node, index);
+  if (streams.isClosed) throw unavailable('this node is shutting down');
+  if (resumed !== null && !streams.reachesBack(watched, index)) {
+    const text = `the changes after index ${index} are no longer known; read the present state, then watch from its Actorum-Index`;
+    throw new HttpError(410, ERROR.abort, text);
+  }
+  reply.hijack();
+  const sink = openResponses.stream(reply.raw);
+  if (sink === null) return reply;
+  reply.raw.writeHead(200, {
+    'content-type': 'text/event-stream; charset=utf-8',
+    'cache-control': 'no-store',
+    connection: 'close',
+    'actorum-index': index,
+    // Proxies must pass on each event at once.
+    'x-accel-buffering': 'no',
+  });
+  streams.open(sink, watched, index);
+  return reply;
+}
+
+/** The index that the cluster has reached now, confirmed by a majority. */
+export async function latestIndex(node: ServedNode): Promise<number> {
+  const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
+  if (index === null) throw failure(outcome);
+  return index;
+}
+
+/** Waits until this node has applied `index`. @throws HttpError 503 when it does not in time */
+export async function catchUp(node: ServedNode, index: number): Promise<void> {
+  if (node.status().appliedIndex >= index || (await node.reaches(index, CATCH_UP_MS))) return;
+  throw unavailable(`this node has not reached index ${index} yet`);
+}
+
+function includes(versions: readonly number[] | '*', written: number): boolean {
+  return versions === '*' || versions.includes(written);
+}
+
+function changedSince(key: string, written: number): HttpError {
+  return preconditionFailed(`the key ${JSON.stringify(key)} was last written at index ${written}`);
+}
+
+export function failure(outcome: Answer['outcome']): HttpError {
+  return operationFailed(
+    outcome.type === 'error' ? outcome : { code: ERROR.crash, text: `unexpected outcome ${outcome.type}` },
+  );
+}

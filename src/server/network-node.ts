@@ -1,0 +1,168 @@
+import { type Observable, Subject } from 'rxjs';
+import type { NodeMessage } from '../../machines/maelstrom/events.ts';
+import type { ClientOperation } from '../../machines/operations.ts';
+import type { RaftSettings } from '../../machines/raft/settings.ts';
+import type { ActorTypes } from '../actors/actor-types.ts';
+import type { Sandbox } from '../actors/ports.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
+import { freshLife, freshSeed } from '../host/entropy.ts';
+import type { Line } from '../host/lines.ts';
+import { decode, encodeForPipe, LIN_KV } from '../protocol/codec.ts';
+import { type Memory, Streams } from '../replica/replica.ts';
+import { listen } from '../runtime/chart-actor.ts';
+import { JUDGES_OF_SILENCE } from '../runtime/ports.ts';
+import type { Tracer } from '../trace/tracer.ts';
+import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
+import { CLIENT, ClusterNode } from './node.ts';
+import type { Answer, Invitation, ServedNode } from './served-node.ts';
+import { timed } from './timed-disk.ts';
+
+export type NetworkNodeOptions = {
+  readonly id: string;
+  /** The first members of the cluster. */
+  readonly voters: readonly string[];
+  /** The node belongs to no cluster until a leader adds it. */
+  readonly joins: boolean;
+  readonly memory: Memory;
+  readonly transport: PeerTransport;
+  readonly clusterName: string;
+  readonly types: ActorTypes;
+  readonly sandbox: Sandbox;
+  readonly settings: Partial<RaftSettings>;
+};
+
+/** Requests wait for a new leader, so that clients notice no election. */
+const REQUEST_MS = 5000;
+/** A node on a slow network waits up to 10 s for the end of a long message before it calls the others silent. */
+const LONGEST_TRANSFER_DELAYS = 1000;
+
+/** A node of `actorum serve`: the clocks of its process, its connections to the other nodes, and requests as promises. */
+export class NetworkNode extends ClusterNode implements ServedNode {
+  readonly syncs: Observable<number>;
+  readonly #options: NetworkNodeOptions;
+  readonly #streams: Streams;
+  readonly #tracers: Set<Tracer>;
+  readonly #timers: NamedTimers;
+  /** Calls that wait until an index is applied. */
+  readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
+
+  constructor(options: NetworkNodeOptions) {
+    const { id, voters, joins, memory, transport, types, sandbox, settings } = options;
+    const [streams, syncs, tracers] = [new Streams(), new Subject<number>(), new Set<Tracer>()];
+    const timers = new NamedTimers(
+      (name, delays) => JUDGES_OF_SILENCE.has(name) && (delays === 0 || transport.isTransferring),
+      LONGEST_TRANSFER_DELAYS,
+    );
+    const send = (src: string, to: string, body: Parameters<typeof encodeForPipe>[2]) => {
+      for (const tracer of tracers) tracer.sent(src, to, body as { readonly type: string });
+      // A heartbeat must not overtake entries, and a short copy must not overtake its chunk.
+      const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
+      transport.send(to, encodeForPipe(src, to, body), isOrdered);
+    };
+    super(
+      id,
+      voters,
+      { ...memory, disk: timed(memory.disk, (ms) => syncs.next(ms)) },
+      { nowMs: monotonicMs, wallMs, timers, wire: { send }, defer: afterThisTurn, sandbox },
+      {
+        workload: 'ryw-kv',
+        joins,
+        seed: freshSeed(),
+        nonce: freshSeed(),
+        requests: { deadlineMs: REQUEST_MS },
+        rywWaitMs: REQUEST_MS / 5,
+        settings,
+        types,
+        store: { mode: 'lww', life: freshLife(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
+        open: () => {},
+      },
+      streams,
+    );
+    this.#options = options;
+    this.#streams = streams;
+    this.#tracers = tracers;
+    this.#timers = timers;
+    this.syncs = syncs.asObservable();
+    listen(streams.applied, ({ index }) => {
+      for (const waiting of this.#waiting)
+        if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
+    });
+    this.start();
+  }
+
+  request(op: ClientOperation, bytes: number): Promise<Answer> {
+    for (const tracer of this.#tracers) tracer.heard(CLIENT, this.id, op);
+    return new Promise((resolve) =>
+      this.ask(op, bytes, (answer) => {
+        for (const tracer of this.#tracers) tracer.sent(this.id, CLIENT, answer.outcome);
+        resolve(answer);
+      }),
+    );
+  }
+
+  /** Takes messages that have arrived together from another node. */
+  receive(lines: readonly Line[], from: string): void {
+    const messages: NodeMessage[] = [];
+    for (const { text, bytes, strings } of lines) {
+      const decoded = decode(text, bytes, LIN_KV, strings);
+      if (decoded.type !== 'peer' || decoded.message === null || decoded.src !== from) continue;
+      for (const tracer of this.#tracers) {
+        const { from: _, ...body } = decoded.message;
+        tracer.heard(from, this.id, body);
+      }
+      messages.push(decoded.message);
+    }
+    this.deliver(messages);
+  }
+
+  reaches(index: number, timeoutMs: number): Promise<boolean> {
+    if (this.replica.registers.appliedIndex >= index) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      const waiting = { index, resolve };
+      this.#waiting.add(waiting);
+      void pause(timeoutMs).then(() => {
+        if (this.#waiting.delete(waiting)) resolve(false);
+      });
+    });
+  }
+
+  trace(tracer: Tracer): () => void {
+    const steps = this.#streams.steps.subscribe((step) => tracer.step(this.id, step));
+    this.#tracers.add(tracer);
+    return () => {
+      steps.unsubscribe();
+      this.#tracers.delete(tracer);
+    };
+  }
+
+  peers(): readonly PeerState[] {
+    return this.#options.transport.peers();
+  }
+
+  invitation(): Invitation {
+    const { transport, clusterName } = this.#options;
+    const others = this.peers().flatMap(({ id, address }) => (address === null ? [] : [[id, address]]));
+    return {
+      cluster: clusterName,
+      addresses: { ...Object.fromEntries(others), [this.id]: transport.address },
+    };
+  }
+
+  /** Resolves when a leader has confirmed that this node can serve requests. */
+  async ready(): Promise<void> {
+    while (
+      (await this.request({ type: 'read', key: null }, 0)).outcome.type === 'error' &&
+      this.failure === null
+    )
+      await pause(100);
+  }
+
+  /** Stops after the messages and requests that have arrived. */
+  async close(): Promise<void> {
+    // A node that has failed answers nothing more.
+    if (this.failure === null) await new Promise<void>((resolve) => this.replica.drain(resolve));
+    this.stop();
+    this.#timers.clearAll();
+    this.#streams.complete();
+  }
+}

@@ -1,0 +1,294 @@
+import { filter, map, type Observable, Subject } from 'rxjs';
+import type { ClientAnswer, ClientRequest, NodeMessage } from '../../machines/maelstrom/events.ts';
+import { type ClientOperation, ERROR } from '../../machines/operations.ts';
+import { lastIndex } from '../../machines/raft/log.ts';
+import { matchOf } from '../../machines/raft/members-reply.ts';
+import { isVoter } from '../../machines/raft/membership.ts';
+import type { ActorTypes } from '../actors/actor-types.ts';
+import type { Sandbox } from '../actors/ports.ts';
+import { RaftActors } from '../actors/raft-actors.ts';
+import { titleOf } from '../actors/step.ts';
+import { Member } from '../replica/member.ts';
+import type { Notice } from '../replica/notices.ts';
+import { KEY } from '../replica/raft/key-registers.ts';
+import { RaftReplica } from '../replica/raft/raft-replica.ts';
+import type { RegisterChange } from '../replica/raft/state-machine.ts';
+import type { LeaderChange, Memory, NodeCore, NodeOptions, Streams } from '../replica/replica.ts';
+import { type CellStep, emit, listen } from '../runtime/chart-actor.ts';
+import type { Ports } from '../runtime/ports.ts';
+import { ClockSkew } from './clock-skew.ts';
+import { copyOfItems, itemOf, KeyIndex, keyOf } from './key-index.ts';
+import { NodeActors } from './node-actors.ts';
+import type { Answer, Change, NodeStatus, StoredItem } from './served-node.ts';
+
+/** What a node needs beyond the ports of its replica. */
+export type ClusterPorts = Omit<Ports, 'disk'> & {
+  /** Calls back when all input that has arrived by now was passed to the node. */
+  defer(run: () => void): void;
+  readonly sandbox: Sandbox;
+};
+
+export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
+
+/** How long the first outcomes of repeatable requests are kept, at least. */
+const REPEATS_MS = 60 * 60 * 1000;
+const MINUTE_MS = 60 * 1000;
+/** How long a leader that stops waits for its open commits, and then for its successor. */
+const RELEASE_MS = 1000;
+const HANDOVER_MS = 3000;
+const POLL_MS = 5;
+/** The name of this process's own requests. */
+export const CLIENT = 'application';
+
+/**
+ * A node with keys and durable actors. It uses only its ports, so `actorum serve`, `sim --actors` and `test --actors` run
+ * this same code. `network-node.ts` connects it to real clocks and sockets.
+ */
+export class ClusterNode implements NodeCore {
+  readonly id: string;
+  readonly replica: RaftReplica;
+  readonly actors: NodeActors;
+  readonly changes: Observable<Change | null>;
+  /** The answers to the requests of `submit`. */
+  readonly answers = new Subject<readonly ClientAnswer[]>();
+  readonly leaderChanges: Observable<LeaderChange>;
+  readonly notices: Observable<Notice>;
+  /** Why the node refuses all requests, such as a failed disk; null if it serves them. `failures` emits it once. */
+  failure: string | null = null;
+  readonly failures: Observable<string>;
+  readonly #ports: ClusterPorts;
+  readonly #changes = new Subject<RegisterChange | null>();
+  readonly #notify: (notice: Notice) => void;
+  readonly #member: Member;
+  readonly #durable: RaftActors;
+  readonly #skew: ClockSkew;
+  readonly #open = new Map<number, (answer: Answer) => void>();
+  /** Requests and messages that have arrived since the last turn. */
+  #requests: ClientRequest[] = [];
+  #messages: NodeMessage[] = [];
+  #isTurnDue = false;
+  #isStopped = false;
+  #lastId = 0;
+  #keys = new KeyIndex(new Map(), keyOf);
+  /** What was applied at the end of each of the last minutes. */
+  readonly #minutes: { readonly ms: number; readonly index: number }[] = [];
+
+  /** @param voters the first members of the cluster */
+  constructor(
+    id: string,
+    voters: readonly string[],
+    memory: Memory,
+    ports: ClusterPorts,
+    options: ClusterNodeOptions,
+    streams: Streams,
+  ) {
+    const { types } = options;
+    const notify = (notice: Notice) => emit(streams.notices, notice);
+    this.id = id;
+    this.#ports = ports;
+    this.#notify = notify;
+    this.#skew = new ClockSkew(ports, notify);
+    const send: Ports['wire']['send'] = (src, to, body) =>
+      ports.wire.send(src, to, this.#skew.stamp(to, body));
+    this.#member = new Member(id, voters, memory, { ...ports, wire: { send } }, options, streams);
+    const { replica } = this.#member;
+    if (!(replica instanceof RaftReplica)) throw new Error('durable actors need a log');
+    this.replica = replica;
+    const observe = (step: CellStep) => emit(streams.steps, step);
+    const observer = () => (streams.steps.observed ? observe : null);
+    const host = { ...ports, types, notify, observer, wake: () => this.#endTurnSoon() };
+    const nonce = (options.nonce ?? options.seed).toString(36).padStart(7, '0');
+    this.#durable = new RaftActors(id, replica, streams, host, nonce);
+    this.leaderChanges = streams.leaderChanges.asObservable();
+    this.notices = streams.notices.asObservable();
+    this.failures = replica.failures.pipe(map(({ text }) => text));
+    this.changes = this.#changes.pipe(
+      filter((change) => change === null || keyOf(change.name) !== null),
+      map(
+        (change) =>
+          change && { key: keyOf(change.name) ?? '', index: change.index, value: change.stored?.[1] },
+      ),
+    );
+    this.actors = new NodeActors(types, replica.registers, this.#durable, this.#changes);
+    replica.registers.onChange = (change) => {
+      this.#keys.change(change);
+      this.actors.follow(change);
+      if (this.#changes.observed) emit(this.#changes, change);
+    };
+    listen(streams.applied, ({ entries }) => (entries.length === 0 ? this.#followSnapshot() : undefined));
+    listen(replica.answers, (answers) => this.#answer(answers));
+    listen(replica.failures, ({ text }) => {
+      this.failure = text;
+    });
+  }
+
+  start(): void {
+    this.#member.start();
+    // A million keys take seconds, so this happens before the first election, and never at a leader.
+    this.#keys = new KeyIndex(this.replica.registers.entries(), keyOf);
+    this.#endMinute();
+  }
+
+  get openRequests(): number {
+    return this.#open.size;
+  }
+
+  /** How far the clock of the leader is ahead of this node's, in milliseconds. */
+  get clockSkewMs(): number {
+    return this.status().role === 'leader' ? 0 : this.#skew.ms;
+  }
+
+  /** Carries out an operation of this process on the cluster. Calls back exactly once, with the outcome or an error. */
+  ask(op: ClientOperation, bytes: number, done: (answer: Answer) => void): void {
+    if (this.failure !== null) {
+      const text = `${this.id} accepts no more requests: ${this.failure}`;
+      return done({ outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null });
+    }
+    this.#lastId += 1;
+    this.#open.set(this.#lastId, done);
+    this.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes }]);
+  }
+
+  submit(requests: readonly ClientRequest[]): void {
+    for (const request of requests) this.#requests.push(request);
+    this.#endTurnSoon();
+  }
+
+  deliver(messages: readonly NodeMessage[]): void {
+    for (const message of messages) {
+      this.#skew.hear(message);
+      this.#messages.push(message);
+    }
+    this.#endTurnSoon();
+  }
+
+  /** This node ends its turns by itself. */
+  endTurn(): void {}
+
+  list(prefix: string, after: string | null, limit: number): readonly StoredItem[] {
+    return this.#keys.page(prefix, after, limit);
+  }
+
+  get(key: string): StoredItem | null {
+    const name = KEY + JSON.stringify(key);
+    return itemOf(name, this.replica.registers.entries().get(name));
+  }
+
+  snapshot(): { readonly index: number; readonly items: Iterable<StoredItem> } {
+    const { registers } = this.replica;
+    return { index: registers.appliedIndex, items: copyOfItems(registers.entries()) };
+  }
+
+  status(): NodeStatus {
+    const { registers, raft } = this.replica;
+    const { context, value } = raft.snapshot;
+    const { leader, term, membership, log, commitIndex } = context;
+    const name = typeof value === 'string' ? value : Object.keys(value)[0];
+    const isLearner = name === 'follower' && !isVoter(membership, this.id);
+    return {
+      leader,
+      role:
+        name === 'leader' ? 'leader' : isLearner ? 'learner' : name === 'follower' ? 'follower' : 'candidate',
+      term,
+      membership,
+      match: matchOf(context),
+      lastIndex: lastIndex(log),
+      commitIndex,
+      appliedIndex: registers.appliedIndex,
+      failure: this.failure,
+    };
+  }
+
+  /** Logs an error of the user's code that nothing has handled. @param actor null if it is not known */
+  reportStray(actor: string | null, text: string): void {
+    this.#notify({
+      kind: 'failed actor',
+      text: `${actor === null ? 'a module of --actors' : titleOf(actor)}: ${text}`,
+    });
+  }
+
+  /** Prepares a planned stop. If this node leads, it makes the most up-to-date follower the leader. Calls back once. */
+  handOver(done: () => void): void {
+    if (this.failure !== null) return done();
+    const { timers, nowMs } = this.#ports;
+    const endMs = nowMs() + RELEASE_MS;
+    this.#durable.release();
+    const transfer = () => {
+      if (!this.#durable.isIdle && nowMs() < endMs) return timers.set('handover', POLL_MS, transfer);
+      const { role, match, membership } = this.status();
+      const others = role === 'leader' ? membership.voters.filter((voter) => voter !== this.id) : [];
+      const [successor] = others.toSorted((a, b) => (match[b] ?? 0) - (match[a] ?? 0));
+      if (successor === undefined) return done();
+      timers.set('handover', HANDOVER_MS, done);
+      const late = nowMs() + HANDOVER_MS;
+      this.ask({ type: 'transfer_leadership', to: successor }, 0, () =>
+        nowMs() < late ? timers.set('handover', 0, done) : undefined,
+      );
+    };
+    transfer();
+  }
+
+  /** Ends all invocations and streams. The node takes no more turns. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#durable.close();
+    this.failure ??= 'it has stopped';
+    this.#changes.complete();
+  }
+
+  /** Messages and requests that arrive in the same moment share one turn, and so one sync. */
+  #endTurnSoon(): void {
+    if (this.#isTurnDue) return;
+    this.#isTurnDue = true;
+    this.#ports.defer(() => {
+      if (this.#isStopped) return;
+      const [messages, requests] = [this.#messages, this.#requests];
+      this.#messages = [];
+      this.#requests = [];
+      if (messages.length > 0) this.#member.deliver(messages);
+      if (requests.length > 0) this.replica.submit(requests);
+      // The owner works next, so only what happens from here on needs another turn.
+      this.#isTurnDue = false;
+      if (this.#messages.length + this.#requests.length > 0) this.#endTurnSoon();
+      this.#durable.work();
+      this.replica.endTurn();
+    });
+  }
+
+  #answer(answers: readonly ClientAnswer[]): void {
+    let others: ClientAnswer[] | null = null;
+    for (const answer of answers) {
+      const { client, msgId, outcome, index } = answer;
+      if (client !== CLIENT) {
+        others ??= [];
+        others.push(answer);
+        continue;
+      }
+      const done = this.#open.get(msgId ?? 0);
+      this.#open.delete(msgId ?? 0);
+      done?.({ outcome, index });
+    }
+    if (others !== null) emit(this.answers, others);
+  }
+
+  /** A snapshot of the leader has replaced the state. */
+  #followSnapshot(): void {
+    this.#keys = new KeyIndex(this.replica.registers.entries(), keyOf);
+    this.actors.follow(null);
+    emit(this.#changes, null);
+  }
+
+  /**
+   * Once a minute, the leader makes the log forget the names of old requests. Each node measures their age with its own
+   * monotonic clock, so no wrong clock can shorten it.
+   */
+  #endMinute(): void {
+    this.#ports.timers.set('minute', MINUTE_MS, () => this.#endMinute());
+    const ms = this.#ports.nowMs();
+    this.#minutes.push({ ms, index: this.replica.registers.appliedIndex });
+    const old = this.#minutes.filter((minute) => minute.ms <= ms - REPEATS_MS);
+    this.#minutes.splice(0, old.length);
+    const through = old.at(-1)?.index ?? 0;
+    if (through > 0 && this.status().role === 'leader') this.ask({ type: 'forget', through }, 0, () => {});
+  }
+}

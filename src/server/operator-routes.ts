@@ -1,0 +1,138 @@
+import type { Socket } from 'node:net';
+import { Readable } from 'node:stream';
+import type { FastifyRequest } from 'fastify';
+import { outcomeFields } from '../../machines/maelstrom/replies.ts';
+import type { AdminOperation } from '../../machines/operations.ts';
+import { pause } from '../host/clock.ts';
+import { ADMIN_OPERATIONS, read } from '../protocol/messages.ts';
+import { isFields } from '../protocol/values.ts';
+import { backupOf, OMITS_HEADER } from './backup-format.ts';
+import { malformed, operationFailed, unavailable } from './errors.ts';
+import { jsonIn } from './headers.ts';
+import { catchUp, latestIndex } from './key-routes.ts';
+import { addResource, type Door } from './route-context.ts';
+import type { ServedNode } from './served-node.ts';
+
+/** What operators and their programs ask: health, readiness, members and the leader. */
+
+const REQUEST_BYTES = 1024;
+/** Each backup holds a snapshot in memory until its client has read it. */
+const MAX_BACKUPS = 4;
+const READY_MS = 1000;
+
+/** @param closing aborted when the node begins to shut down */
+export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
+  const { node } = door;
+  /** @throws HttpError 503 if the node has failed */
+  const wellNode = () => {
+    const { failure, role, leader, term } = node.status();
+    if (failure !== null) throw unavailable(failure);
+    return { node: node.id, role, leader, term };
+  };
+  const everybody = { GET: null } as const;
+
+  addResource(door, '/health', { GET: () => wellNode() }, everybody);
+
+  addResource(
+    door,
+    '/ready',
+    {
+      GET: async () => {
+        const status = wellNode();
+        if (closing.aborted) throw unavailable('this node is shutting down');
+        if (status.leader === null) throw unavailable('this node knows no leader');
+        // Only a leader that a majority confirms can tell the index. Load balancers do not wait for long.
+        const index = await Promise.race([latestIndex(node), pause(READY_MS)]);
+        if (index === undefined) throw unavailable(`the leader has not answered within ${READY_MS} ms`);
+        return { ...status, index };
+      },
+    },
+    everybody,
+  );
+
+  addResource(
+    door,
+    '/members',
+    {
+      GET: async ({ query }) => {
+        const { local, progress } = query as { readonly [name: string]: unknown };
+        const all = await ask(node, 'members', { local: local === 'true' });
+        const { leader, voters, learners, index, outgoing, recovering, match } = all;
+        const names = [voters, learners, outgoing].flat();
+        const unreachable = node
+          .peers()
+          .flatMap(({ id, isConnected }) => (isConnected || !names.includes(id) ? [] : [id]));
+        return {
+          leader,
+          voters,
+          learners,
+          index,
+          ...(Array.isArray(outgoing) && outgoing.length > 0 ? { outgoing } : {}),
+          ...(recovering === undefined ? {} : { recovering }),
+          ...(progress === 'true' ? { match, unreachable } : {}),
+        };
+      },
+      POST: (request) => ask(node, 'change_members', fieldsOf(request)),
+    },
+    { POST: 'admin' },
+  );
+
+  /** The connections of the open backups. The one whose client has read nothing for the longest time comes first. */
+  const backups = new Set<{ readonly socket: Socket }>();
+  addResource(door, '/backup', {
+    GET: async ({ socket }, reply) => {
+      const backup = { socket };
+      backups.add(backup);
+      reply.raw.on('drain', () => {
+        if (backups.delete(backup)) backups.add(backup);
+      });
+      reply.raw.once('close', () => backups.delete(backup));
+      for (const idle of [...backups].slice(0, -MAX_BACKUPS)) {
+        backups.delete(idle);
+        idle.socket.destroy();
+      }
+      // So the backup has everything that was acknowledged before the request.
+      await catchUp(node, await latestIndex(node));
+      if (socket.destroyed) return reply.hijack();
+      if (node.actors.types.names.length > 0) reply.header(OMITS_HEADER, 'actors');
+      return reply.type('application/jsonl').send(Readable.from(backupOf(node)));
+    },
+  });
+
+  addResource(door, '/peers', { GET: () => node.invitation() }, { GET: 'admin' });
+
+  addResource(
+    door,
+    '/leader',
+    {
+      GET: () => ({ leader: node.status().leader }),
+      POST: (request) => ask(node, 'transfer_leadership', fieldsOf(request)),
+    },
+    { POST: 'admin' },
+  );
+}
+
+/**
+ * Sends a request of an operator, as docs/protocol.md describes it.
+ * @returns the fields of the reply without its type
+ */
+async function ask(
+  node: ServedNode,
+  type: AdminOperation['type'],
+  fields: object,
+): Promise<{ readonly [name: string]: unknown }> {
+  const schema = ADMIN_OPERATIONS.get(type);
+  if (schema === undefined) throw new Error(`there is no schema of ${type}`);
+  const op = read(schema, { ...fields, type });
+  if (!op.ok) throw malformed(op.text);
+  const { outcome } = await node.request(op.value, REQUEST_BYTES);
+  if (outcome.type === 'error') throw operationFailed(outcome);
+  const { type: _, ...reply } = outcomeFields(outcome);
+  return reply;
+}
+
+function fieldsOf(request: FastifyRequest): object {
+  const body = jsonIn(request);
+  if (isFields(body)) return body;
+  throw malformed('the body must be an object');
+}

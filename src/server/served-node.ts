@@ -1,0 +1,116 @@
+import type { Observable } from 'rxjs';
+import type { Json } from '../../machines/json.ts';
+import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
+import type { Membership } from '../../machines/raft/types.ts';
+import type { ActorTypes } from '../actors/actor-types.ts';
+import type { Notice } from '../replica/notices.ts';
+import type { Tracer } from '../trace/tracer.ts';
+import type { Addresses, PeerState } from '../transport/peer-transport.ts';
+
+/** The outcome of an operation, and the index of the log at which it was applied or read; null without one. */
+export type Answer = { readonly outcome: ClientOutcome; readonly index: number | null };
+
+/** A key of the store. Keys of the HTTP interface are strings; other clients may use any JSON. */
+export type StoredItem = {
+  readonly key: string;
+  readonly value: Json;
+  /** The index of the latest write. */
+  readonly index: number;
+};
+
+/** The latest write to a key has changed or deleted it. */
+export type Change = {
+  readonly key: string;
+  readonly index: number;
+  readonly value: Json | undefined;
+  /** The value as JSON, in place of `value`. */
+  readonly text?: string;
+};
+
+/** What a node knows about itself and its cluster. */
+export type NodeStatus = {
+  readonly leader: string | null;
+  readonly role: 'leader' | 'candidate' | 'follower' | 'learner';
+  readonly term: number;
+  readonly membership: Membership;
+  /** The last index of the own log, the last one that a majority has, and the last one applied. */
+  readonly lastIndex: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  /** The last index that each other member has, as far as a leader knows; empty on all other nodes. */
+  readonly match: { readonly [node: string]: number };
+  /** Why the node cannot serve; null if it can. */
+  readonly failure: string | null;
+};
+
+/** An actor in a list. */
+export type ListedActor = {
+  readonly id: string;
+  readonly value: Json;
+  readonly status: string;
+  readonly index: number;
+};
+
+/** The actors of the user's machines, in this node's own state. */
+export type ServedActors = {
+  readonly types: ActorTypes;
+  /** Null if only the owner can show the actor, because that takes a migration. */
+  look(type: string, id: string): ClientOutcome | null;
+  /** The latest event of an actor, by its name `type/id`; null if it never had one. */
+  get(name: string): { readonly index: number } | null;
+  /**
+   * A page of the actors of a type, by the UTF-8 bytes of their ids.
+   * @param only only actors in this state, such as `paid`, and with this status
+   */
+  list(
+    type: string,
+    after: string | null,
+    limit: number,
+    only: { readonly state?: string | undefined; readonly status?: string | undefined },
+  ): readonly ListedActor[];
+  /**
+   * The changes of all actors, as `changes` for keys. A key is `type/id`, and a value is the actor after the event, with
+   * what it has emitted.
+   */
+  readonly changes: Observable<Change | null>;
+};
+
+export type Invitation = { readonly cluster: string; readonly addresses: Addresses };
+
+/** A running node, as its doors see it. */
+export type ServedNode = {
+  readonly id: string;
+  /** How many requests have no answer yet. */
+  readonly openRequests: number;
+  /** Carries out an operation on the cluster. Resolves exactly once, with the outcome or an error. Never rejects. */
+  request(op: ClientOperation, bytes: number): Promise<Answer>;
+  /** Waits until this node has applied `index`. Resolves with false after `timeoutMs`. */
+  reaches(index: number, timeoutMs: number): Promise<boolean>;
+  /**
+   * A page of this node's own state, by the UTF-8 bytes of the keys.
+   * @param after the last key of the previous page; null for the first
+   */
+  list(prefix: string, after: string | null, limit: number): readonly StoredItem[];
+  /** One key of this node's own state; null if it does not exist. */
+  get(key: string): StoredItem | null;
+  /** All keys as they are now. Later changes do not alter what this returns. */
+  snapshot(): { readonly index: number; readonly items: Iterable<StoredItem> };
+  /**
+   * The changes of all keys, in the order of the log. Emits null when a snapshot of the leader has replaced the
+   * state, so that changes were skipped.
+   */
+  readonly changes: Observable<Change | null>;
+  readonly actors: ServedActors;
+  /** How far the clock of the leader is ahead of this node's, in milliseconds. */
+  readonly clockSkewMs: number;
+  readonly notices: Observable<Notice>;
+  status(): NodeStatus;
+  /** How long each sync of the disk has taken, in milliseconds. */
+  readonly syncs: Observable<number>;
+  /** Records all steps and messages of this node, until the returned function is called. */
+  trace(tracer: Tracer): () => void;
+  /** The connections to the other nodes. */
+  peers(): readonly PeerState[];
+  /** What a node that joins has to know: the name of the cluster, and where its nodes reach each other. */
+  invitation(): Invitation;
+};

@@ -1,0 +1,227 @@
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { ActorTypes } from '../actors/actor-types.ts';
+import { openSandbox } from '../actors/user-code.ts';
+import { pause } from '../host/clock.ts';
+import type { Logger } from '../host/log.ts';
+import { type NodeMemory, openMemory } from '../maelstrom/open-disk.ts';
+import type { Memory } from '../replica/replica.ts';
+import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
+import { spellHostAndPort } from '../transport/sockets.ts';
+import { openTcp } from '../transport/tcp.ts';
+import { UsageError } from '../util/usage.ts';
+import { openHttp } from './http.ts';
+import { fetchInvitation, joinCluster } from './joining.ts';
+import { NetworkNode } from './network-node.ts';
+import type { ServeOptions } from './options.ts';
+import type { Invitation } from './served-node.ts';
+
+/** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
+const FILE = 'addresses.json';
+/** Longer than a leader needs to connect again and to send a heartbeat. */
+const LISTENING_MS = 1000;
+
+/** A node with its doors. */
+export type Serving = {
+  readonly node: NetworkNode;
+  /** The address of the HTTP interface. */
+  readonly url: string;
+  /** Hands the leadership over, finishes the open requests, and stops. */
+  close(): Promise<void>;
+};
+
+/**
+ * Starts a node of `actorum serve`.
+ * @param ownsProcess false for a node inside another program, whose own errors it must not handle
+ * @returns null if the data is damaged or belongs to another node; the log says what to do
+ * @throws UsageError when an address or the directory cannot be used
+ */
+export async function serve(
+  options: ServeOptions,
+  types: ActorTypes,
+  log: Logger,
+  ownsProcess = true,
+): Promise<Serving | null> {
+  const storage = await openMemory(options.dataDir, 'ryw-kv', log);
+  if (storage === null) return null;
+  const { id, members, joinUrl, tls, tokens, http, settings } = options;
+  const limits = { requestsPerSecond: options.rateLimit };
+  const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
+  // A node that has run before knows its cluster.
+  const isNew = storage.identity === null;
+  const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access);
+  const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
+  const voters = storage.identity?.cluster ?? (joins ? [] : namesOf(members, id));
+  const memory = await open(storage, id, voters, log);
+  if (memory === null) return null;
+  const remembered = joinUrl === null ? null : invitationIn(options.dataDir);
+  const clusterName = invitation?.cluster ?? remembered?.cluster ?? options.clusterName;
+
+  let node: NetworkNode | null = null;
+  const transport = await openTransport(
+    options,
+    { ...invitation?.addresses, ...members },
+    {
+      id,
+      cluster: clusterName,
+      onMessages: (lines, from) => node?.receive(lines, from),
+      onWarning: log.warn,
+      onInfo: log.info,
+    },
+  );
+  const sandbox = openSandbox({
+    deadlineMs: options.stepTimeoutMs,
+    ownsProcess: ownsProcess && types.names.length > 0,
+    warn: (actor, text) => node?.reportStray(actor, text),
+  });
+  const running = new NetworkNode({
+    id,
+    voters,
+    joins: voters.length === 0,
+    memory,
+    transport,
+    clusterName,
+    types,
+    sandbox,
+    settings,
+  });
+  node = running;
+  if (joinUrl === null && voters.length === 0 && running.status().lastIndex === 0) {
+    log.warn(
+      `${id} belongs to an existing cluster, and waits for the data from its leader. ` +
+        'For a new cluster, stop all nodes and delete their directories',
+    );
+  }
+  running.leaderChanges.subscribe(({ leader, term }) => {
+    const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
+    log.info(`${who}, term ${term}`);
+  });
+  running.notices.subscribe(({ kind, text }) =>
+    (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text),
+  );
+  const stop = async () => {
+    await running.close();
+    await transport.close();
+    await storage.close();
+    sandbox.close();
+  };
+  if (running.failure !== null) {
+    log.error(running.failure);
+    await stop();
+    return null;
+  }
+  const door = await openHttp({ node: running, ...http, log, tls, tokens, limits }).catch(
+    async (error: Error) => {
+      await stop();
+      throw new UsageError(`--http ${http.host}:${http.port}: ${error.message}`, 'choose another address');
+    },
+  );
+  if (joinUrl !== null && !isMember(running)) {
+    joinCluster(joinUrl, id, access, log.info, running.status().lastIndex > 0).then(
+      () => log.info('this node is a member of the cluster'),
+      (error: Error) => log.error(`--join ${joinUrl}: ${error.message}`),
+    );
+  }
+  return {
+    node: running,
+    url: door.url,
+    async close() {
+      // First the leadership, so that the next leader serves what still arrives here.
+      await new Promise<void>((resolve) => running.handOver(resolve));
+      await door.close();
+      await stop();
+    },
+  };
+}
+
+/**
+ * Whether a running cluster sends messages to a node that would start a cluster alone. Then the node was its first
+ * member and has lost its directory. Alone, it would acknowledge writes that the others never get.
+ */
+async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
+  const { id, members, clusterName, listen, nats } = options;
+  const hasNewAddress = nats === null && listen.endsWith(':0');
+  if (namesOf(members, id).length > 1 || hasNewAddress) return false;
+  let isCalled = false;
+  const transport = await openTransport(options, members, {
+    id,
+    cluster: clusterName,
+    onMessages() {
+      isCalled = true;
+    },
+    onWarning: log.warn,
+  });
+  await pause(LISTENING_MS);
+  await transport.close();
+  return isCalled;
+}
+
+function namesOf(members: Addresses, id: string): readonly string[] {
+  const names = Object.keys(members);
+  return names.length === 0 ? [id] : names.toSorted();
+}
+
+function isMember(node: NetworkNode): boolean {
+  const { voters, learners } = node.status().membership;
+  return voters.includes(node.id) || learners.includes(node.id);
+}
+
+/** @throws UsageError when the address cannot be used */
+async function openTransport(
+  { dataDir, listen, isAnyPort, members, tls, secrets, nats }: ServeOptions,
+  peers: Addresses,
+  options: TransportOptions,
+): Promise<PeerTransport> {
+  if (nats !== null) {
+    const { openNats } = await import('../transport/nats.ts');
+    return openNats({ ...options, ...nats, tls });
+  }
+  const file = join(dataDir, FILE);
+  const onAddresses = (addresses: Addresses) => {
+    writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });
+    renameSync(`${file}.new`, file);
+  };
+  const known = { ...invitationIn(dataDir)?.addresses, ...peers };
+  const address = members[options.id];
+  const open = (place: string) =>
+    openTcp({
+      ...options,
+      listen: place,
+      address,
+      tls: secrets === null ? tls : { secrets },
+      peers: known,
+      onAddresses,
+    });
+  try {
+    return await open(listen).catch((error: Error) => {
+      if (!isAnyPort) throw error;
+      return open(spellHostAndPort({ host: '127.0.0.1', port: 0 }));
+    });
+  } catch (error) {
+    throw new UsageError(`--listen ${listen}: ${(error as Error).message}`, 'choose another address');
+  }
+}
+
+/** What the node knew of its cluster when it ran last; null if it knew nothing. Others tell it the addresses again. */
+function invitationIn(dataDir: string): Invitation | null {
+  try {
+    return JSON.parse(readFileSync(join(dataDir, FILE), 'utf8')) as Invitation;
+  } catch {
+    return null;
+  }
+}
+
+function open(
+  storage: NodeMemory,
+  id: string,
+  voters: readonly string[],
+  log: Logger,
+): Promise<Memory | null> {
+  return new Promise((resolve) => {
+    storage.open(id, voters, (result) => {
+      if ('disk' in result) return resolve(result);
+      log.error('refusal' in result ? result.refusal : result.text);
+      resolve(null);
+    });
+  });
+}

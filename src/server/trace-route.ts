@@ -1,0 +1,69 @@
+import { catalogue } from '../../machines/index.ts';
+import { monotonicMs, wallMs } from '../host/clock.ts';
+import { packageVersion } from '../host/package.ts';
+import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../trace/format.ts';
+import { Tracer } from '../trace/tracer.ts';
+import { addResource, type Door } from './route-context.ts';
+
+/** If more bytes than this wait for a reader, further records are dropped, and counted. */
+const UNREAD_LIMIT_BYTES = 4 * 1024 * 1024;
+
+/** `/trace`: everything that this node does from now on, as docs/trace.md describes it. `actorum inspect` reads it. */
+export function addTraceRoute(door: Door, closing: AbortSignal): void {
+  const { node } = door;
+  addResource(
+    door,
+    '/trace',
+    {
+      GET: (request, reply) => {
+        if (request.method !== 'GET') return reply.send();
+        reply.hijack();
+        const { raw } = reply;
+        const sink = door.openResponses.stream(raw);
+        if (sink === null) return reply;
+        raw.writeHead(200, {
+          'content-type': 'application/jsonl',
+          'cache-control': 'no-store',
+          connection: 'close',
+        });
+        const startMs = monotonicMs();
+        const { voters, learners } = node.status().membership;
+        const header: TraceHeader = {
+          format: TRACE_FORMAT,
+          version: TRACE_VERSION,
+          program: `actorum ${packageVersion()}`,
+          ran: 'serve',
+          command: 'actorum serve',
+          seed: 0,
+          nodes: [...voters, ...learners].sort(),
+          time: 'real',
+          startedAtMs: wallMs(),
+          charts: catalogue.map(({ machine }) => machine.id),
+        };
+        sink.write(`${JSON.stringify(header)}\n`);
+        let dropped = 0;
+        const write = (record: TraceRecord) => {
+          if (raw.writableLength > UNREAD_LIMIT_BYTES) {
+            dropped += 1;
+            return false;
+          }
+          if (dropped > 0)
+            sink.write(`${JSON.stringify({ kind: 'dropped', t: record.t, count: dropped })}\n`);
+          dropped = 0;
+          sink.write(`${JSON.stringify(record)}\n`);
+          return true;
+        };
+        const stop = node.trace(new Tracer(write, () => monotonicMs() - startMs));
+        const end = () => raw.end();
+        closing.addEventListener('abort', end);
+        raw.once('close', () => {
+          closing.removeEventListener('abort', end);
+          stop();
+        });
+        return reply;
+      },
+    },
+    // It shows everything that clients send.
+    { GET: 'admin' },
+  );
+}

@@ -1,0 +1,213 @@
+import { chmodSync, linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { makeDirectory, OWNER_ONLY } from '../../host/make-directory.ts';
+import { StorageError } from '../storage-error.ts';
+
+/** Identifies a process by its number and its start time, because the system reuses process numbers. */
+type ProcessMark = {
+  readonly pid: number;
+  /** The id of the machine's current boot; null if the system does not tell it. */
+  readonly boot: string | null;
+  /** The start time of the process, in the system's own unit; null if the system does not tell it. */
+  readonly began: string | null;
+};
+
+export function ownMark(): ProcessMark {
+  return { pid: process.pid, boot: bootId(), began: statOf(process.pid)?.began ?? null };
+}
+
+/** Whether the process still runs. On systems without /proc, only the process number is checked. */
+export function isAlive({ pid, boot, began }: ProcessMark): boolean {
+  if (boot !== null && boot !== bootId()) return false;
+  const stat = statOf(pid);
+  if (stat === null) return existsByNumber(pid);
+  // A zombie process has ended, and waits for its parent to read its status.
+  return !/[ZX]/.test(stat.state) && (began === null || stat.began === began);
+}
+
+function bootId(): string | null {
+  return read('/proc/sys/kernel/random/boot_id')?.trim() ?? null;
+}
+
+/** The state and the start time of a process (proc(5)); null if there is no such process, or no /proc. */
+function statOf(pid: number): { readonly state: string; readonly began: string } | null {
+  const text = read(`/proc/${pid}/stat`);
+  // The second field is the program's name in parentheses, which may contain any character.
+  const fields = text?.slice(text.lastIndexOf(')') + 2).split(' ');
+  const [state, began] = [fields?.[0], fields?.[19]];
+  return state === undefined || began === undefined ? null : { state, began };
+}
+
+function existsByNumber(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return true;
+  } catch (error) {
+    // The process exists, but belongs to another user.
+    return (error as NodeJS.ErrnoException).code === 'EPERM';
+  }
+}
+
+function read(path: string): string | null {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Locks a node's data directory, so that only one process uses it. Node has no file locks. Instead, each process
+ * creates a lock file `holder.N` that identifies it. The process with the greatest N has the lock for as long as it
+ * runs. The lock file of a killed process has no effect.
+ */
+
+/** The names of all files in a data directory. A directory with other files is refused. */
+const OURS = /^(?:data\.mdb|lock\.mdb|journal\.[01]|holder\.\d+(?:\.new)?|addresses\.json)$/;
+const HOLDER = /^holder\.(\d+)$/;
+const MAX_ATTEMPTS = 100;
+
+/**
+ * Creates the directory if it is missing, and locks it for this process.
+ *
+ * @returns a function that releases the lock; the end of the process releases it, too
+ * @throws StorageError when another process has the lock, or the path is not a node's directory or cannot be written
+ */
+export function holdDirectory(directory: string): () => void {
+  return explaining(() => {
+    makeDirectory(directory, OWNER_ONLY);
+    // Written in full before it gets its final name, because other processes must never read an incomplete lock file.
+    const own = join(directory, `holder.${process.pid}.new`);
+    writeFileSync(own, JSON.stringify(ownMark()));
+    try {
+      return take(directory, own);
+    } finally {
+      rmSync(own, { force: true });
+    }
+  });
+}
+
+/** Removes the permissions of all other users on a node's directory and its files. */
+export function keepPrivate(directory: string): void {
+  for (const [path, mode] of [
+    [directory, OWNER_ONLY] as const,
+    ...namesIn(directory).map((name) => [join(directory, name), 0o600] as const),
+  ]) {
+    try {
+      chmodSync(path, mode);
+    } catch {
+      // Only the owner can change permissions, and some file systems have none. The node continues without it.
+    }
+  }
+}
+
+/**
+ * The id of the process that has locked a directory; null for none.
+ * @throws StorageError when it is not a node's directory
+ */
+export function holderOf(directory: string): number | null {
+  return explaining(() => {
+    const { mark } = latestHolder(directory);
+    return mark !== null && isAlive(mark) ? mark.pid : null;
+  });
+}
+
+function take(directory: string, own: string): () => void {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+    const { number, mark } = latestHolder(directory);
+    if (mark !== null && isAlive(mark)) throw inUse(mark.pid);
+    const path = join(directory, `holder.${number + 1}`);
+    try {
+      // If several processes try this at the same time, the file system lets only one succeed.
+      linkSync(own, path);
+    } catch (error) {
+      if (codeOf(error) === 'EEXIST') continue;
+      throw error;
+    }
+    // If this process was slow, the directory may have a later lock file by now. Then this one does not count.
+    if (latestHolder(directory).number > number + 1) {
+      rmSync(path, { force: true });
+      continue;
+    }
+    // Keeps the previous lock file: another process may be reading it, and must then find the later one.
+    removeHolders(directory, number - 1);
+    return () => rmSync(path, { force: true });
+  }
+  throw new StorageError(
+    'locked',
+    'other processes keep taking the directory',
+    'start one process at a time',
+  );
+}
+
+function inUse(pid: number): StorageError {
+  return new StorageError(
+    'locked',
+    `the directory is in use by process ${pid}`,
+    'give each node its own directory, or wait until that process has ended',
+  );
+}
+
+function latestHolder(directory: string): { readonly number: number; readonly mark: ProcessMark | null } {
+  let number = 0;
+  for (const name of namesIn(directory)) number = Math.max(number, Number(HOLDER.exec(name)?.[1] ?? 0));
+  if (number === 0) return { number, mark: null };
+  try {
+    const text = readFileSync(join(directory, `holder.${number}`), 'utf8');
+    return { number, mark: JSON.parse(text) as ProcessMark };
+  } catch (error) {
+    // The other process has released the lock just now. The next process may start again at 1, so read the directory
+    // again.
+    if (codeOf(error) === 'ENOENT') return latestHolder(directory);
+    // No process has written this file, so it locks nothing.
+    if (error instanceof SyntaxError) return { number, mark: null };
+    throw error;
+  }
+}
+
+function namesIn(directory: string): readonly string[] {
+  const names = readdirSync(directory);
+  const foreign = names.find((name) => !OURS.test(name));
+  if (foreign === undefined) return names;
+  throw new StorageError(
+    'unusable',
+    `the directory contains "${foreign}", which is not a file of a node`,
+    'name an empty directory, or one that a node has written',
+  );
+}
+
+function removeHolders(directory: string, through: number): void {
+  for (const name of readdirSync(directory)) {
+    if (Number(HOLDER.exec(name)?.[1] ?? Number.POSITIVE_INFINITY) <= through) {
+      rmSync(join(directory, name), { force: true });
+    }
+  }
+}
+
+const PERMISSION = ['this user may not use the directory', 'change its permissions or its owner'] as const;
+const NO_DIRECTORY = ['the path, or a part of it, is a file', 'name a directory'] as const;
+const REASONS: { readonly [code: string]: readonly [what: string, advice: string] } = {
+  ENOENT: ['the directory cannot be made', 'name a directory elsewhere'],
+  ENOTDIR: NO_DIRECTORY,
+  EEXIST: NO_DIRECTORY,
+  EACCES: PERMISSION,
+  EPERM: PERMISSION,
+  EROFS: ['the file system is read-only', 'name a directory elsewhere'],
+  ENOSPC: ['no space is left on the device', 'free some space'],
+  EDQUOT: ['the disk quota of this user is used up', 'free some space'],
+};
+
+function explaining<T>(use: () => T): T {
+  try {
+    return use();
+  } catch (error) {
+    const reason = REASONS[codeOf(error) ?? ''];
+    if (reason === undefined) throw error;
+    const [what, advice] = reason;
+    throw new StorageError('unusable', `${what} (${codeOf(error)})`, advice);
+  }
+}
+
+function codeOf(error: unknown): string | undefined {
+  return (error as NodeJS.ErrnoException).code;
+}

@@ -1,0 +1,305 @@
+import { closeSync, fstatSync, openSync, readSync, statfsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Database, RootDatabaseOptions } from 'lmdb';
+import type { DiskFailure } from '../../runtime/ports.ts';
+import type { Engine, Key, Put } from '../engine.ts';
+import { PAGE_BYTES } from '../journal.ts';
+import { RESTORE, StorageError } from '../storage-error.ts';
+import { ADVICE } from './journal-file.ts';
+
+/**
+ * Checks the file of an LMDB database before it is opened. LMDB maps the file into memory and does not verify it: a
+ * missing or damaged page would end the process with a signal, without a message. So this reads every page that can
+ * be reached, and checks that it exists and that its pointers are valid. The checksums of the records verify their
+ * content.
+ *
+ * Layout: mdb.c of lmdb-js 3.5 (MDB_meta, MDB_page_header, MDB_node, MDB_ovpage), on 64-bit machines.
+ */
+
+const HEADER_BYTES = 24;
+const NODE_BYTES = 8;
+const MAGIC = 0xbeefc0de;
+const P_BRANCH = 0x01;
+const P_LEAF = 0x02;
+const P_OVERFLOW = 0x04;
+const P_META = 0x08;
+const KINDS = P_BRANCH | P_LEAF | P_OVERFLOW | P_META;
+const F_BIGDATA = 0x01;
+/** Offsets of fields in the header of a page, and in the description of the database. */
+const PAGE = { number: 0, flags: 18, lower: 20, upper: 22, pages: 20 };
+const META = { magic: 0, pageBytes: 24, freeRoot: 24 + 40, mainRoot: 72 + 40, transaction: 128 };
+const META_BYTES = HEADER_BYTES + 144;
+/** The page number that stands for an empty tree. */
+const NOWHERE = 2 ** 64;
+
+/** @throws StorageError when the file is damaged or not an LMDB database. A missing file is accepted. */
+export function checkLmdbFile(path: string): void {
+  let fd: number;
+  try {
+    fd = openSync(path, 'r');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
+    throw error;
+  }
+  try {
+    new Walk(path, fd).run();
+  } finally {
+    closeSync(fd);
+  }
+}
+
+class Walk {
+  readonly #path: string;
+  readonly #fd: number;
+  readonly #fileBytes: number;
+  #pageBytes = 4096;
+  #page = Buffer.alloc(0);
+  /** The pages that were reached so far. No valid tree reaches a page twice. */
+  #reached = new Uint8Array(0);
+
+  constructor(path: string, fd: number) {
+    this.#path = path;
+    this.#fd = fd;
+    this.#fileBytes = fstatSync(fd).size;
+  }
+
+  run(): void {
+    // An empty file: LMDB creates a new database.
+    if (this.#fileBytes === 0) return;
+    const first = this.#meta(0);
+    this.#pageBytes = first.pageBytes;
+    const second = this.#meta(first.pageBytes);
+    const { roots } = second.transaction > first.transaction ? second : first;
+    this.#page = Buffer.alloc(first.pageBytes);
+    this.#reached = new Uint8Array(Math.floor(this.#fileBytes / first.pageBytes));
+    for (const root of roots) if (root < NOWHERE) this.#tree(root);
+  }
+
+  #meta(place: number) {
+    const page = Buffer.alloc(META_BYTES);
+    const read = readSync(this.#fd, page, 0, META_BYTES, place);
+    const meta = page.subarray(HEADER_BYTES);
+    const isOne = meta.readUInt32LE(META.magic) === MAGIC && (page.readUInt16LE(PAGE.flags) & P_META) !== 0;
+    const pageBytes = meta.readUInt32LE(META.pageBytes);
+    const isSize = pageBytes >= 512 && pageBytes <= 65_536 && (pageBytes & (pageBytes - 1)) === 0;
+    if (read < META_BYTES || !isOne || !isSize) {
+      throw this.#damaged(`is not an LMDB database, or its header at byte ${place} is damaged`);
+    }
+    return {
+      pageBytes,
+      transaction: number64(meta, META.transaction),
+      roots: [number64(meta, META.freeRoot), number64(meta, META.mainRoot)],
+    };
+  }
+
+  #tree(root: number): void {
+    const due = [root];
+    for (let number = due.pop(); number !== undefined; number = due.pop()) {
+      const page = this.#read(number, this.#page);
+      const flags = page.readUInt16LE(PAGE.flags) & KINDS;
+      if (flags !== P_BRANCH && flags !== P_LEAF) throw this.#badPage(number);
+      // Both bounds, and the offsets of nodes, are relative to the end of the header.
+      const [lower, upper] = [page.readUInt16LE(PAGE.lower), page.readUInt16LE(PAGE.upper)];
+      if (lower % 2 !== 0 || lower > upper || HEADER_BYTES + upper > this.#pageBytes)
+        throw this.#badPage(number);
+      for (let at = 0; at < lower; at += 2) {
+        const place = page.readUInt16LE(HEADER_BYTES + at);
+        const node = HEADER_BYTES + place;
+        if (place < upper || node + NODE_BYTES > this.#pageBytes) throw this.#badPage(number);
+        if (flags === P_BRANCH) due.push(this.#child(page, node, number));
+        else this.#leaf(page, node, number);
+      }
+    }
+  }
+
+  #child(page: Buffer, node: number, number: number): number {
+    const keyBytes = page.readUInt16LE(node + 6);
+    if (node + NODE_BYTES + keyBytes > this.#pageBytes) throw this.#badPage(number);
+    return page.readUInt32LE(node) + page.readUInt16LE(node + 4) * 2 ** 32;
+  }
+
+  #leaf(page: Buffer, node: number, number: number): void {
+    const dataBytes = page.readUInt32LE(node);
+    const isBig = (page.readUInt16LE(node + 4) & F_BIGDATA) !== 0;
+    const data = node + NODE_BYTES + page.readUInt16LE(node + 6);
+    if (data + (isBig ? 24 : dataBytes) > this.#pageBytes) throw this.#badPage(number);
+    if (isBig) this.#overflow(number64(page, data), dataBytes);
+  }
+
+  /** Checks the overflow pages of a record that is too large for one page. They are consecutive. */
+  #overflow(number: number, dataBytes: number): void {
+    const page = this.#read(number, Buffer.alloc(HEADER_BYTES));
+    const pages = page.readUInt32LE(PAGE.pages);
+    const isOne = (page.readUInt16LE(PAGE.flags) & KINDS) === P_OVERFLOW;
+    const isSound = isOne && pages > 0 && HEADER_BYTES + dataBytes <= pages * this.#pageBytes;
+    if (!isSound) throw this.#badPage(number);
+    for (let more = 1; more < pages; more += 1) this.#reach(number + more);
+  }
+
+  #read(number: number, into: Buffer): Buffer {
+    this.#reach(number);
+    readSync(this.#fd, into, 0, into.length, number * this.#pageBytes);
+    if (number64(into, PAGE.number) !== number) throw this.#badPage(number);
+    return into;
+  }
+
+  #reach(number: number): void {
+    if (number >= this.#reached.length) {
+      throw this.#damaged(`is cut short: it has ${this.#reached.length} pages, and refers to page ${number}`);
+    }
+    if (this.#reached[number] === 1) throw this.#badPage(number);
+    this.#reached[number] = 1;
+  }
+
+  #badPage(number: number): StorageError {
+    return this.#damaged(`is damaged: page ${number} is invalid`);
+  }
+
+  #damaged(what: string): StorageError {
+    return new StorageError('damaged', `${this.#path} ${what}`, RESTORE);
+  }
+}
+
+function number64(bytes: Buffer, place: number): number {
+  return bytes.readUInt32LE(place) + bytes.readUInt32LE(place + 4) * 2 ** 32;
+}
+
+type Bytes = Uint8Array;
+type Store = Database<Buffer, Buffer>;
+
+/**
+ * A storage engine on LMDB, which stores a copy-on-write tree of pages in one file. A commit calls back after both of
+ * LMDB's syncs: that of the pages, and that of the page with the new root. By default, lmdb-js would report it
+ * earlier.
+ */
+export class LmdbEngine implements Engine<Bytes> {
+  readonly #db: Store;
+  readonly #file: string;
+
+  private constructor(db: Store, file: string) {
+    this.#db = db;
+    this.#file = file;
+  }
+
+  /**
+   * Opens the database in a directory, or creates it.
+   *
+   * @throws StorageError when the file is damaged or cannot be used
+   */
+  static async open(directory: string, { isReadOnly = false } = {}): Promise<LmdbEngine> {
+    const file = join(directory, 'data.mdb');
+    checkLmdbFile(file);
+    const { open } = await import('lmdb');
+    try {
+      return new LmdbEngine(
+        open<Buffer, Buffer>({ ...OPTIONS, path: directory, readOnly: isReadOnly }),
+        file,
+      );
+    } catch (error) {
+      const { kind, text } = failureOf(error as NativeError);
+      const [fault, advice] = text.split('; ') as [string, string];
+      throw new StorageError(
+        kind === 'full' ? 'unusable' : 'damaged',
+        `${file} cannot be opened (${fault})`,
+        advice,
+      );
+    }
+  }
+
+  get(key: Key): Bytes | null {
+    return this.#db.get(bytesOf(key)) ?? null;
+  }
+
+  last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
+    const range = this.#db.getRange({ start: bytesOf(to), end: bytesOf(from), reverse: true, limit: 2 });
+    for (const { key, value } of range) {
+      const name = key.toString('latin1');
+      if (name < to) return [name, value];
+    }
+    return null;
+  }
+
+  *range(from: Key, to: Key): Iterable<readonly [key: Key, value: Bytes]> {
+    for (const { key, value } of this.#db.getRange({ start: bytesOf(from), end: bytesOf(to) })) {
+      yield [key.toString('latin1'), value];
+    }
+  }
+
+  *keys(from: Key, to: Key): Iterable<Key> {
+    for (const key of this.#db.getKeys({ start: bytesOf(from), end: bytesOf(to) }))
+      yield key.toString('latin1');
+  }
+
+  commit(batch: readonly Put<Bytes>[], done: (failure: DiskFailure | null) => void): void {
+    const db = this.#db;
+    const committed = db.batch(() => {
+      for (const [key, value] of batch) {
+        if (value === null) db.remove(bytesOf(key));
+        else db.put(bytesOf(key), value as Buffer);
+      }
+    });
+    committed.then(
+      () => {
+        db.resetReadTxn();
+        done(null);
+      },
+      (error: CommitError) => {
+        // lmdb-js passes the reason in a second promise, which is always rejected.
+        (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
+          const { kind, text } = failureOf(wasCutShort(reason, this.#file) ? NO_ROOM : reason);
+          done({ kind, text: `a commit to ${this.#file} failed: ${text}` });
+        });
+      },
+    );
+  }
+
+  /** Waits for running commits, and closes the database. */
+  async close(): Promise<void> {
+    await this.#db.close();
+  }
+}
+
+type CommitError = Error & { commitError?: Promise<never> };
+type NativeError = Error & { code?: number };
+
+const OPTIONS: RootDatabaseOptions & { overlappingSync: boolean; noSubdir: boolean } = {
+  // Completes both syncs before it reports a commit.
+  overlappingSync: false,
+  noSubdir: false,
+  keyEncoding: 'binary',
+  encoding: 'binary',
+  // Starts a transaction at once for each batch.
+  eventTurnBatching: false,
+  cache: false,
+  maxDbs: 1,
+  // Only one node and `actorum inspect-data` read a directory.
+  maxReaders: 8,
+};
+
+/** Error codes for a lack of space: of the device, the quota, the file size limit, and LMDB's map. */
+const FULL: ReadonlySet<number | undefined> = new Set([28, 122, 27, -30792]);
+
+const NO_ROOM: NativeError = Object.assign(new Error('No space left on device'), { code: 28 });
+
+/**
+ * Whether a write failed because the device was full. LMDB reports an input/output error if only a part of the data
+ * was written.
+ */
+function wasCutShort({ code }: NativeError, file: string): boolean {
+  if (code !== 5) return false;
+  try {
+    const { bavail, bsize } = statfsSync(file);
+    return bavail * bsize < PAGE_BYTES;
+  } catch {
+    return false;
+  }
+}
+
+function failureOf({ code, message }: NativeError): DiskFailure {
+  const kind = FULL.has(code) ? 'full' : 'io';
+  return { kind, text: `${message}; ${ADVICE[kind]}` };
+}
+
+function bytesOf(key: Key): Buffer {
+  return Buffer.from(key, 'latin1');
+}

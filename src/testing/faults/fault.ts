@@ -1,0 +1,202 @@
+import type { Dice } from '../../util/prng.ts';
+
+/**
+ * Something that can go wrong in a cluster. Each fault is one object in one file, and `index.ts` lists them. These
+ * files import no Node modules, because the simulator also runs in browsers.
+ */
+export type Fault<P extends ParameterValue = ParameterValue> = {
+  readonly name: string;
+  /** One line for the help: what happens. */
+  readonly help: string;
+  /** Its colour in all pictures. Dark pages mix it with white. */
+  readonly colour: string;
+  /** What it does to its nodes while it lasts; absent if they go on running. */
+  readonly stops?: 'down' | 'paused';
+  /** The parameter after the name, as in `loss:0.05` or `kill:leader`; null if there is none. */
+  readonly parameter: Words | Range | null;
+  /** How many times a second it strikes by default. Null if it lasts for the whole run. */
+  readonly perSecond: number | null;
+  /** How a seed selects it. */
+  readonly drawn: {
+    /** The share of seeds that have this fault. */
+    readonly share: number;
+    /** One of these is appended to the name, as on the command line: `:leader@0.2`. */
+    readonly as: readonly string[];
+  };
+  /** The conflict store has no leader, log or members, so some faults do not apply to it. */
+  readonly needsLog?: true;
+  /** It changes the user's machines, so it needs `--actors`. */
+  readonly needsActors?: true;
+  /** It needs spare nodes, which can become members. */
+  readonly needsSpares?: true;
+  /** It has little effect while clients write small values. */
+  readonly needsLargeValues?: true;
+  /** The trace already shows its effects: stopped nodes, or cut links. */
+  readonly isTraced?: true;
+  /**
+   * Whether a disk may return a record that differs from what was written. Then nodes need checksums, which cost time.
+   */
+  damagesRecords?(parameter: P): boolean;
+  /** Nodes must keep their state on disk. */
+  readonly needsDisk?: true;
+  /** Only the simulator can do it. */
+  readonly needsSimulator?: true;
+  /** Real processes must inject it into themselves, so they must be Actorum's own nodes. */
+  readonly needsOwnNodes?: true;
+  /** It sets wall clocks, so real processes must start with a clock that can be set. */
+  readonly shiftsClocks?: true;
+  /**
+   * Strikes a cluster, simulated or of real processes.
+   * @param isFirst the first strike of this fault on real processes. A short run has no other, so it should not be mild
+   * @returns null if it cannot strike now
+   */
+  strike(cluster: FaultyCluster, parameter: P, isFirst?: boolean): Strike | null;
+};
+
+export type ParameterValue = string | number | null;
+
+/** The words that a parameter can be, each with its explanation. */
+export type Words = { readonly words: { readonly [word: string]: string } };
+
+/** The numbers that a parameter can be, and its default. */
+export type Range = {
+  readonly unit: string;
+  readonly min: number;
+  readonly max: number;
+  readonly usual: number;
+};
+
+/** A fault that has begun. */
+export type Strike = {
+  /** The affected nodes. */
+  readonly nodes: readonly string[];
+  /** Details for the reader of a report. */
+  readonly text?: string;
+  /** How long it lasts at least and at most, in milliseconds. Faults that last for the whole run ignore it. */
+  readonly lastsMs?: readonly [least: number, most: number];
+  /** Ends it. Without this function the fault is over at once. */
+  end?(): void;
+};
+
+/** A fault, and when it began and ended, in milliseconds since the run began. */
+export type FaultBand = {
+  readonly fault: string;
+  /** The affected nodes; empty if the fault affects no nodes in particular. */
+  readonly nodes: readonly string[];
+  /** Details for the reader of a report. */
+  readonly text: string;
+  readonly fromMs: number;
+  /** Equal to `fromMs` for a fault that was over at once; null when it never ended. */
+  readonly toMs: number | null;
+};
+
+/** What a crash leaves of a batch that was being written to the disk: nothing, a first part, or all of it. */
+export type Fate = 'lost' | 'torn' | 'kept';
+
+/** The interface of a node, simulated or a real process, for faults. */
+export type FaultyNode = {
+  readonly name: string;
+  /** The node is neither down nor paused, and its disk has not failed. */
+  readonly isRunning: boolean;
+  readonly isDown: boolean;
+  readonly leads: boolean;
+  /** The error of its wall clock, in milliseconds. */
+  clockOffsetMs: number;
+  /** The extra duration of each sync, in milliseconds: the least and the most. */
+  slowMs: readonly [least: number, most: number];
+  readonly drive: {
+    /** The disk is full: all writes fail. */
+    isFull: boolean;
+    /** After this many commits, no commit completes until the node is down. */
+    sticksAfter: number;
+    /** Makes the next commit fail; null cancels this. */
+    failNext(kind: 'io' | 'sync' | null): void;
+    /** Changes one bit of a record. @returns the record's key; null if there is none */
+    flipBit(): string | null;
+    /** All records that are durable. */
+    copy(): DiskCopy;
+  };
+  /** Replaces the disk of the node by one with these records. */
+  replaceDisk(records: DiskCopy): void;
+  transferLeadership(to: string): void;
+  /** The build of the user's machines with which it starts next. Only simulated nodes have builds. */
+  build?: number;
+  /** Prepares a planned stop. */
+  handOver?(): void;
+};
+
+export type DiskCopy = readonly (readonly [key: string, value: unknown])[];
+
+/** Faults of links between nodes. Shares are from 0 to 1. */
+export type LinkTrouble = {
+  readonly loss?: number;
+  readonly duplicate?: number;
+  /** The share of messages that are delayed by up to half a second, so that later ones overtake them. */
+  readonly reorder?: number;
+  /** The share of messages that arrive 1 to 10 seconds late. */
+  readonly late?: number;
+  /** The share of messages that arrive 1 to 3 minutes late. */
+  readonly veryLate?: number;
+  /** Megabytes a second that a link carries in each direction; unlimited if absent. */
+  readonly bandwidthMb?: number;
+  /** The share of messages between clients and nodes that are lost. */
+  readonly clientLoss?: number;
+  /** The extra delay of each message, in milliseconds. */
+  readonly delayMs?: number;
+};
+
+/** A link in one direction. */
+export type Link = readonly [src: string, dest: string];
+
+/** Lists of names, as the request `change_members` has them. */
+export type MemberChange = {
+  readonly add: readonly string[];
+  readonly learners: readonly string[];
+  readonly remove: readonly string[];
+};
+
+/** The interface of a cluster for faults. */
+export type FaultyCluster = {
+  readonly dice: Dice;
+  /** The nodes that run or have run. */
+  readonly nodes: readonly FaultyNode[];
+  /** Draws a node; null if this fault already affects that node. @param leader draw the leader, if there is one */
+  draw(leader?: boolean): FaultyNode | null;
+  /** Blocks all messages on these links. @returns a function that undoes it */
+  cut(links: readonly Link[]): () => void;
+  /** @param links all links if absent. @returns a function that undoes it */
+  disturb(trouble: LinkTrouble, links?: readonly Link[]): () => void;
+  /** Pauses a node. @returns a function that resumes it */
+  pause(node: FaultyNode): () => void;
+  /** Crashes a node. @returns how many records of an unfinished batch are on its disk; null if there was no batch */
+  crash(node: FaultyNode, fate: Fate): number | null;
+  /** Starts a node from its disk, unless it runs. */
+  start(node: FaultyNode): void;
+  /** Restarts a node that stopped because its disk failed. */
+  revive(node: FaultyNode): void;
+  /**
+   * Asks for permission to destroy the data of a node. A majority never loses its data, in any membership that may take
+   * effect.
+   */
+  mayLose(node: FaultyNode): boolean;
+  /**
+   * Whether every node has stored an entry of the log. Before that, a node that has lost its disk can start another
+   * cluster together with the nodes that have stored nothing yet (decision 0029).
+   */
+  isFounded(): boolean;
+  /**
+   * Whether the other nodes have everything that an old copy of this node's disk would lack: each majority with the
+   * node includes another node that has all of its entries. Otherwise acknowledged writes may be lost, and no node can
+   * detect it (decision 0029).
+   */
+  canMakeUpFor(node: FaultyNode): boolean;
+  /** The members according to the leader, and the nodes that could join; null without a leader or during a change. */
+  members(): {
+    readonly leader: string;
+    readonly voters: readonly string[];
+    readonly learners: readonly string[];
+    readonly outside: readonly string[];
+  } | null;
+  /** Asks some node for a change of members. @returns the node; null if too few undamaged nodes would remain */
+  changeMembers(change: MemberChange): string | null;
+};

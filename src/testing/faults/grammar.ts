@@ -1,0 +1,139 @@
+import { Dice } from '../../util/prng.ts';
+import { inWords, numberOption, UsageError } from '../../util/usage.ts';
+import type { Fault, ParameterValue } from './fault.ts';
+import { FAULTS } from './index.ts';
+
+/**
+ * The value of `--nemesis`: `none`, `all`, or faults separated by commas. A fault may have a parameter after `:`, and
+ * after `@` the number of its strikes per second: `kill@0.5,partition:one-way@0.2,loss:0.05`.
+ */
+
+/** One fault of a nemesis. */
+export type Injection = {
+  readonly fault: string;
+  readonly parameter: ParameterValue;
+  /** Strikes per second; null for the default. */
+  readonly perSecond: number | null;
+};
+
+/** One strike of a fault: its time in milliseconds, and the seed that chooses its nodes and its duration. */
+export type FixedStrike = Omit<Injection, 'perSecond'> & {
+  /** 0 for a fault that lasts for the whole run. */
+  readonly atMs: number;
+  readonly seed: number;
+};
+
+const MAX_RATE = 100;
+
+/**
+ * @param faults the allowed faults
+ * @throws UsageError that names the wrong part, and what is allowed there
+ */
+export function readNemesis(text: string, faults: readonly Fault[] = FAULTS): readonly Injection[] {
+  if (text === 'none') return [];
+  if (text === 'all') return faults.map(({ name }) => readInjection(name, faults));
+  return text.split(',').map((part) => readInjection(part.trim(), faults));
+}
+
+/** Reads one fault. @throws UsageError as `readNemesis` does */
+export function readInjection(text: string, faults: readonly Fault[] = FAULTS): Injection {
+  const [, name = '', parameter, rate] = /^([^:@]*)(?::([^@]*))?(?:@(.*))?$/.exec(text) ?? [];
+  const fault = faults.find((one) => one.name === name);
+  if (text === 'none' || text === 'all')
+    throw new UsageError(`--nemesis has "${text}" beside other faults`, `${text} stands alone`);
+  if (fault === undefined) {
+    const names = ['none', 'all', ...faults.map((one) => one.name)];
+    throw new UsageError(`--nemesis contains "${text}"`, `it takes ${inWords(names)}`);
+  }
+  return {
+    fault: name,
+    parameter: readParameter(fault, parameter),
+    perSecond:
+      rate === undefined ? null : numberOption(`--nemesis ${name}@`, rate, { min: 1e-6, max: MAX_RATE }),
+  };
+}
+
+function readParameter({ name, parameter }: Fault, text: string | undefined): ParameterValue {
+  if (parameter !== null && 'usual' in parameter) {
+    return text === undefined ? parameter.usual : numberOption(`--nemesis ${name}:`, text, parameter);
+  }
+  const words = parameter === null ? [] : Object.keys(parameter.words);
+  if (text === undefined || words.includes(text)) return text ?? null;
+  const hint = words.length === 0 ? `write ${name} alone` : `${name} takes ${inWords(words)}`;
+  throw new UsageError(`--nemesis contains "${name}:${text}"`, hint);
+}
+
+/** Formats these faults so that `readNemesis` can read them. */
+export function spellNemesis(injections: readonly Injection[]): string {
+  if (injections.length === 0) return 'none';
+  return injections
+    .map(({ fault, parameter, perSecond }) => {
+      const value = parameter === null ? '' : `:${parameter}`;
+      return `${fault}${value}${perSecond === null ? '' : `@${perSecond}`}`;
+    })
+    .join(',');
+}
+
+/**
+ * Reads the value of `--strikes`: `none`, or a list of MS:FAULT~SEED, such as `812:kill:leader~7,0:loss:0.2~0`.
+ * @throws UsageError that names the wrong part
+ */
+export function readStrikes(text: string): readonly FixedStrike[] {
+  if (text === 'none') return [];
+  return text.split(',').map((part) => {
+    const [, atMs, name, seed] = /^(\d+(?:\.\d+)?):([^@]+)~(\d+)$/.exec(part) ?? [];
+    if (name === undefined) {
+      throw new UsageError(
+        `--strikes contains "${part}"`,
+        'it takes MS:FAULT~SEED, such as 812:kill:leader~7',
+      );
+    }
+    const { fault, parameter } = readInjection(name);
+    return { fault, parameter, atMs: Number(atMs), seed: Number(seed) };
+  });
+}
+
+/** Formats these strikes so that `readStrikes` can read them. */
+export function spellStrikes(strikes: readonly FixedStrike[]): string {
+  const spell = (one: FixedStrike) =>
+    `${one.atMs}:${spellNemesis([{ ...one, perSecond: null }])}~${one.seed}`;
+  return strikes.map(spell).join(',') || 'none';
+}
+
+/** The lines of a help that list the faults. @param column where the explanations begin */
+export function nemesisHelp(faults: readonly Fault[], column: number): string {
+  return faults
+    .map(({ name, help, parameter }) => {
+      if (parameter === null) return `    ${name}`.padEnd(column) + help;
+      if ('usual' in parameter) return `    ${name}:${parameter.unit}`.padEnd(column) + help;
+      const words = Object.entries(parameter.words).map(([word, text]) => `:${word}, ${text}`);
+      return `${`    ${name}`.padEnd(column)}${help}\n${' '.repeat(column)}${words.join('; ')}`;
+    })
+    .join('\n');
+}
+
+/** Whether `isSo` holds for one of these faults. */
+export function someFault(
+  injections: readonly Injection[],
+  isSo: (fault: Fault, parameter: ParameterValue) => boolean | undefined,
+): boolean {
+  return injections.some(({ fault, parameter }) => {
+    const known = FAULTS.find(({ name }) => name === fault);
+    return known !== undefined && isSo(known, parameter) === true;
+  });
+}
+
+/**
+ * The faults that a seed selects. Most runs lack most faults, because many bugs appear only while one fault is frequent
+ * and another is absent (swarm testing, Groce et al., ISSTA 2012).
+ */
+export function drawInjections(seed: number, faults: readonly Fault[]): readonly Injection[] {
+  const dice = new Dice(seed ^ 0xfa17);
+  return FAULTS.flatMap((fault) => {
+    const own = dice.fork();
+    const { share, as } = fault.drawn;
+    const isPresent = own.chance(share);
+    const text = `${fault.name}${own.pick(as)}`;
+    return isPresent && faults.includes(fault) ? [readInjection(text)] : [];
+  });
+}

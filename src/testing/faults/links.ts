@@ -1,0 +1,121 @@
+import type { Dice } from '../../util/prng.ts';
+import type { Link, LinkTrouble } from './fault.ts';
+
+const NO_TROUBLE: Required<LinkTrouble> = {
+  loss: 0,
+  duplicate: 0,
+  reorder: 0,
+  late: 0,
+  veryLate: 0,
+  bandwidthMb: Number.POSITIVE_INFINITY,
+  clientLoss: 0,
+  delayMs: 0,
+};
+
+/** @param links names of links; null for all */
+type Trouble = { readonly trouble: LinkTrouble; readonly links: readonly string[] | null };
+
+/** The current faults of the links between nodes. Faults may overlap; each is undone by itself. */
+export class Links {
+  /** For each link, in one direction: how many faults cut it now. */
+  readonly #cut = new Map<string, number>();
+  readonly #troubles = new Set<Trouble>();
+  /** The trouble that all links have, and the whole trouble of links that have more. */
+  #common = NO_TROUBLE;
+  readonly #special = new Map<string, Required<LinkTrouble>>();
+
+  /** Blocks messages on these links. @returns a function that undoes it */
+  cut(links: readonly Link[]): () => void {
+    const names = links.map(nameOf);
+    for (const name of names) this.#cut.set(name, (this.#cut.get(name) ?? 0) + 1);
+    return () => {
+      for (const name of names) {
+        const count = (this.#cut.get(name) ?? 0) - 1;
+        if (count > 0) this.#cut.set(name, count);
+        else this.#cut.delete(name);
+      }
+    };
+  }
+
+  /** Disturbs all links, or only these. @returns a function that undoes it */
+  disturb(trouble: LinkTrouble, links?: readonly Link[]): () => void {
+    const added: Trouble = { trouble, links: links?.map(nameOf) ?? null };
+    this.#troubles.add(added);
+    this.#combine();
+    return () => {
+      this.#troubles.delete(added);
+      this.#combine();
+    };
+  }
+
+  get cutLinks(): Link[] {
+    return [...this.#cut.keys()].map((name) => name.split(' ') as [string, string]);
+  }
+
+  isCut(src: string, dest: string): boolean {
+    return this.#cut.size > 0 && this.#cut.has(`${src} ${dest}`);
+  }
+
+  /** Whether both directions work, and no fault disturbs this link in particular. */
+  isSound(a: string, b: string): boolean {
+    return [`${a} ${b}`, `${b} ${a}`].every((name) => !this.#cut.has(name) && !this.#special.has(name));
+  }
+
+  troubleOf(src: string, dest: string): Required<LinkTrouble> {
+    if (this.#special.size === 0) return this.#common;
+    return this.#special.get(`${src} ${dest}`) ?? this.#common;
+  }
+
+  /** For each kind of trouble, the worst value counts. */
+  #combine(): void {
+    const troubles = [...this.#troubles];
+    const worstOf = (link: string | null) =>
+      troubles
+        .filter(({ links }) => links === null || (link !== null && links.includes(link)))
+        .reduce((worst, { trouble }) => worseOf(worst, trouble), NO_TROUBLE);
+    this.#common = worstOf(null);
+    this.#special.clear();
+    for (const link of troubles.flatMap(({ links }) => links ?? [])) this.#special.set(link, worstOf(link));
+  }
+}
+
+/** Describes the links that are cut now, for a trace. */
+export function describeCut(cut: readonly Link[]) {
+  return cut.length === 0
+    ? ({ fault: 'heal', text: 'all links carry messages again' } as const)
+    : ({ fault: 'partition', cut, text: `partition: ${cut.length} one-way links are cut` } as const);
+}
+
+/** The longest extra delay of a message's second copy, and of a message that later ones overtake. */
+const DUPLICATE_DELAY_MS = 500;
+const REORDER_DELAY_MS = 500;
+const LATE_MS = [1000, 10_000] as const;
+const VERY_LATE_MS = [60_000, 180_000] as const;
+
+/**
+ * Draws what happens to one message.
+ * @returns for each copy that arrives, its extra delay in milliseconds; empty when the message is lost
+ */
+export function fateOf(trouble: Required<LinkTrouble>, dice: Dice): readonly number[] {
+  const { loss, duplicate, reorder, late, veryLate, delayMs } = trouble;
+  // A share of 0 uses no random number, so an absent fault does not change the draws for the others.
+  if (loss > 0 && dice.chance(loss)) return [];
+  const reorderMs = reorder > 0 && dice.chance(reorder) ? dice.between(0, REORDER_DELAY_MS) : 0;
+  const lateMs = late > 0 && dice.chance(late) ? dice.between(...LATE_MS) : 0;
+  const veryLateMs = veryLate > 0 && dice.chance(veryLate) ? dice.between(...VERY_LATE_MS) : 0;
+  const firstMs = delayMs + reorderMs + lateMs + veryLateMs;
+  if (duplicate === 0 || !dice.chance(duplicate)) return [firstMs];
+  return [firstMs, delayMs + dice.between(0, DUPLICATE_DELAY_MS)];
+}
+
+function nameOf([src, dest]: Link): string {
+  return `${src} ${dest}`;
+}
+
+function worseOf(a: Required<LinkTrouble>, b: LinkTrouble): Required<LinkTrouble> {
+  const worse: { -readonly [F in keyof LinkTrouble]-?: number } = { ...a };
+  for (const [field, value] of Object.entries(b) as [keyof LinkTrouble, number][]) {
+    worse[field] = field === 'bandwidthMb' ? Math.min(worse[field], value) : Math.max(worse[field], value);
+  }
+  return worse;
+}

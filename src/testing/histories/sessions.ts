@@ -1,0 +1,279 @@
+import { describe } from './explanation.ts';
+import type { HistoryEvent, Json } from './history.ts';
+import { show, spelling } from './json.ts';
+import { claimOf, type Sight, Sights } from './observed-versions.ts';
+import { type Operation, operations } from './operations.ts';
+import type { Verdict } from './search.ts';
+
+/** The four guarantees of "Session Guarantees for Weakly Consistent Replicated Data" (Terry et al. 1994). */
+export const GUARANTEES = [
+  'read-your-writes',
+  'monotonic-reads',
+  'monotonic-writes',
+  'writes-follow-reads',
+] as const;
+export type Guarantee = (typeof GUARANTEES)[number];
+
+export type SessionViolation = {
+  readonly guarantee: Guarantee;
+  readonly session: string;
+  /** The earlier operation of the session, and the one that violates the guarantee. */
+  readonly operations: readonly [Operation, Operation];
+  /** A full description for people, on several lines. */
+  readonly text: string;
+};
+
+export type GuaranteeResult = {
+  readonly verdict: Verdict;
+  /** The number of operations to which the guarantee applies, and that could be checked. */
+  readonly checked: number;
+  readonly violations: number;
+};
+
+export type SessionsResult = {
+  /** illegal when a guarantee is violated; unknown when there was nothing to check; otherwise ok. */
+  readonly verdict: Verdict;
+  /** One line. */
+  readonly reason: string;
+  /** The number of sessions. */
+  readonly sessions: number;
+  readonly guarantees: { readonly [guarantee in Guarantee]: GuaranteeResult };
+  /** The first few, in the order of the operations' completions. `guarantees` counts all. */
+  readonly violations: readonly SessionViolation[];
+};
+
+export type SessionsOptions = {
+  /** How many violations are explained; 100 by default. */
+  readonly maxViolations?: number;
+};
+
+/** An earlier operation of a session, and its log index. Later operations must not return an older state. */
+type Bond = { readonly operation: Operation; readonly index: number };
+
+/** The earlier operations that count for an operation, as of its invocation. */
+type Bonds = {
+  /** The acknowledged write of the session with the highest index. */
+  readonly write: Bond | undefined;
+  /** The read of the session whose reply has the highest index. */
+  readonly read: Bond | undefined;
+  /** The read that saw the latest write, as shown by its value, and the lowest possible index of that write. */
+  readonly saw: Bond | undefined;
+  /** The same for the operation's key: the session's latest write, and the latest write that its reads saw. */
+  readonly wroteKey: Bond | undefined;
+  readonly sawKey: Bond | undefined;
+};
+
+/** The same for a session at present, with one entry for each key. */
+type Session = Pick<{ -readonly [name in keyof Bonds]: Bonds[name] }, 'write' | 'read' | 'saw'> & {
+  readonly wroteKeys: Map<string, Bond>;
+  readonly sawKeys: Map<string, Bond>;
+};
+
+/**
+ * Checks whether each session of a history keeps the four session guarantees. For an operation, the earlier
+ * operations of its session count: those that completed before its invocation, whatever their process and node.
+ * Operations without a `session` are not checked, but their writes count as values that reads may return.
+ *
+ * The log orders all writes, and replies contain its indices. So an operation is checked in two ways. Its index must
+ * not be lower than any earlier index of the session, also for other keys, because a replica contains a prefix of the
+ * log. And its value must not come from a write that is certainly older than those that the session has seen. A cas
+ * is a write, and also a read of the state before it. A refused cas is a read without an index: it only shows whether
+ * the key existed, and has no effect on later checks.
+ *
+ * Every reported violation is proven by the history. Operations of unknown outcome (`info`) have no effect on later
+ * checks. Where several writes can explain a value, the one most favourable to the read counts. This requires that
+ * the indices come from one log, which `checkIndices` checks.
+ *
+ * @throws HistoryError when the events are not a valid history of registers
+ */
+export function checkSessions(
+  events: readonly HistoryEvent[],
+  options: SessionsOptions = {},
+): SessionsResult {
+  const all = operations(events);
+  const judge = new SessionsJudge(new Sights(all), options.maxViolations ?? 100);
+  const begins = new Map(all.map((operation) => [operation.invocation, operation]));
+  const ends = new Map(all.map((operation) => [operation.completion, operation]));
+  for (const event of events) {
+    const begun = begins.get(event);
+    if (begun !== undefined) judge.began(begun);
+    const ended = ends.get(event);
+    if (ended !== undefined) judge.ended(ended);
+  }
+  return judge.result();
+}
+
+class SessionsJudge {
+  readonly #sights: Sights;
+  readonly #maxViolations: number;
+  readonly #sessions = new Map<string, Session>();
+  readonly #bonds = new Map<Operation, Bonds>();
+  readonly #violations: SessionViolation[] = [];
+  readonly #checked = each(() => 0);
+  readonly #broken = each(() => 0);
+
+  constructor(sights: Sights, maxViolations: number) {
+    this.#sights = sights;
+    this.#maxViolations = maxViolations;
+  }
+
+  began(operation: Operation): void {
+    const { session: name } = operation.invocation;
+    if (name === undefined) return;
+    const session = this.#session(name);
+    const key = spelling(operation.key);
+    const { write, read, saw, wroteKeys, sawKeys } = session;
+    this.#bonds.set(operation, { write, read, saw, wroteKey: wroteKeys.get(key), sawKey: sawKeys.get(key) });
+  }
+
+  ended(operation: Operation): void {
+    const bonds = this.#bonds.get(operation);
+    if (bonds === undefined) return;
+    this.#bonds.delete(operation);
+    const session = this.#session(operation.invocation.session as string);
+    const sight = this.#sights.of(operation);
+    if (this.#sights.isObservation(operation)) {
+      this.#judgeRead('read-your-writes', operation, sight, bonds.write, bonds.wroteKey);
+      this.#judgeRead('monotonic-reads', operation, sight, bonds.read, bonds.sawKey);
+    }
+    const version = operation.outcome === 'ok' ? this.#sights.versionOf(operation) : undefined;
+    if (version?.placeKnown === true) {
+      this.#judgeWrite('monotonic-writes', operation, version.low, [bonds.write]);
+      this.#judgeWrite('writes-follow-reads', operation, version.low, [bonds.read, bonds.saw]);
+    }
+    // The reply to a refused cas contains no index, so the client cannot include it in its token.
+    if (sight !== undefined && operation.outcome === 'ok') learnRead(session, operation, sight);
+    if (version !== undefined) learnWrite(session, operation, version.low, version.placeKnown);
+  }
+
+  result(): SessionsResult {
+    const resultOf = (guarantee: Guarantee): GuaranteeResult => {
+      const [checked, violations] = [this.#checked[guarantee], this.#broken[guarantee]];
+      return { verdict: violations > 0 ? 'illegal' : checked > 0 ? 'ok' : 'unknown', checked, violations };
+    };
+    const guarantees = each(resultOf);
+    const sessions = this.#sessions.size;
+    return { ...overall(guarantees, sessions), sessions, guarantees, violations: this.#violations };
+  }
+
+  /**
+   * @param shown the lowest index that the reply may have
+   * @param held the oldest write that the read may return
+   */
+  #judgeRead(
+    guarantee: Guarantee,
+    read: Operation,
+    sight: Sight | undefined,
+    shown: Bond | undefined,
+    held: Bond | undefined,
+  ): void {
+    const claim = claimOf(read);
+    const judgedByClaim = shown !== undefined && claim !== undefined;
+    const judgedByValue = held !== undefined && sight !== undefined;
+    if (judgedByClaim || judgedByValue) this.#checked[guarantee] += 1;
+    if (judgedByClaim && claim < shown.index) {
+      const problem = `The read returned the state at index ${claim}, but the session had already seen index ${shown.index}.`;
+      this.#report(guarantee, shown.operation, read, problem);
+    } else if (judgedByValue && sight.high < held.index) {
+      const seen =
+        sight.high === 0
+          ? 'the absence of the key, before any write'
+          : `a write at index ${sight.high} or before`;
+      const problem = `The read saw ${seen}, but the session had already seen a write at index ${held.index} or after.`;
+      this.#report(guarantee, held.operation, read, problem);
+    }
+  }
+
+  #judgeWrite(
+    guarantee: Guarantee,
+    write: Operation,
+    index: number,
+    bonds: readonly (Bond | undefined)[],
+  ): void {
+    const known = bonds.filter((bond) => bond !== undefined);
+    if (known.length > 0) this.#checked[guarantee] += 1;
+    const broken = known.find((bond) => index <= bond.index);
+    if (broken === undefined) return;
+    const problem = `The write took effect at index ${index}, but the session had already seen index ${broken.index}.`;
+    this.#report(guarantee, broken.operation, write, problem);
+  }
+
+  #report(guarantee: Guarantee, first: Operation, second: Operation, problem: string): void {
+    this.#broken[guarantee] += 1;
+    if (this.#violations.length >= this.#maxViolations) return;
+    const session = second.invocation.session as string;
+    const text = [
+      `Session ${show(session)} violates ${guarantee}:`,
+      `  key ${show(first.key)}: ${describe(first)}`,
+      `  key ${show(second.key)}: ${describe(second)}`,
+      problem,
+    ].join('\n');
+    this.#violations.push({ guarantee, session, operations: [first, second], text });
+  }
+
+  #session(name: string): Session {
+    const known = this.#sessions.get(name);
+    if (known !== undefined) return known;
+    const session = {
+      write: undefined,
+      read: undefined,
+      saw: undefined,
+      wroteKeys: new Map<string, Bond>(),
+      sawKeys: new Map<string, Bond>(),
+    };
+    this.#sessions.set(name, session);
+    return session;
+  }
+}
+
+function learnRead(session: Session, operation: Operation, { claim, low }: Sight): void {
+  if (claim !== undefined) session.read = later(session.read, { operation, index: claim });
+  const saw = { operation, index: low };
+  session.saw = later(session.saw, saw);
+  learnKey(session.sawKeys, operation.key, saw);
+}
+
+function learnWrite(session: Session, operation: Operation, index: number, placeKnown: boolean): void {
+  const wrote = { operation, index };
+  if (placeKnown) session.write = later(session.write, wrote);
+  learnKey(session.wroteKeys, operation.key, wrote);
+}
+
+function learnKey(bonds: Map<string, Bond>, key: Json, bond: Bond): void {
+  const name = spelling(key);
+  bonds.set(name, later(bonds.get(name), bond));
+}
+
+function later(known: Bond | undefined, next: Bond): Bond {
+  return known === undefined || next.index > known.index ? next : known;
+}
+
+function each<T>(make: (guarantee: Guarantee) => T): { [guarantee in Guarantee]: T } {
+  return Object.fromEntries(GUARANTEES.map((name) => [name, make(name)])) as { [name in Guarantee]: T };
+}
+
+function overall(
+  guarantees: { readonly [guarantee in Guarantee]: GuaranteeResult },
+  sessions: number,
+): { verdict: Verdict; reason: string } {
+  const having = (verdict: Verdict) => GUARANTEES.filter((name) => guarantees[name].verdict === verdict);
+  const broken = having('illegal');
+  if (broken.length > 0) {
+    const counts = broken.map(
+      (name) => `${name}: ${guarantees[name].violations} of ${guarantees[name].checked}`,
+    );
+    return { verdict: 'illegal', reason: `violations of ${counts.join(', ')} operations checked` };
+  }
+  const kept = having('ok');
+  if (kept.length === 0) {
+    const why =
+      sessions === 0
+        ? 'no operation belongs to a session'
+        : 'no session has two operations that can be compared';
+    return { verdict: 'unknown', reason: `nothing was checked: ${why}` };
+  }
+  const counts = kept.map((name) => `${name} (${guarantees[name].checked})`);
+  const unchecked = having('unknown');
+  const rest = unchecked.length === 0 ? '' : `; nothing to check for ${unchecked.join(', ')}`;
+  return { verdict: 'ok', reason: `${sessions} sessions kept ${counts.join(', ')}${rest}` };
+}

@@ -1,0 +1,122 @@
+import { stateText } from '../../runtime/plain-data.ts';
+import type { Names } from './digest.ts';
+
+export { stateText };
+
+/** What an event does to an actor. */
+export type Outcome<L, E> = {
+  /** The actor's next state; the same object if nothing changed. */
+  readonly local: L;
+  /** Messages for other actors, or for itself. */
+  readonly sent: readonly Sent<E>[];
+  /** What happened, for `Model.record`; null for nothing. */
+  readonly note: unknown;
+};
+
+export type Sent<E> = { readonly to: string; readonly event: E };
+
+/** An event that comes from outside the actors, such as a request of a client or a crash. */
+export type Intrusion<E, S> = Sent<E> & {
+  /** The shared state after it. */
+  readonly shared: S;
+  /** For `eventually`: whether the event comes some time, if it stays possible. Default: no. */
+  readonly isCertain?: boolean;
+};
+
+/**
+ * A system of actors for the exhaustive search. All values are immutable, and all functions are pure: the search calls
+ * them once for each combination of arguments, and remembers the results.
+ *
+ * @typeParam L the state of one actor
+ * @typeParam E an event: a message or a timeout
+ * @typeParam S what the whole system shares: limits, the history of the clients, and what properties need to remember
+ */
+export type Model<L = unknown, E = unknown, S = unknown> = {
+  readonly actors: readonly string[];
+  /** Exchanges of names after which the system behaves the same; the first one exchanges nothing. See `symmetries`. */
+  readonly symmetries: readonly Names[];
+  /** The actor's first state, with the messages that it sends at once. */
+  start(actor: string): Outcome<L, E>;
+  readonly shared: S;
+  /** What an event can lead to: no outcome if it cannot happen now, several if chance decides. */
+  step(actor: string, local: L, event: E): readonly Outcome<L, E>[];
+  /** Events that the actor may get at any time without a message, such as timeouts. */
+  timeouts(actor: string, local: L): readonly E[];
+  intrusions(shared: S): readonly Intrusion<E, S>[];
+  record(shared: S, actor: string, note: unknown): S;
+  /** The data that decides how the actor behaves. Equal data means equal states. Lists of names must not depend on the names' order. */
+  view(local: L): unknown;
+  /** The state of an actor in a few words, for people who read a trace. */
+  show(local: L): string;
+  /** Whether the network may deliver the message any number of times. */
+  isRepeatable(event: E): boolean;
+  /**
+   * What is left of a message that its receiver has just answered without changing: an event that has the same effect in this
+   * state and all later ones, apart from answers that were given already; null for none. Fewer different messages mean fewer
+   * states. Default: the message itself.
+   */
+  remainder?(local: L, event: E): E | null;
+  /** Whether the message can never have an effect again at an actor in this state or a later one. */
+  isDead?(local: L, event: E): boolean;
+  readonly properties: readonly Property<L, S, E>[];
+  /** What `step` checks besides the properties, and the limits of a run, in words. */
+  readonly builtIn?: readonly string[];
+  readonly bounds?: string;
+  /** For a model whose only actor consists of several machines: these, for traces. Its events are then `Sent` to one of them. */
+  split?(local: L): { readonly [name: string]: { readonly snapshot: unknown } };
+};
+
+/** The state of the whole system at one moment. */
+export type World<L, S, E> = {
+  readonly actors: { readonly [name: string]: L };
+  readonly shared: S;
+  /** The messages that are under way. */
+  readonly messages: readonly Sent<E>[];
+};
+
+/**
+ * A property of the system. `always`: holds in every reachable state. `sometimes`: holds in at least one, otherwise the search has
+ * not explored what it should. `eventually`: every run reaches a state in which it holds, if no actor and no message has to
+ * wait for ever.
+ */
+export type Property<L = unknown, S = unknown, E = unknown> = {
+  readonly kind: 'always' | 'sometimes' | 'eventually';
+  readonly name: string;
+  readonly holds: (world: World<L, S, E>) => boolean;
+};
+
+/** All exchanges of names within the groups. Actors of a group must behave the same, whatever their names are. */
+export function symmetries(groups: readonly (readonly string[])[]): readonly Names[] {
+  let all: Names[] = [new Map()];
+  for (const group of groups) {
+    all = all.flatMap((names) =>
+      permutations(group).map(
+        (order) => new Map([...names, ...group.map((name, i) => [name, order[i] as string] as const)]),
+      ),
+    );
+  }
+  return all;
+}
+
+function permutations(names: readonly string[]): readonly (readonly string[])[] {
+  if (names.length < 2) return [names];
+  return names.flatMap((name, i) => permutations(names.toSpliced(i, 1)).map((rest) => [name, ...rest]));
+}
+
+/** A value as JSON, also if it contains errors, maps, sets or large integers. */
+export function jsonText(value: unknown): string {
+  return JSON.stringify(value, (_name, inner: unknown) => {
+    if (inner instanceof Error || typeof inner === 'bigint') return String(inner);
+    if (inner instanceof Map || inner instanceof Set) return [...inner];
+    return inner;
+  });
+}
+
+/** The state and the context of an XState actor, for `Model.show`. */
+export function snapshotText(local: unknown): string {
+  const { value = '', context } =
+    (local as { snapshot: { value: unknown; context?: object } } | undefined)?.snapshot ?? {};
+  return [stateText(value), Object.keys(context ?? {}).length === 0 ? '' : jsonText(context)]
+    .join(' ')
+    .trim();
+}

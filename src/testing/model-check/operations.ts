@@ -1,0 +1,58 @@
+import type { HistoryEvent } from '../histories/history.ts';
+import { checkLinearizability } from '../histories/linearizability.ts';
+
+/**
+ * The operations of clients on one register, with what linearizability needs to know of their order: how many operations had
+ * completed when one began, and the how many-th to complete it was. Runs that differ in nothing else have the same value.
+ */
+export type Operation = {
+  readonly kind: 'write' | 'read';
+  /** Numbers the operations of a kind from 1. A write writes its number. */
+  readonly number: number;
+  /** What a read has returned; null for an absent key. */
+  readonly value: number | null;
+  readonly since: number;
+  /** Null while the operation is open. */
+  readonly until: number | null;
+};
+export type Operations = readonly Operation[];
+
+/** Begins an operation. */
+export function invoke(operations: Operations, kind: Operation['kind'], number: number): Operations {
+  return [...operations, { kind, number, value: null, since: completed(operations), until: null }];
+}
+
+/** Completes an operation, if it is still open. */
+export function complete(
+  operations: Operations,
+  kind: Operation['kind'],
+  number: number,
+  value: number | null,
+): Operations {
+  const until = completed(operations) + 1;
+  return operations.map((one) =>
+    one.kind === kind && one.number === number && one.until === null ? { ...one, value, until } : one,
+  );
+}
+
+function completed(operations: Operations): number {
+  return operations.filter(({ until }) => until !== null).length;
+}
+
+/** Whether each operation took effect at one moment between its beginning and its end, or at any later one if it is open. */
+export function isLinearizable(operations: Operations): boolean {
+  const moments = operations.flatMap((one, process) => {
+    const { kind: f, number, value, since, until } = one;
+    const shared = { process, f, key: 'x', node: '' };
+    const begins = {
+      at: 2 * since + 1,
+      event: { ...shared, type: 'invoke' as const, value: f === 'write' ? number : null },
+    };
+    const end = { ...shared, type: 'ok' as const, value: f === 'write' ? number : value };
+    return until === null ? [begins] : [begins, { at: 2 * until, event: end }];
+  });
+  const events: HistoryEvent[] = moments
+    .sort((one, other) => one.at - other.at)
+    .map(({ at, event }, index) => ({ ...event, index, timeMs: at }));
+  return checkLinearizability(events).verdict !== 'illegal';
+}

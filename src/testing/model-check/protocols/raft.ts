@@ -1,0 +1,272 @@
+import type { RaftInput } from '../../../../machines/raft/context.ts';
+import { defersTo } from '../../../../machines/raft/election.ts';
+import type { Entry, RaftEffect, RaftEvent, RaftMessage } from '../../../../machines/raft/events.ts';
+import { entryAt, type Log, lastIndex, slice } from '../../../../machines/raft/log.ts';
+import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
+import { triage } from '../../../../machines/raft/terms.ts';
+import { createGate, type Gate } from '../../../runtime/step.ts';
+import { type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
+import { isDead, remainder, viewOf } from './raft-view.ts';
+import {
+  type Disk,
+  intrusionsOf,
+  type Mark,
+  type NodeEvent,
+  type Note,
+  propertiesOf,
+  type RaftLimits,
+  type RaftNode,
+  type RaftWorld,
+  record,
+} from './raft-world.ts';
+
+/**
+ * Raft's chart with its disk, as a system for the exhaustive search. Clients write and read one register. The chart runs as it is;
+ * only its timers are replaced: a timeout may come at any time.
+ */
+
+type Machine = typeof raftMachine;
+
+type Writable<T> = {
+  -readonly [Field in keyof T]: T[Field] extends readonly (infer Item)[] ? Item[] : T[Field];
+};
+
+/** Where the search begins, if not with a new cluster. */
+export type RaftStart = {
+  /** What is on the disks, by node. */
+  readonly disks?: { readonly [node: string]: Disk };
+  readonly settings?: RaftInput['settings'];
+};
+
+/** @param machine another version of the chart, for tests that plant a bug */
+export function raftModel(
+  limits: RaftLimits,
+  machine: Machine = raftMachine,
+  { disks = {}, settings = {} }: RaftStart = {},
+): Model<RaftNode, NodeEvent, RaftWorld> {
+  const { nodes, ...left } = limits;
+  const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
+  const gates = gatesOf(machine);
+  const isSlow = limits.crashes > 0;
+
+  function start(id: string, incarnation: number, disk: Disk): Outcome<RaftNode, NodeEvent> {
+    const isEmpty = disk.term === 0 && disk.entries.length === 0;
+    const restored = { ...disk, base: { index: 0, term: 0 }, checkpoint: null, incoming: null };
+    const { snapshot } = gates.plain.start({
+      id,
+      voters: actors,
+      seed: 1,
+      settings,
+      ...(incarnation === 1 ? {} : { incarnation }),
+      ...(isEmpty ? {} : { restored }),
+    });
+    return { local: { snapshot, disk, incarnation }, sent: [], note: null };
+  }
+
+  return {
+    actors,
+    symmetries: symmetries([actors]),
+    shared: { left, leaders: {}, committed: [], operations: [], broken: null },
+    start: (id) => start(id, 1, disks[id] ?? { term: 0, votedFor: null, entries: [] }),
+    step(id, node, event) {
+      const { snapshot, disk, incarnation } = node;
+      const { log, ownLog, term, leader } = snapshot.context;
+      const leads = snapshot.matches('leader');
+      const origin = { node: id, incarnation, floor: 1 };
+      const tell = (told: RaftEvent, from = node) => [run(gates.plain, id, from, told, isSlow)];
+      switch (event.type) {
+        case 'crash':
+          return [start(id, incarnation + 1, disk)];
+        case 'campaign':
+          if (leads || snapshot.matches({ follower: 'following' })) return [];
+          return tell({ type: 'election.timeout' });
+        case 'heartbeat.timeout':
+        case 'quorum.timeout':
+          return leads ? tell(event) : [];
+        case 'synced': {
+          const entries = slice(log, 1, ownLog.writtenIndex);
+          return tell(
+            { type: 'log.durable', index: ownLog.writtenIndex, term },
+            { ...node, disk: { ...disk, entries } },
+          );
+        }
+        case 'write': {
+          if (!leads) return [];
+          const { number } = event;
+          const entry: Entry = {
+            term,
+            op: { type: 'write', key: 'x', value: number },
+            origin,
+            number,
+            bytes: 1,
+          };
+          return tell({ type: 'requests.proposed', from: id, term, entries: [entry], reads: [] });
+        }
+        case 'read': {
+          if (leader === null) return [];
+          const reads = [{ origin, number: event.number, op: { type: 'read', key: 'x' } }] as const;
+          const proposal: RaftEvent = { type: 'requests.proposed', from: id, term, entries: [], reads };
+          return leads
+            ? tell(proposal)
+            : [{ local: node, sent: [{ to: leader, event: proposal }], note: null }];
+        }
+        case 'remove': {
+          if (!leads) return [];
+          const change = {
+            type: 'change_members',
+            add: [],
+            learners: [],
+            remove: event.nodes,
+            ifIndex: null,
+          } as const;
+          return tell({
+            type: 'change.requested',
+            by: { node: id, term, incarnation, number: 1 },
+            floor: 1,
+            change,
+          });
+        }
+        case 'prevote.request':
+          if (!snapshot.matches({ candidate: 'preVote' })) return tell(event);
+          return gates.ties.map((gate) => run(gate, id, node, event, isSlow));
+        default: {
+          const outcomes = tell(event);
+          const isQuiet = event.isAnswered === true && event.type === 'append.request' && event.term === term;
+          return isQuiet ? outcomes.map((outcome) => ({ ...outcome, sent: [] })) : outcomes;
+        }
+      }
+    },
+    timeouts(_id, { snapshot, disk }) {
+      const { progress, ownLog } = snapshot.context;
+      const events: NodeEvent[] = [];
+      if (snapshot.matches({ follower: 'following' })) events.push({ type: 'election.timeout' });
+      if (Object.values(progress).some(({ due }) => due === 'soon')) events.push({ type: 'batch.timeout' });
+      if (snapshot.matches('leader') && disk.entries.length < ownLog.writtenIndex)
+        events.push({ type: 'synced' });
+      return events;
+    },
+    intrusions: (world) => intrusionsOf(actors, world),
+    record: (world, id, note) => record(world, id, note as Note),
+    view: viewOf,
+    show: ({ snapshot: { value, context } }) =>
+      `${stateText(value)}, term ${context.term}, log ${lastIndex(context.log)}, committed ${context.commitIndex}`,
+    // A node sends a read once. Copies would only be answered twice.
+    isRepeatable: ({ type }) => type !== 'requests.proposed',
+    isDead,
+    remainder: ({ snapshot }, event) => remainder(snapshot.context, event, isSlow),
+    properties: propertiesOf(limits),
+  };
+}
+
+type Gates = { readonly plain: Gate<Machine>; readonly ties: readonly Gate<Machine>[] };
+
+/**
+ * When two nodes ask for pre-votes at the same time, their names decide which one goes first. The search tries both, so nodes can
+ * swap names, and the result holds for any names.
+ */
+function gatesOf(machine: Machine): Gates {
+  const deferring = (from: string) =>
+    createGate(
+      machine.provide({
+        guards: {
+          defersTo: ({ context, event }) =>
+            defersTo(context, { ...(event as Parameters<typeof defersTo>[1]), from }),
+        },
+      }) as Machine,
+    );
+  const first = deferring('');
+  return { plain: first, ties: [first, deferring('~')] };
+}
+
+/** Passes events to the chart until nothing follows from them, and carries out the effects. */
+function run(
+  gate: Gate<Machine>,
+  id: string,
+  node: RaftNode,
+  first: RaftEvent,
+  isSlow: boolean,
+): Outcome<RaftNode, NodeEvent> {
+  const { incarnation } = node;
+  let { snapshot, disk } = node;
+  let applied = snapshot.context.commitIndex;
+  const sent: Sent<NodeEvent>[] = [];
+  const note: Writable<Note> = { leads: null, applied: null, written: [], read: [] };
+  let event: RaftEvent | null = first;
+  while (event !== null) {
+    const effects: RaftEffect[] = [];
+    const tell = (event: RaftEvent) => {
+      const step = gate.step(snapshot, event);
+      snapshot = step.snapshot;
+      effects.push(...step.effects);
+    };
+    if (isMessage(event)) {
+      let next = triage(snapshot.context.term, event, false);
+      if (next?.type === 'term.seen') {
+        tell(next);
+        next = triage(snapshot.context.term, event, true);
+      }
+      if (next !== null) tell(next);
+    } else tell(event);
+    tell({ type: 'turn.ended' });
+    let isVoteWritten = false;
+    let isLogWritten = false;
+    for (const effect of effects) {
+      switch (effect.type) {
+        case 'send':
+          sent.push({ to: effect.to, event: { ...effect.message, from: id } as NodeEvent });
+          break;
+        case 'persist':
+          isVoteWritten ||= effect.hardState !== null;
+          isLogWritten ||= effect.log !== null;
+          disk = { ...disk, ...effect.hardState };
+          break;
+        case 'apply':
+          note.applied = {
+            from: note.applied?.from ?? effect.firstIndex,
+            marks: [...(note.applied?.marks ?? []), ...effect.entries.map(markOf)],
+          };
+          applied = effect.firstIndex + effect.entries.length - 1;
+          for (const { origin, number } of effect.entries) {
+            if (origin?.node === id && origin.incarnation === incarnation) note.written.push(number);
+          }
+          break;
+        case 'reads.confirmed':
+          for (const { number } of effect.reads)
+            note.read.push({ number, value: valueAt(snapshot.context.log, applied) });
+          break;
+        case 'leader.changed':
+          if (effect.leader === id) note.leads = effect.term;
+          break;
+        default:
+      }
+    }
+    event = null;
+    const leads = snapshot.matches('leader');
+    // Only the entries of a leader leave before they are on its disk. Everything else waits for the sync, so a crash before the
+    // sync is a crash before the event.
+    if (isVoteWritten || (isLogWritten && !(leads && isSlow))) {
+      const { log, term } = snapshot.context;
+      disk = { ...disk, entries: slice(log, 1, lastIndex(log)) };
+      if (leads && isLogWritten) event = { type: 'log.durable', index: lastIndex(log), term };
+    }
+  }
+  const isQuiet = note.leads === null && note.applied === null && note.read.length === 0;
+  return { local: { snapshot, disk, incarnation }, sent, note: isQuiet ? null : note };
+}
+
+function isMessage(event: RaftEvent): event is RaftMessage {
+  return event.type.endsWith('.request') || event.type.endsWith('.response');
+}
+
+function markOf({ term, number }: Entry): Mark {
+  return [term, number];
+}
+
+/** The value of the register after the entry at `index`. */
+function valueAt(log: Log, index: number): number | null {
+  for (let i = index; i > 0; i -= 1) {
+    const { op } = entryAt(log, i);
+    if (op?.type === 'write') return op.value as number;
+  }
+  return null;
+}

@@ -1,0 +1,81 @@
+import { isUsageError } from '../../util/usage.ts';
+import { isSame } from './digest.ts';
+import type { Model, Outcome, Sent } from './model.ts';
+
+/** A step of a trace: an actor gets an event. */
+export type ReplayStep = { readonly actor: string; readonly event: unknown };
+
+type State<L, E, S> = {
+  readonly actors: { readonly [name: string]: L };
+  readonly shared: S;
+  readonly messages: readonly Sent<E>[];
+};
+
+/**
+ * Repeats a trace that `check` has found, as a regression test: it fails as long as the system still takes these steps and then breaks
+ * a property.
+ *
+ * @returns the property that does not hold, or the error of an actor; null if all hold, or if the system does not take the steps
+ *   any more
+ */
+export function replay<L, E, S>(model: Model<L, E, S>, steps: readonly ReplayStep[]): string | null {
+  const always = model.properties.filter(({ kind }) => kind === 'always');
+  let states = [firstState(model)];
+  for (const { actor, event } of steps) {
+    try {
+      states = states.flatMap((state) => statesAfter(model, state, actor, event));
+    } catch (error) {
+      if (error instanceof Error && !isUsageError(error)) return error.message;
+      throw error;
+    }
+    const broken = states.flatMap((state) => always.filter(({ holds }) => !holds(state)))[0];
+    if (broken !== undefined) return broken.name;
+  }
+  return null;
+}
+
+function firstState<L, E, S>(model: Model<L, E, S>): State<L, E, S> {
+  let state: State<L, E, S> = { actors: {}, shared: model.shared, messages: [] };
+  for (const actor of model.actors)
+    state = withOutcome(model, state, actor, model.start(actor), state.messages);
+  return state;
+}
+
+function statesAfter<L, E, S>(
+  model: Model<L, E, S>,
+  state: State<L, E, S>,
+  actor: string,
+  event: unknown,
+): State<L, E, S>[] {
+  const local = state.actors[actor] as L;
+  const isIt = (one: Sent<E>) => one.to === actor && isSame(one.event, event);
+  const take = (found: E, from: State<L, E, S>, messages = from.messages) =>
+    model.step(actor, local, found).map((outcome) => withOutcome(model, from, actor, outcome, messages));
+  const message = state.messages.find(isIt);
+  if (message !== undefined) {
+    const isKept = model.isRepeatable(message.event);
+    return take(
+      message.event,
+      state,
+      isKept ? state.messages : state.messages.filter((one) => one !== message),
+    );
+  }
+  const timeout = model.timeouts(actor, local).find((one) => isSame(one, event));
+  if (timeout !== undefined) return take(timeout, state);
+  const intrusion = model.intrusions(state.shared).find(isIt);
+  return intrusion === undefined ? [] : take(intrusion.event, { ...state, shared: intrusion.shared });
+}
+
+function withOutcome<L, E, S>(
+  model: Model<L, E, S>,
+  { actors, shared }: State<L, E, S>,
+  actor: string,
+  { local, sent, note }: Outcome<L, E>,
+  messages: readonly Sent<E>[],
+): State<L, E, S> {
+  return {
+    actors: { ...actors, [actor]: local },
+    shared: note === null ? shared : model.record(shared, actor, note),
+    messages: [...messages, ...sent],
+  };
+}

@@ -1,0 +1,348 @@
+import { Answers, GROWTH, HEADER, isRepeated, MAX_MESSAGES } from './answers.ts';
+import { ANSWERED, DEAD, type Effect, Effects, IDLE, isSettled, WAITS } from './effects.ts';
+import { Fingerprint } from './fingerprint.ts';
+import { Frontier, Origins } from './frontier.ts';
+import type { Model } from './model.ts';
+import { Judge } from './property-checker.ts';
+import type { Found, Progress, SearchOptions, Violation } from './result.ts';
+import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
+import { INTRUSION, type Taken, TIMEOUT, traceOf } from './trace.ts';
+import type { Crew, Share } from './worker-pool.ts';
+
+/**
+ * Explores every state that a system can reach, breadth first, so a violation is found with a shortest trace.
+ *
+ * A state is a record of integers: the ids of the actors' states, of the shared state, and of the messages under way. What an
+ * event does to an actor is computed once and remembered, because few of the actors' own states are new, even if most
+ * combinations are. A visited state is kept as a fingerprint of 64 bits: the sum of its parts' hashes, so a step only
+ * subtracts and adds what it has changed.
+ *
+ * A message is lost when nothing ever delivers it. So a lost message needs no state of its own, and a delivery without any effect
+ * leads nowhere new.
+ */
+
+/*
+ * A record: the number of messages (12 bits) with the symmetry that gives the least fingerprint, then the ids of the actors'
+ * states, of the shared state, and of the messages under way.
+ */
+const MAX_OUTCOMES = 8;
+const PROGRESS_EVERY = 1 << 11;
+const REPORT_EVERY = 1 << 8;
+/** So many states of one depth are enough for several threads. */
+const ENOUGH_FOR_ALL = 5000;
+/** More states than one record leads to. */
+const MARGIN = 4096;
+
+export class Search<L, E, S> {
+  readonly #options: SearchOptions;
+  readonly #count: number;
+  /** For each symmetry, the place of each actor after the exchange of names. */
+  readonly #places: readonly (readonly number[])[];
+  readonly #effects: Effects<L, E, S>;
+  readonly #visited = new States();
+  readonly #judge: Judge<L, E, S>;
+  #next = new Frontier();
+  readonly #origins = new Origins();
+  #steps = 0;
+  #depth = 0;
+  /** The record whose steps are taken now, the number of its state, and its fingerprint under each symmetry. */
+  #block: Int32Array = new Int32Array(0);
+  #at = 0;
+  #state = 0;
+  readonly #sums: Fingerprint;
+  readonly #sumsAfter: Fingerprint;
+  readonly #answers: Answers;
+  /** The step to repeat for a trace, and the record after it; -1 during the search. */
+  #wanted = -1;
+  #repeated: Taken | null = null;
+  #failure: { readonly steps: readonly number[] } | null = null;
+  #isCut = false;
+  /** How many states have no more steps to take. */
+  #expanded = 0;
+  #crew: Crew | null = null;
+
+  constructor(model: Model<L, E, S>, options: SearchOptions = {}) {
+    const { actors } = model;
+    const symmetries = options.symmetry === false ? model.symmetries.slice(0, 1) : model.symmetries;
+    this.#options = options;
+    this.#count = actors.length;
+    this.#places = symmetries.map((names) =>
+      actors.map((actor) => actors.indexOf(names.get(actor) ?? actor)),
+    );
+    this.#effects = new Effects(model, symmetries);
+    this.#answers = new Answers(this.#effects as never, actors.length);
+    this.#sums = new Fingerprint(symmetries.length);
+    this.#sumsAfter = new Fingerprint(symmetries.length);
+    this.#judge = new Judge(model, this.#effects);
+  }
+
+  run(): Found<L, S, E> {
+    const first = this.#begin();
+    for (let found = 1, isOpen = true; isOpen; ) {
+      const before = this.#visited.size;
+      const level = this.#next;
+      this.#next = new Frontier();
+      const joins = this.#crew === null && found >= ENOUGH_FOR_ALL && this.#options.crew !== undefined;
+      if (joins) this.#join();
+      this.#expandAll(level, joins);
+      found = this.#visited.size - (joins && this.#crew?.index !== 0 ? 0 : before);
+      const all = this.#crew === null ? found : this.#crew.endDepth(found, this.#share);
+      if (all > 0) this.#depth += 1;
+      isOpen = all > 0 && this.#failure === null && !this.#isCut && this.#crew?.isStopped !== true;
+    }
+    let steps = this.#failure?.steps ?? null;
+    let never = this.#judge.neverHeld;
+    this.#crew?.finish(steps, never);
+    if (this.#crew !== null) ({ steps, never } = this.#crew.results());
+    const progress = this.#progress();
+    return {
+      ...progress,
+      complete: steps === null && progress.open === 0,
+      violation: steps === null ? null : this.#trace(first, steps),
+      never: this.#judge.namesOf(never),
+    };
+  }
+
+  #join(): void {
+    this.#crew = (this.#options.crew as NonNullable<SearchOptions['crew']>)(this.#visited);
+    if (this.#crew.index === 0) return;
+    // The first thread reports what all have done so far.
+    this.#steps = 0;
+    this.#expanded = 0;
+  }
+
+  /** Takes all steps from the states of one depth. @param isShared whether each thread takes only a part of them */
+  #expandAll(level: Frontier, isShared: boolean): void {
+    const { maxStates = Number.POSITIVE_INFINITY, onProgress } = this.#options;
+    const { index = 0, count = 1 } = isShared && this.#crew !== null ? this.#crew : {};
+    for (let part = level.shift(); part !== null; part = level.shift()) {
+      for (let at = 0; at < part.end; this.#state += 1) {
+        const length = HEADER + this.#count + 1 + ((part.block[at] as number) & MAX_MESSAGES);
+        if (this.#state % count === index) {
+          this.#open(part.block, at);
+          this.#expand();
+          this.#expanded += 1;
+          if (this.#expanded % REPORT_EVERY === 0) {
+            this.#crew?.report(this.#share);
+          }
+          if (this.#crew === null && this.#visited.isFull(this.#visited.size + MARGIN)) this.#visited.grow();
+          const isDue = this.#expanded % PROGRESS_EVERY === 0;
+          // The limit is for all threads: the memory that they share has room for so many states.
+          const states = this.#crew?.total().states ?? this.#visited.size;
+          this.#isCut = states >= maxStates || (isDue && onProgress?.(this.#progress()) === true);
+          if (this.#isCut || this.#failure !== null) this.#crew?.stop();
+          if (this.#isCut || this.#failure !== null || this.#crew?.isStopped === true) return;
+        }
+        at += length;
+      }
+    }
+  }
+
+  /** What this thread has done. */
+  get #share(): Share {
+    return { states: this.#visited.size, steps: this.#steps, expanded: this.#expanded };
+  }
+
+  #progress(): Progress {
+    const { states, steps, expanded } = this.#crew?.total() ?? this.#share;
+    const bytes = this.#visited.bytes + (this.#origins.bytes + this.#next.bytes) * (this.#crew?.count ?? 1);
+    return { states, steps, depth: this.#depth, open: states - expanded, bytes };
+  }
+
+  /** Adds the first state. @returns its record */
+  #begin(): Int32Array {
+    const { locals, shared, sent } = this.#effects.first();
+    this.#next.room(HEADER + locals.length + 1 + sent.length + GROWTH);
+    const { block, at } = this.#next;
+    block.set([0, ...locals, shared], at);
+    const first = at + HEADER + locals.length + 1;
+    this.#answers.old = first;
+    const end = this.#answers.settle(block, at, this.#answers.send(block, at, first, sent), -1, this.#sums);
+    block[at] = end - first;
+    this.#open(block, at);
+    block[at] = (block[at] as number) | (this.#sums.least() << 12);
+    this.#visited.visit(this.#sums.words, this.#sums.least(), ALL_AWAKE);
+    this.#origins.add(0, 0);
+    if (this.#judge.brokenIn(block, at) !== null) this.#failure = { steps: [] };
+    this.#next.keep(end - at);
+    return block.slice(at, end);
+  }
+
+  /** Chooses the record whose steps are taken next. */
+  #open(block: Int32Array, at: number): void {
+    this.#block = block;
+    this.#at = at;
+    const { locals, shared, events } = this.#effects;
+    const sums = this.#sums;
+    sums.words.fill(0);
+    const messages = at + HEADER + this.#count + 1;
+    const end = messages + ((block[at] as number) & MAX_MESSAGES);
+    for (let i = at + HEADER; i < messages - 1; i += 1) sums.add(locals.hashes, block[i] as number);
+    sums.add(shared.hashes, block[messages - 1] as number);
+    for (let i = messages; i < end; i += 1) sums.add(events.hashes, block[i] as number);
+  }
+
+  /** Takes every step from the current record. */
+  #expand(): void {
+    const block = this.#block;
+    const locals = this.#at + HEADER;
+    const messages = locals + this.#count + 1;
+    const shared = block[messages - 1] as number;
+    const head = block[this.#at] as number;
+    const total = head & MAX_MESSAGES;
+    // For a trace, every step may be the one that is wanted.
+    const notes = this.#wanted >= 0 ? ALL_AWAKE : this.#visited.notesOf(this.#sums.words, head >>> 12);
+    const places = this.#places[head >>> 12] as readonly number[];
+    const isTouched = (notes & TOUCHED) !== 0;
+    let code = 0;
+    for (let k = 0; k < total; k += 1) {
+      const event = block[messages + k] as number;
+      const actor = this.#effects.receivers[event] as number;
+      const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
+      const local = block[locals + actor] as number;
+      const isKept = this.#effects.kept[event] as boolean;
+      // The answers to a message that changes nothing are under way already: see `Answers.settle`.
+      const isIdle = isKept ? this.#effects.fateOf(local, event) === IDLE : isRepeated(block, messages, k);
+      if (!isIdle && !(sleeps && !isTouched)) {
+        const effects = this.#effects.of(actor, local, event);
+        for (let i = 0; i < effects.length; i += 1) {
+          const effect = effects[i] as Effect;
+          const isWanted = !(isKept && isSettled(effect, local)) && (!sleeps || effect.note !== 0);
+          if (isWanted) this.#take(effect, actor, event, shared, k, code + i);
+        }
+      }
+      code += MAX_OUTCOMES;
+    }
+    for (let actor = 0; actor < this.#count; actor += 1) {
+      const local = block[locals + actor] as number;
+      const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
+      for (const event of this.#effects.timeoutsOf(actor, local)) {
+        if (!(sleeps && !isTouched)) {
+          this.#takeAll(this.#effects.of(actor, local, event), actor, event, shared, TIMEOUT, sleeps, code);
+        }
+        code += MAX_OUTCOMES;
+      }
+    }
+    for (const { event, shared: after } of this.#effects.intrusionsOf(shared)) {
+      const actor = this.#effects.receivers[event] as number;
+      if (isTouched || ((notes >>> (places[actor] as number)) & 1) === 1) {
+        const effects = this.#effects.of(actor, block[locals + actor] as number, event);
+        this.#takeAll(effects, actor, event, after, INTRUSION, false, code);
+      }
+      code += MAX_OUTCOMES;
+    }
+  }
+
+  /** @param sleeps whether only the outcomes that touch the shared state are needed */
+  #takeAll(
+    effects: readonly Effect[],
+    actor: number,
+    event: number,
+    shared: number,
+    cause: number,
+    sleeps: boolean,
+    code: number,
+  ): void {
+    for (let i = 0; i < effects.length; i += 1) {
+      const effect = effects[i] as Effect;
+      if (!sleeps || effect.note !== 0) this.#take(effect, actor, event, shared, cause, code + i);
+    }
+  }
+
+  /** Takes one step, and adds the state after it if it is new. */
+  #take(
+    effect: Effect,
+    actor: number,
+    event: number,
+    sharedBefore: number,
+    cause: number,
+    code: number,
+  ): void {
+    const { local, sent, note, error } = effect;
+    const block = this.#block;
+    const at = this.#at;
+    const count = this.#count;
+    const before = block[at + HEADER + actor] as number;
+    if (error !== null) {
+      if (this.#wanted < 0) this.#fail(code);
+      else if (this.#wanted === code)
+        this.#repeated = { record: block.slice(at), event, cause, answers: [], error: error.message };
+      return;
+    }
+    if (local === before && sent.length === 0 && note === 0) return;
+    this.#steps += 1;
+    const shared = note === 0 ? sharedBefore : this.#effects.record(sharedBefore, actor, note);
+    const messages = at + HEADER + count + 1;
+    const total = (block[at] as number) & MAX_MESSAGES;
+    const sums = this.#sumsAfter;
+    sums.words.set(this.#sums.words);
+    sums.exchange(this.#effects.shared.hashes, block[messages - 1] as number, shared);
+    sums.exchange(this.#effects.locals.hashes, before, local);
+    this.#next.room(HEADER + count + 1 + total + sent.length + GROWTH);
+    const { block: to, at: start } = this.#next;
+    for (let i = 0; i < count; i += 1) to[start + HEADER + i] = block[at + HEADER + i] as number;
+    to[start + HEADER + actor] = local;
+    to[start + HEADER + count] = shared;
+    const first = start + HEADER + count + 1;
+    let end = first;
+    let asks = -1;
+    for (let k = 0; k < total; k += 1) {
+      const message = block[messages + k] as number;
+      const isForActor = local !== before && this.#effects.receivers[message] === actor;
+      const fate = isForActor ? this.#effects.fateOf(local, message) : WAITS;
+      if (fate === ANSWERED) asks = actor;
+      if (fate !== DEAD && (k !== cause || this.#effects.kept[message])) to[end++] = message;
+      else sums.subtract(this.#effects.events.hashes, message);
+    }
+    const answers = this.#answers;
+    answers.old = end;
+    if (this.#wanted >= 0) answers.log = [];
+    end = answers.settle(to, start, answers.send(to, start, end, sent), asks, sums);
+    let receivers = 0;
+    for (let k = answers.old; k < end; k += 1) {
+      const message = to[k] as number;
+      sums.add(this.#effects.events.hashes, message);
+      receivers |= 1 << (this.#effects.receivers[message] as number);
+    }
+    // The steps of earlier actors were possible before this one, and lead to the same state in the other order. Not so if one of
+    // them has just got a message.
+    const asleep = this.#options.partialOrder === false ? 0 : ((1 << actor) - 1) & ~receivers;
+    const symmetry = sums.least();
+    to[start] = (end - first) | (symmetry << 12);
+    if (this.#wanted >= 0) {
+      if (this.#wanted !== code) return;
+      this.#repeated = { record: to.slice(start, end), event, cause, answers: answers.log ?? [] };
+      return;
+    }
+    // If several steps lead to a state, an actor sleeps in it only if it may sleep after all of them.
+    const isTouched = cause === INTRUSION || note !== 0;
+    const notes = notesAfter(asleep, this.#places[symmetry] as readonly number[], isTouched, this.#depth + 1);
+    if (!this.#visited.visit(sums.words, symmetry, notes)) return;
+    this.#next.keep(end - start);
+    this.#origins.add(this.#state, code);
+    if (this.#judge.brokenIn(to, start) !== null) this.#fail(code);
+  }
+
+  /** A step from the current state leads to a violation. */
+  #fail(step: number): void {
+    this.#failure ??= { steps: [...this.#origins.stepsTo(this.#state), step] };
+  }
+
+  /** Repeats the steps that lead to a violation, which another thread may have found. */
+  #trace(first: Int32Array, steps: readonly number[]): Violation<L, S, E> {
+    const taken: Taken[] = [];
+    let record = first;
+    for (const code of steps) {
+      this.#wanted = code;
+      this.#open(record, 0);
+      this.#expand();
+      taken.push(this.#repeated as Taken);
+      record = (this.#repeated as Taken).record;
+    }
+    return {
+      property: taken.at(-1)?.error ?? this.#judge.firstBroken(record),
+      start: this.#judge.worldOf(first, 0),
+      trace: traceOf(taken, this.#effects, this.#judge),
+    };
+  }
+}

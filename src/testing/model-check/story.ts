@@ -1,0 +1,181 @@
+import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import { eventText as drawnText } from '../../runtime/introspection/labels.ts';
+import type { TraceSink } from '../../trace/format.ts';
+import { ActorRecorder } from '../../trace/xstate-actors.ts';
+import type { CheckResult } from './check.ts';
+import { jsonText, type Model, type Sent, snapshotText } from './model.ts';
+import type { TraceStep, Violation } from './result.ts';
+
+/** A violation for people: in words, and as a test to paste. */
+
+const DETAIL_WIDTH = 60;
+
+/** The model and its result as people see them: an actor that consists of several machines is split into these. */
+export function inParts(model: Model, result: CheckResult): readonly [Model, CheckResult] {
+  const { violation, cycle } = result;
+  const {
+    split,
+    actors: [whole = ''],
+  } = model;
+  if (split === undefined || violation === null) return [model, result];
+  const worldOf = (world: Violation['start']) => ({ ...world, actors: split(world.actors[whole]) });
+  const stepOf = (step: TraceStep): TraceStep => {
+    const { to, event } = step.event as Sent<unknown>;
+    return { ...step, actor: to, event, world: worldOf(step.world) };
+  };
+  const start = worldOf(violation.start);
+  return [
+    { ...model, actors: Object.keys(start.actors), show: snapshotText },
+    {
+      ...result,
+      violation: { ...violation, start, trace: violation.trace.map(stepOf) },
+      cycle: cycle?.map(stepOf) ?? null,
+    },
+  ];
+}
+
+/** The other actors that a step has changed. Only durable actors change together. */
+function alsoChanged(
+  model: Model,
+  before: Violation['start'],
+  { actor, world }: TraceStep,
+): readonly string[] {
+  if (model.split === undefined) return [];
+  return model.actors.filter(
+    (name) => name !== actor && model.show(world.actors[name]) !== model.show(before.actors[name]),
+  );
+}
+
+/** The trace in words, one line for each step: the actor, what it gets, and its state after that. */
+export function tellTrace(model: Model, { violation, cycle }: CheckResult): string {
+  if (violation === null) return '';
+  const all = linesOf(model, violation.start, [...violation.trace, ...(cycle ?? [])]);
+  const lines = all.slice(0, violation.trace.length);
+  const rest = all.slice(lines.length);
+  const widths = [0, 1].map((column) => Math.max(...all.map((line) => (line[column] as string).length)));
+  const print = (line: readonly string[], i: number) =>
+    `${String(i + 1).padStart(4)}  ${line[0]?.padEnd(widths[0] as number)}  ${line[1]?.padEnd(widths[1] as number)}  ${line[2]}`.trimEnd();
+  const told = lines.map(print);
+  if (cycle === null) return told.join('\n');
+  const end = rest.length === 0 ? '      and nothing more can happen' : '      and then, for ever:';
+  return [...told, end, ...rest.map((line, i) => print(line, i + lines.length))].join('\n');
+}
+
+type Line = readonly [actor: string, event: string, state: string];
+
+function linesOf(model: Model, start: Violation['start'], steps: readonly TraceStep[]): readonly Line[] {
+  return steps.map((step, i) => {
+    const { actor, event, world } = step;
+    const before = steps[i - 1]?.world ?? start;
+    const others = alsoChanged(model, before, step).map(
+      (name) => `; ${name}: ${model.show(world.actors[name])}`,
+    );
+    return [actor, eventText(event, before.actors[actor]), model.show(world.actors[actor]) + others.join('')];
+  });
+}
+
+/**
+ * An event in a few words: `vote.request from n1 {"term":2}`, `after 5 s`.
+ * @param before the state of the actor that gets it
+ */
+export function eventText(event: unknown, before: unknown): string {
+  const { type, ...fields } = event as { readonly [name: string]: unknown; readonly type: string };
+  if (type === 'actorum.crash') return 'crashes, and starts again';
+  if (type === 'xstate.init') return 'is created';
+  if (type === 'actorum.message')
+    return eventText({ ...(fields.event as object), from: fields.from }, before);
+  if (type === 'actorum.timer') {
+    const { id, to, event: late } = fields;
+    if (late === undefined) return ownText(String(id), before) ?? `after the delay "${id}"`;
+    return `after a delay, to ${to}: ${eventText(late, undefined)}`;
+  }
+  const sender = fields.from === undefined ? 'by' : 'from';
+  const { [sender]: by, actorId: _id, ...details } = fields;
+  const text = Object.values(details).every((one) => one === undefined) ? '' : ` ${jsonText(details)}`;
+  const short = text.length > DETAIL_WIDTH ? `${text.slice(0, DETAIL_WIDTH)}…` : text;
+  return `${ownText(type, before) ?? type}${by === undefined ? '' : ` from ${by}`}${short}`;
+}
+
+/** An event of XState as a drawing of the machine has it: `after 5 s`, `load done`. Null for other events. */
+function ownText(type: string, state: unknown): string | null {
+  const { snapshot } = (state ?? {}) as { readonly snapshot?: AnyMachineSnapshot };
+  if (!type.startsWith('xstate.') || snapshot === undefined) return null;
+  const nodes: readonly AnyStateNode[] = snapshot._nodes;
+  const owner = nodes.find(
+    ({ transitions, invoke }) => transitions.has(type) || invoke.some(({ id }) => type.endsWith(`.${id}`)),
+  );
+  return drawnText(owner ?? (nodes[0] as AnyStateNode), type);
+}
+
+/**
+ * A test for vitest that fails until the system is mended. It repeats the trace, if there is one that breaks a property of single
+ * states. Otherwise it checks the whole system again.
+ * @param subject the expression of the model, what it needs from actorum/check, and the line that imports the rest
+ */
+export function testOf(
+  { property, violation, cycle }: CheckResult,
+  subject: { readonly model: string; readonly imports: readonly string[]; readonly from: string | null },
+): string {
+  const isRepeatable = violation !== null && cycle === null;
+  const imported = [...subject.imports, isRepeatable ? 'replay' : 'check'].join(', ');
+  const steps = (violation?.trace ?? []).map(({ actor, event }) => `    ${jsonText({ actor, event })},`);
+  const body = isRepeatable
+    ? `  const steps = [\n${steps.join('\n')}\n  ];\n  expect(replay(${subject.model}, steps)).toBeNull();`
+    : `  expect(check(${subject.model}).property).toBeNull();`;
+  const imports = [`import { ${imported} } from 'actorum/check';`, "import { expect, it } from 'vitest';"];
+  return `${[...imports, ...(subject.from === null ? [] : [subject.from])].join('\n')}
+
+it(${JSON.stringify(property)}, () => {
+${body}
+});
+`;
+}
+
+/** The time between two steps in the live view. */
+const STEP_MS = 100;
+
+/** Records the trace for the live view, as if it had happened to XState actors. */
+export function recordTrace(model: Model, { violation, cycle }: CheckResult, sink: TraceSink): void {
+  if (violation === null) return;
+  let nowMs = 0;
+  const recorder = new ActorRecorder(sink, () => nowMs);
+  const refs = new Map(model.actors.map((name) => [name, refOf(name, violation.start.actors[name])]));
+  const take = (event: object) => recorder.take(event as Parameters<ActorRecorder['take']>[0]);
+  const show = (name: string, event: unknown, local: unknown) =>
+    take({ type: '@xstate.snapshot', actorRef: refs.get(name), event, snapshot: snapshotOf(model, local) });
+  for (const name of model.actors) {
+    take({ type: '@xstate.actor', actorRef: refs.get(name) });
+    show(name, { type: 'xstate.init' }, violation.start.actors[name]);
+  }
+  let before = violation.start;
+  for (const step of [...violation.trace, ...(cycle ?? [])]) {
+    const { actor, event, world } = step;
+    if (!refs.has(actor)) continue;
+    nowMs += STEP_MS;
+    const { from, by } = event as { readonly from?: string; readonly by?: string };
+    const shown = (event as { readonly type: string }).type.startsWith('actorum.')
+      ? { type: eventText(event, before.actors[actor]) }
+      : event;
+    take({
+      type: '@xstate.event',
+      actorRef: refs.get(actor),
+      sourceRef: refs.get(from ?? by ?? ''),
+      event: shown,
+    });
+    for (const name of [actor, ...alsoChanged(model, before, step)]) show(name, shown, world.actors[name]);
+    before = world;
+  }
+}
+
+function refOf(name: string, local: unknown): object {
+  const { snapshot } = local as { readonly snapshot?: { readonly machine?: object } };
+  return { sessionId: `actor ${name}`, id: name, logic: snapshot?.machine };
+}
+
+/** The snapshot of the actor's machine. An actor without one is shown by its description. */
+function snapshotOf(model: Model, local: unknown): object {
+  const { snapshot } = local as { readonly snapshot?: object };
+  return snapshot === undefined
+    ? { status: 'active', value: model.show(local), context: model.view(local) }
+    : { ...snapshot };
+}

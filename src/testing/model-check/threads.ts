@@ -1,0 +1,62 @@
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { Worker, workerData } from 'node:worker_threads';
+import { loadScenario, loadUnderTest } from '../scenario/load.ts';
+import type { Model } from './model.ts';
+import { PROTOCOLS } from './protocols/index.ts';
+import type { SearchOptions } from './result.ts';
+import { modelOf as scenarioModel } from './scenario.ts';
+import { Search } from './search.ts';
+import { Crew, type CrewMemory, crewMemory } from './worker-pool.ts';
+
+/** How each thread makes the model: functions cannot be sent to it. */
+export type Recipe =
+  | { readonly protocol: string; readonly limits: { readonly [name: string]: number } }
+  | { readonly guessed: string }
+  | { readonly module: string; readonly name: string };
+
+type Task = { readonly recipe: Recipe; readonly memory: CrewMemory; readonly index: number };
+
+/** The bundle that threads run. It exists only in the built package. */
+const SCRIPT = new URL('./check-worker.js', import.meta.url);
+
+/**
+ * Lets several threads search together.
+ * @param count the number of threads, this one included
+ * @param maxStates the most states for which there will be room
+ * @returns the option for the search, and a function that ends the threads
+ */
+export function threadsFor(
+  recipe: Recipe,
+  count: number,
+  maxStates: number,
+): { readonly crew?: NonNullable<SearchOptions['crew']>; readonly end: () => void } {
+  if (count < 2 || !existsSync(fileURLToPath(SCRIPT))) return { end: () => {} };
+  const workers: Worker[] = [];
+  return {
+    crew(states) {
+      const memory = crewMemory(count, maxStates);
+      for (let index = 1; index < count; index += 1) {
+        workers.push(new Worker(SCRIPT, { workerData: { recipe, memory, index } satisfies Task }));
+      }
+      return new Crew(memory, 0, states);
+    },
+    end: () => {
+      for (const worker of workers) void worker.terminate();
+    },
+  };
+}
+
+/** The work of one thread. */
+export async function searchInThread(): Promise<void> {
+  const { recipe, memory, index } = workerData as Task;
+  new Search(await modelOf(recipe), { crew: (states) => new Crew(memory, index, states) }).run();
+}
+
+async function modelOf(recipe: Recipe): Promise<Model> {
+  if ('guessed' in recipe) return scenarioModel(await loadScenario(recipe.guessed)) as Model;
+  if ('module' in recipe) return (await loadUnderTest(recipe.module))[recipe.name] as Model;
+  const protocol = PROTOCOLS.find(({ name }) => name === recipe.protocol);
+  if (protocol === undefined) throw new Error(`there is no protocol "${recipe.protocol}"`);
+  return protocol.modelOf(recipe.limits);
+}

@@ -1,0 +1,129 @@
+import {
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  type EmittedFrom,
+  type EventFromLogic,
+  type InputFrom,
+  initialTransition,
+  type SnapshotFrom,
+  transition,
+} from 'xstate';
+import { createGate, type Gate, type Step } from '../../runtime/step.ts';
+import { isPure } from './still.ts';
+
+/** The events and states of a chart, from which tests are generated. */
+export type Model<M extends AnyStateMachine> = {
+  readonly machine: M;
+  /** The possible inputs of the chart, at least one; `[undefined]` for a chart without input. */
+  readonly inputs: readonly InputFrom<M>[];
+  /**
+   * The events that are possible in this state. May be a generator function. A state without events ends the walk.
+   * Delays, and the ends of invoked actors, are possible in addition.
+   */
+  readonly events: (snapshot: SnapshotFrom<M>) => Iterable<EventFromLogic<M>>;
+  /** What an invoked actor may return, by its id or its name in `setup`. Without it, `undefined`. */
+  readonly outputs?: { readonly [actor: string]: readonly unknown[] };
+  /**
+   * The part of a state that decides how the chart continues, as one string. There must be finitely many of these
+   * strings, so that all paths can be generated. Leave out counters, or return no more events when a counter is high
+   * enough.
+   */
+  readonly serialize: (snapshot: SnapshotFrom<M>) => string;
+};
+
+/**
+ * A model with defaults: no input, all events that a state handles, and for each combination of active states the first
+ * ten contexts.
+ */
+export type PartialModel<M extends AnyStateMachine> = Pick<Model<M>, 'machine'> &
+  Partial<Omit<Model<M>, 'events'>> & {
+    /** As in `Model`, or a list with examples of the events that have data. Others happen without data. */
+    readonly events?: Model<M>['events'] | readonly EventFromLogic<M>[];
+  };
+
+/** One step of a chart, for the reference. */
+export type Look<M extends AnyStateMachine> = {
+  readonly before: SnapshotFrom<M>;
+  readonly event: EventFromLogic<M>;
+  readonly after: SnapshotFrom<M>;
+  /** The effects that the chart emitted, in order. */
+  readonly effects: readonly EmittedFrom<M>[];
+};
+
+/**
+ * A simple second implementation of what the chart should do: a map for a register, a number for a session. It is
+ * created for every run, may keep state, and throws when a step is wrong.
+ *
+ * @param input the input of this run
+ * @param first the initial state, and the effects of entering it
+ */
+export type Reference<M extends AnyStateMachine> = (
+  input: InputFrom<M>,
+  first: Step<M>,
+) => (look: Look<M>) => void;
+
+/** One run of a chart. */
+export type Life<M extends AnyStateMachine> = {
+  readonly first: Step<M>;
+  /** @throws Error when the chart does not declare the event, or an invariant is broken */
+  step(event: EventFromLogic<M>): Look<M>;
+};
+
+/** Starts runs of a chart. */
+export type Stage<M extends AnyStateMachine> = {
+  /** @throws Error when entering the first state fails */
+  start(input: InputFrom<M>): Life<M>;
+};
+
+/**
+ * Runs a chart. Charts of this project run through the gate, as in a node. Others take their steps with XState's pure
+ * functions: no actor is started, no time passes, and no action with side effects is executed.
+ */
+export function stageOf<M extends AnyStateMachine>(machine: M): Stage<M> {
+  const gate = gateOf(machine);
+  return {
+    start(input) {
+      const first = gate.start(input);
+      let before = first.snapshot;
+      return {
+        first,
+        step(event) {
+          const { snapshot: after, effects } = gate.step(before, event);
+          const look = { before, event, after, effects };
+          before = after;
+          return look;
+        },
+      };
+    },
+  };
+}
+
+/** Steps a chart as described at `stageOf`. */
+export function gateOf<M extends AnyStateMachine>(machine: M): Pick<Gate<M>, 'start' | 'step'> {
+  const gate = isPure(machine) ? createGate(machine) : pureSteps(machine);
+  return {
+    start(input) {
+      const first = gate.start(input);
+      // XState does not throw errors on entering the first state, but stores them in the snapshot.
+      const { status, error } = first.snapshot as AnyMachineSnapshot;
+      if (status === 'error') throw error;
+      return first;
+    },
+    step: (snapshot, event) => gate.step(snapshot, event),
+  };
+}
+
+type Action = { readonly type: string; readonly params: unknown };
+
+function pureSteps<M extends AnyStateMachine>(machine: M): Pick<Gate<M>, 'start' | 'step'> {
+  const stepOf = ([snapshot, actions]: readonly [unknown, readonly Action[]]): Step<M> => ({
+    snapshot: snapshot as SnapshotFrom<M>,
+    effects: actions
+      .filter(({ type }) => type === 'xstate.emit')
+      .map(({ params }) => (params as { readonly event: EmittedFrom<M> }).event),
+  });
+  return {
+    start: (input) => stepOf(initialTransition(machine as AnyStateMachine, input)),
+    step: (snapshot, event) => stepOf(transition(machine as AnyStateMachine, snapshot as never, event)),
+  };
+}

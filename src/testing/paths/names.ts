@@ -1,0 +1,56 @@
+import type { AnyStateNode } from 'xstate';
+import { eventText } from '../../runtime/introspection/labels.ts';
+
+/** The type of transitions in the nodes of a chart. */
+export type Transition = AnyStateNode['transitions'] extends Map<string, (infer T)[]> ? T : never;
+
+/** A transition, its name in reports, and its place in the config. */
+export type NamedTransition = {
+  /** The state, the event, the number among the transitions for this event, and the guard. */
+  readonly name: string;
+  readonly node: AnyStateNode;
+  /** Null for an eventless transition. */
+  readonly event: string | null;
+  readonly place: number;
+  readonly transition: Transition;
+};
+
+/** The path of a state, separated by dots; `(root)` for the chart itself. */
+export function stateName(node: AnyStateNode): string {
+  return node.path.length === 0 ? '(root)' : node.path.join('.');
+}
+
+/** All states of a chart in the order of the config, outer states first. */
+export function statesOf(node: AnyStateNode): AnyStateNode[] {
+  return [node, ...Object.values(node.states).flatMap(statesOf)];
+}
+
+/** All transitions of a chart, in the order of the config. */
+export function transitionsOf(root: AnyStateNode): NamedTransition[] {
+  return statesOf(root).flatMap((node) => [
+    ...[...node.transitions].flatMap(([event, list]) => named(node, event, list)),
+    ...named(node, null, node.always ?? []),
+  ]);
+}
+
+function named(node: AnyStateNode, event: string | null, list: readonly Transition[]): NamedTransition[] {
+  return list.map((transition, place) => {
+    const number = list.length === 1 ? '' : ` #${place + 1}`;
+    const guard = typeName(transition.guard);
+    const said = event?.startsWith('xstate.') ? eventText(node, event) : (event ?? '(always)');
+    const name = `${stateName(node)} ${said}${number}${guard === null ? '' : ` [${guard}]`}`;
+    return { name, node, event, place, transition };
+  });
+}
+
+/** The name of a guard or action; null for none, and for an inline function. */
+export function typeName(written: unknown): string | null {
+  if (typeof written === 'string') return written;
+  if (typeof written === 'object' && written !== null && 'type' in written) return String(written.type);
+  return null;
+}
+
+/** Whether a transition has neither target nor actions. It declares that the event is ignored here. */
+export function isIdle({ target, actions }: Transition): boolean {
+  return target === undefined && actions.length === 0;
+}

@@ -1,0 +1,202 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
+import { Readable } from 'node:stream';
+import { createLineSplitter } from '../../host/lines.ts';
+import { type Program, whyNotStarted } from './program.ts';
+import { sleep } from './sleep.ts';
+
+/** One process of the cluster: its input, its output, and how it ended. */
+
+export type NodeEvents = {
+  /** Called for each line of stdout, without its line end. */
+  readonly onLine: (line: string) => void;
+  /** Called with one sentence if output is not a line of UTF-8 within the limit. */
+  readonly onBadOutput: (problem: string) => void;
+  /** Called with the reason if the process ends by itself, or cannot be started. */
+  readonly onExit: (how: string) => void;
+  /** Called for each line of stderr, which also goes into the log file. */
+  readonly onStderrLine?: ((line: string) => void) | undefined;
+  /** Called for each line of the trace that the process writes to file descriptor 3; if absent, that is not open. */
+  readonly onTraceLine?: ((line: string) => void) | undefined;
+};
+
+/** The file descriptor for the trace of a node. */
+export const TRACE_FD = 3;
+const LINE_LIMIT_BYTES = 16 * 1024 * 1024;
+/** If more than this waits for a process that does not read, messages of its peers to it are lost. */
+const OUTBOX_LIMIT = 64 * 1024 * 1024;
+const STOP_PATIENCE_MS = 1000;
+const DRAIN_PATIENCE_MS = 500;
+const TAIL_CHARACTERS = 2000;
+
+export class NodeProcess {
+  readonly id: string;
+  readonly logFile: string;
+  readonly #child: ChildProcess;
+  /** Resolves when the process has ended, for any reason. */
+  readonly ended: Promise<void>;
+  /** Resolves when the process has ended and all of its output has been read. */
+  readonly #drained: Promise<void>;
+  /** Whether it has written anything to stdout. */
+  hasSpoken = false;
+  #running = true;
+  #stopping = false;
+  /** A fault kills the process, so its end is not a failure of the node. */
+  #condemned = false;
+  #outbox: string[] = [];
+  #outboxLength = 0;
+  #flushing: NodeJS.Immediate | undefined;
+  /** The pipe is full; the outbox waits for the event `drain`. */
+  #blocked = false;
+
+  /** Starts the program; its stderr goes into `logFile`. */
+  constructor(id: string, program: Program, logFile: string, events: NodeEvents) {
+    this.id = id;
+    this.logFile = logFile;
+    const log = openSync(logFile, 'a');
+    // A separate process group, so that Ctrl-C reaches only this process, which then stops the nodes in order.
+    const { onStderrLine } = events;
+    const stderr = onStderrLine === undefined ? log : 'pipe';
+    this.#child = spawn(program.file, program.args, {
+      stdio: events.onTraceLine === undefined ? ['pipe', 'pipe', stderr] : ['pipe', 'pipe', stderr, 'pipe'],
+      env: { ...process.env, ...program.variables },
+      detached: true,
+      windowsHide: true,
+    });
+    closeSync(log);
+    const stderrLines = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn: () => {} });
+    this.#child.stderr?.on('data', (chunk: Uint8Array) => {
+      appendFileSync(logFile, chunk);
+      for (const { text } of stderrLines.push(chunk)) onStderrLine?.(text);
+    });
+    this.ended = new Promise((resolve) => {
+      const end = (how: string, expected: boolean): void => {
+        if (!this.#running) return;
+        this.#running = false;
+        if (!expected) events.onExit(how);
+        resolve();
+      };
+      this.#child.once('exit', (code, signal) =>
+        end(
+          signal === null ? `exited with status ${code}` : `was killed by ${signal}`,
+          // If the process ended by itself before the kill, it has crashed nonetheless.
+          this.#stopping || (this.#condemned && signal === 'SIGKILL'),
+        ),
+      );
+      this.#child.once('error', (error) =>
+        end(`could not be started: ${whyNotStarted(program.file, error)}`, this.#stopping),
+      );
+    });
+    this.#drained = new Promise((resolve) => this.#child.once('close', () => resolve()));
+    this.#child.stdin?.on('error', () => {
+      // The pipe breaks when its process ends, which is handled above.
+    });
+    this.#child.stdin?.on('drain', () => {
+      this.#blocked = false;
+      this.#flush();
+    });
+    const splitter = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn: events.onBadOutput });
+    this.#child.stdout?.on('data', (chunk: Uint8Array) => {
+      if (this.#stopping) return;
+      this.hasSpoken = true;
+      for (const line of splitter.push(chunk)) events.onLine(line.text);
+    });
+    this.#readTrace(events);
+  }
+
+  #readTrace({ onTraceLine, onBadOutput }: NodeEvents): void {
+    const pipe = this.#child.stdio[TRACE_FD];
+    if (onTraceLine === undefined || !(pipe instanceof Readable)) return;
+    const splitter = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn: onBadOutput });
+    pipe.on('data', (chunk: Uint8Array) => {
+      for (const line of splitter.push(chunk)) onTraceLine(line.text);
+    });
+    pipe.on('error', () => {
+      // The pipe breaks when its process ends, which is handled above.
+    });
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
+  /** Whether the process runs, also while it is paused, and no fault is killing it. */
+  get running(): boolean {
+    return this.#running && !this.#condemned;
+  }
+
+  /** Whether a fault has killed the process. */
+  get isCondemned(): boolean {
+    return this.#condemned;
+  }
+
+  /** Whether the outbox is above its limit, so that further messages must be dropped. */
+  get overwhelmed(): boolean {
+    return this.#outboxLength > OUTBOX_LIMIT;
+  }
+
+  /** Queues a line. All lines of one turn of the event loop are written at once. */
+  send(line: string): void {
+    this.#outbox.push(line);
+    this.#outboxLength += line.length + 1;
+    if (!this.#blocked) this.#flushing ??= setImmediate(() => this.#flush());
+  }
+
+  /** The end of what the process wrote to stderr. */
+  stderrTail(): string {
+    return readFileSync(this.logFile, 'utf8').slice(-TAIL_CHARACTERS).trim();
+  }
+
+  /** Closes the stdin of the process and waits until it ends; kills it after a deadline. */
+  async stop(): Promise<void> {
+    this.#stopping = true;
+    clearImmediate(this.#flushing);
+    if (!this.#running) return;
+    // A paused process would not notice the end of its input.
+    this.resume();
+    this.#child.stdin?.end();
+    const patience = setTimeout(() => this.kill(), STOP_PATIENCE_MS);
+    await this.ended;
+    clearTimeout(patience);
+  }
+
+  /** Kills the process; its remaining output is ignored. */
+  kill(): void {
+    this.#stopping = true;
+    this.#child.kill('SIGKILL');
+  }
+
+  /**
+   * Kills the process as a fault (kill -9). All output from before is still read: it may contain a reply to a client,
+   * and the restarted node must remember that operation.
+   * Resolves when the process is gone, and its files are free.
+   */
+  async crash(): Promise<void> {
+    this.#condemned = true;
+    clearImmediate(this.#flushing);
+    this.#child.kill('SIGKILL');
+    await this.ended;
+    // A child of the process may have inherited its pipes, and hold them open forever.
+    const patience = sleep(DRAIN_PATIENCE_MS);
+    await Promise.race([this.#drained, patience]);
+  }
+
+  /** Pauses the process (SIGSTOP): it reads and writes nothing, while its clocks go on. */
+  pause(): void {
+    if (this.running) this.#child.kill('SIGSTOP');
+  }
+
+  /** Resumes the process (SIGCONT). */
+  resume(): void {
+    if (this.running) this.#child.kill('SIGCONT');
+  }
+
+  #flush(): void {
+    this.#flushing = undefined;
+    if (this.#outbox.length === 0 || !this.running) return;
+    const text = `${this.#outbox.join('\n')}\n`;
+    this.#outbox = [];
+    this.#outboxLength = 0;
+    this.#blocked = this.#child.stdin?.write(text) === false;
+  }
+}

@@ -1,0 +1,122 @@
+import { isServed } from '../histories/index.ts';
+import type { Call, Clients, Outcome } from '../workloads/workload.ts';
+import type { Client } from './clients.ts';
+import { sleep } from './sleep.ts';
+
+/** After the last fault the whole cluster must recover: every node answers, and stores hold the same data. */
+
+export type RecoveryOptions = {
+  readonly workload: string;
+  readonly clients: Clients;
+  readonly nowMs: () => number;
+  readonly limitMs: number;
+  readonly abandoned: AbortSignal;
+  /** Called if this is not complete within the limit. */
+  readonly onLate: (node: string, problem: string) => void;
+  /** Called in place of `onLate` if the node has answered, but only with errors. */
+  readonly onRefused?: ((node: string, problem: string) => void) | undefined;
+  /** Called if a node does not support the workload. */
+  readonly onUnsupported: (node: string, problem: string) => void;
+};
+
+const RETRY_MS = 50;
+/** The error of an operation whose type the node does not know. */
+const NOT_SUPPORTED = /^code 10\b/;
+
+/** Repeats the final calls at all nodes until the answers are the same. @param readers a client for each node */
+export async function awaitAgreement(
+  { clients, nowMs, limitMs, abandoned, onLate }: RecoveryOptions,
+  nodes: readonly string[],
+  readers: readonly Client[],
+): Promise<void> {
+  const untilMs = nowMs() + limitMs;
+  const answersOf = async (reader: Client, node: string): Promise<string | null> => {
+    const answers: unknown[] = [];
+    for (const { request } of clients.finalCalls(node)) {
+      const reply = await reader.call(node, request);
+      if (typeof reply === 'string') return null;
+      const { in_reply_to: _, msg_id: __, ...body } = reply;
+      answers.push(body);
+    }
+    return JSON.stringify(answers, (_, value: unknown) => inOrder(value));
+  };
+  while (!abandoned.aborted) {
+    const answers = await Promise.all(readers.map((reader, i) => answersOf(reader, nodes[i] as string)));
+    if (answers.every((one) => one !== null && one === answers[0])) return;
+    if (nowMs() > untilMs) return onLate(nodes.join(' '), 'did not hold the same data');
+    await sleep(RETRY_MS, abandoned);
+  }
+}
+
+/**
+ * Repeats each final call of a node until the node answers it. Only the time of failed attempts counts towards the limit,
+ * because a slow node may need many polls for its logs.
+ * @returns whether the node has answered all of them
+ */
+export async function awaitAnswers(
+  {
+    workload,
+    clients,
+    nowMs,
+    limitMs,
+    abandoned,
+    onLate,
+    onRefused = onLate,
+    onUnsupported,
+  }: RecoveryOptions,
+  node: string,
+  perform: (call: Call) => Promise<Outcome>,
+): Promise<boolean> {
+  let leftMs = limitMs;
+  for (const call of clients.finalCalls(node)) {
+    const untilMs = nowMs() + leftMs;
+    let isSilent = true;
+    for (let outcome = await perform(call); !isServed(outcome); outcome = await perform(call)) {
+      // A reply that Maelstrom would reject is already a finding, and a retry would not help.
+      if (abandoned.aborted || outcome.error === 'malformed reply') return false;
+      const { f, key } = call.operation;
+      if (NOT_SUPPORTED.test(outcome.error ?? '')) {
+        onUnsupported(node, `answers code 10 (not supported) to ${f}: does it implement ${workload}?`);
+        return false;
+      }
+      isSilent &&= outcome.error === 'no answer';
+      if (nowMs() > untilMs) {
+        const what = key === undefined ? f : `${f} of key ${JSON.stringify(key)}`;
+        if (isSilent) onLate(node, `answered no ${what}`);
+        else onRefused(node, `served no ${what} (${outcome.error})`);
+        return false;
+      }
+      await sleep(RETRY_MS, abandoned);
+      leftMs = untilMs - nowMs();
+    }
+  }
+  return true;
+}
+
+/**
+ * Makes the final calls at all nodes.
+ * @param performer opens a client
+ * @param onExcused if given, a node may answer with errors as long as another one serves; called for such a node
+ * @returns whether every node has served them
+ */
+export async function awaitAllAnswers(
+  options: RecoveryOptions,
+  nodes: readonly string[],
+  performer: () => (call: Call) => Promise<Outcome>,
+  onExcused?: (node: string, problem: string) => void,
+): Promise<boolean> {
+  const refusals: [node: string, problem: string][] = [];
+  const onRefused = (node: string, problem: string) => refusals.push([node, problem]);
+  const served = await Promise.all(
+    nodes.map((node) => awaitAnswers({ ...options, onRefused }, node, performer())),
+  );
+  const report = (served.includes(true) && onExcused) || options.onLate;
+  for (const [node, problem] of refusals) report(node, problem);
+  return !served.includes(false);
+}
+
+/** Sorts the members of an object, so that equal objects have the same JSON text. */
+function inOrder(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
+}

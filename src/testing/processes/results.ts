@@ -1,0 +1,263 @@
+import { counted, formatMs, formatShare } from '../../util/html/numbers.ts';
+import type { FaultBand } from '../faults/fault.ts';
+import { isServed } from '../histories/index.ts';
+import type { RunSource } from '../report/source.ts';
+import { type Headline, type Judgement, worstOf } from '../workloads/workload.ts';
+import { describeFinding } from './findings.ts';
+import type { Reported } from './report.ts';
+import type { Run } from './run.ts';
+
+/** The content of `results.json` for one run, with the results of the workload's checkers under their names. */
+export type Results = ReturnType<typeof resultsOf> & { readonly [detail: string]: unknown };
+/** The content of `results.json` for several runs with the same load, as of lww-kv in both modes. */
+export type CombinedResults = Exclude<ReturnType<typeof combined>, Results>;
+
+/** @param all at least one */
+export function combined(all: readonly Results[]) {
+  const [first] = all;
+  if (first === undefined) throw new RangeError('there are no results');
+  if (all.length === 1) return first;
+  const sum = (count: 'total' | 'ok' | 'refused' | 'fail' | 'info'): number =>
+    all.reduce((total, { operations }) => total + operations.all[count], 0);
+  const [total, ok, refused] = [sum('total'), sum('ok'), sum('refused')];
+  return {
+    valid: worstOf(all.map(({ valid }) => valid)),
+    workload: first.workload,
+    seed: first.seed,
+    operations: { all: { total, ok, refused, fail: sum('fail'), info: sum('info') } },
+    anomalies: all.flatMap(({ anomalies }) => anomalies),
+    notExercised: [...new Set(all.flatMap(({ notExercised }) => notExercised))],
+    runs: all,
+  };
+}
+
+/** Describes a finished run. @param command the command that repeats it */
+export function sourceOf(run: Run, judgement: Judgement, command: string): RunSource {
+  const { options, recorder, network, leaders, faults, load } = run;
+  const { nodes, workload, seed, concurrency, rate, latency, clockOffsetsMs } = options;
+  return {
+    ran: 'test',
+    workload: workload.name,
+    mode: workload.mode ?? null,
+    command,
+    seed,
+    nodes,
+    facts: [
+      ['', counted(concurrency, 'client')],
+      ['', Number.isFinite(rate) ? `${rate} operations a second requested` : 'as fast as possible'],
+      ['', latency.meanMs === 0 ? 'no added latency' : `${latency.meanMs} ms of latency (${latency.kind})`],
+      ...Object.entries(clockOffsetsMs).map(([node, ms]) => ['clock of', clockText(node, ms)] as const),
+    ],
+    load,
+    history: recorder.events,
+    faults,
+    cuts: run.circumstances.cuts,
+    messages: network.sent,
+    lostMessages: Object.values(network.lost).reduce((sum, count) => sum + count, 0),
+    leaderships: leaders.seen,
+    messageLog: network.log,
+    // Clients wait during the settle time, so their first answers say nothing about the recovery.
+    recoveryMs: workload.settles ? null : recoveryMsOf(run),
+    ...(workload.settles ? { settleMs: options.settleMs ?? 0 } : {}),
+    notExercised: notExercised(run),
+    judgement,
+  };
+}
+
+/** The time from the end of the last fault until every node had served an operation; null if there is none. */
+export function recoveryMsOf({
+  faults,
+  members,
+  recorder,
+}: Pick<Run, 'faults' | 'members'> & { readonly recorder: Pick<Run['recorder'], 'events'> }): number | null {
+  const never = Number.POSITIVE_INFINITY;
+  const endMs = Math.max(...faults.map(({ toMs }) => toMs ?? never));
+  const answers = recorder.events.filter((event) => event.timeMs > endMs && isServed(event));
+  const servedMs = members.map((name) => answers.find(({ node }) => node === name)?.timeMs ?? never);
+  const tookMs = Math.max(...servedMs) - endMs;
+  return Number.isFinite(tookMs) ? tookMs : null;
+}
+
+/**
+ * The requested faults that did not begin and end under load, each with the reason. A fault did so if a client began an
+ * operation while it lasted, and another one after it.
+ */
+export function notExercised({
+  faults,
+  faultParameters,
+  load,
+  options: { nemesis },
+  recorder,
+}: Pick<Run, 'faults' | 'faultParameters' | 'load'> & {
+  readonly options: Pick<Run['options'], 'nemesis'>;
+  readonly recorder: Pick<Run['recorder'], 'events'>;
+}): string[] {
+  if (load === null) return [];
+  const calls = recorder.events.filter(({ type, timeMs }) => type === 'invoke' && timeMs < load.toMs);
+  const lastMs = calls.at(-1)?.timeMs ?? 0;
+  const hadLoad = ({ fromMs, toMs }: FaultBand) =>
+    toMs === fromMs || calls.some(({ timeMs }) => timeMs >= fromMs && timeMs <= (toMs ?? lastMs));
+  const missed = nemesis.flatMap(({ fault, parameter }) => {
+    const hasVariants = nemesis.some((other) => other.fault === fault && other.parameter !== parameter);
+    const name = hasVariants && parameter !== null ? `${fault}:${parameter}` : fault;
+    const loaded = faults
+      .filter((band, place) => band.fault === fault && faultParameters[place] === parameter)
+      .filter((band) => band.fromMs < lastMs && hadLoad(band));
+    if (loaded.length === 0) return [`no ${name} began under load`];
+    return loaded.some(({ toMs }) => toMs !== null && toMs < lastMs) ? [] : [`no ${name} ended under load`];
+  });
+  return [...new Set(missed)];
+}
+
+/** `n1 500 ms fast`: how far a node's clock is off. */
+export function clockText(node: string, offsetMs: number): string {
+  return `${node} ${formatMs(Math.abs(offsetMs))} ${offsetMs < 0 ? 'slow' : 'fast'}`;
+}
+
+const NO_LEADER =
+  'faults of the leader struck any node, because no leader was recognized: only its messages show it, such as append_entries with a term';
+
+const MORE_LOAD =
+  'to exercise every fault, raise --time-limit, --rate or the rate of the fault; a partition needs two nodes';
+
+/** The verdict with `--rate 0` where there are no final reads. */
+const WITHOUT_LOAD = {
+  valid: true,
+  headlines: [
+    { kind: 'fair', mark: 'VALID', text: 'the nodes started and kept running; --rate 0 sends no operation' },
+  ],
+} as const;
+
+const FAILURES = {
+  start: 'a node did not start',
+  crash: 'a node crashed',
+  protocol: 'the protocol was violated',
+  progress: 'a node did not recover',
+  workload: 'the program does not support this workload',
+  'no-success': 'one kind of operation never succeeded',
+} as const;
+
+/**
+ * Completes the verdict on a history: adds the failures of nodes, and whether enough operations were served.
+ * @param servedShare the share of operations that were served; null if there were none
+ * @param availability the least share of operations that must be served; null for none
+ */
+export function judgeRun(
+  run: Run,
+  checked: Judgement,
+  servedShare: number | null,
+  interrupted: boolean,
+  availability: number | null,
+): Judgement {
+  const { findings, load, options } = run;
+  const { nemesis, program } = options;
+  const share = servedShare ?? 0;
+  const isTooLittle = availability !== null && share < availability && options.rate > 0;
+  const judgement =
+    options.rate === 0 && !options.workload.settles ? { ...checked, ...WITHOUT_LOAD } : checked;
+  const kinds = [...new Set(findings.kept.map(({ kind }) => FAILURES[kind]))];
+  const more = findings.count - findings.kept.length;
+  const missed = notExercised(run);
+  const aimed = nemesis.some(({ parameter }) => parameter === 'leader');
+  const beyond = nemesis.map(({ fault }) => fault).filter((fault) => fault !== 'partition');
+  const overall: Headline[] =
+    kinds.length > 0
+      ? [{ kind: 'bad', mark: 'FAILED', text: kinds.join(', ') }]
+      : isTooLittle
+        ? [
+            {
+              kind: 'bad',
+              mark: 'FAILED',
+              text: `${formatShare(share)} of the operations were served, less than --availability`,
+            },
+          ]
+        : judgement.valid === false
+          ? []
+          : interrupted
+            ? [{ kind: 'fair', mark: 'UNKNOWN', text: 'interrupted before the end' }]
+            : share > 0 || options.rate === 0
+              ? []
+              : [{ kind: 'fair', mark: 'UNKNOWN', text: 'no operation was served under load' }];
+  const valid = worstOf([
+    judgement.valid,
+    ...overall.map(({ kind }) => (kind === 'bad' ? false : 'unknown')),
+  ]);
+  // A checker knows only the history, so its VALID must not stand above another verdict.
+  const headlines = [
+    ...judgement.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'),
+    ...overall,
+  ];
+  const isPartial = valid === true && missed.length > 0;
+  return {
+    ...judgement,
+    valid,
+    headlines: headlines.map((one) =>
+      isPartial && one === headlines.at(-1)
+        ? { ...one, kind: 'fair', text: `${one.text}; NOT EXERCISED: ${missed.join(', ')}` }
+        : one,
+    ),
+    anomalies: [
+      ...findings.kept.map((finding) => ({
+        type: finding.kind,
+        node: finding.node,
+        timeMs: finding.timeMs,
+        text: describeFinding(finding),
+      })),
+      ...judgement.anomalies,
+      ...(isTooLittle
+        ? [
+            {
+              type: 'availability',
+              text: `${formatShare(share)} of the operations were served; --availability requires ${formatShare(availability)}.`,
+            },
+          ]
+        : []),
+    ],
+    notes: [
+      ...(isPartial ? [MORE_LOAD] : []),
+      ...(aimed && run.faults.length > 0 && run.leaders.seen.length === 0 ? [NO_LEADER] : []),
+      ...(more > 0 ? [`${more} more findings like these`] : []),
+      ...findings.notes,
+      ...(valid !== true && load !== null && !program.isOurs && beyond.length > 0
+        ? [`Maelstrom makes partitions only, and this run had other faults, too: ${beyond.join(', ')}`]
+        : []),
+      ...(judgement.notes ?? []),
+    ],
+  };
+}
+
+/** All results of a run. Times are milliseconds since the run began, latencies milliseconds. */
+export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
+  const { workload, mode, seed, nodes, judgement, leaderships, faults, recoveryMs, load } = source;
+  const { valid, anomalies, notes = [], headlines, details } = judgement;
+  return {
+    /** false: something is wrong. unknown: nothing is known to be wrong, but not everything could be checked. */
+    valid,
+    workload,
+    mode,
+    seed,
+    /** The command that repeats the run. */
+    command: source.command,
+    nodes,
+    interrupted,
+    /** The results of all checks, one line each; the last one is the verdict. */
+    headlines: headlines.map(lineOf),
+    /** What is wrong: the first few problems of each type. */
+    anomalies,
+    notes,
+    /** The requested faults that did not begin and end under load. */
+    notExercised: source.notExercised ?? [],
+    ...summary,
+    leaderships,
+    faults,
+    recoveryMs,
+    load,
+    /** The results of the workload's checkers. */
+    ...details,
+  };
+}
+
+/** `LINEARIZABLE: 1,200 operations; …` */
+export function lineOf({ mark, text }: Headline): string {
+  return `${mark}: ${text}`;
+}

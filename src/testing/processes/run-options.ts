@@ -1,0 +1,80 @@
+import { join } from 'node:path';
+import type { Address } from '../../host/line-server.ts';
+import type { Injection } from '../faults/grammar.ts';
+import { FAULTS } from '../faults/index.ts';
+import type { Mix, Settings, Workload } from '../workloads/workload.ts';
+import { timeoutMsFor } from './clients.ts';
+import type { ClusterOptions } from './cluster.ts';
+import type { Latency } from './network.ts';
+import type { TraceHost } from './run-trace.ts';
+
+/** What a run does: its cluster, its load and its faults. */
+export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeoutMs'> & {
+  /** Arguments that make a node durable, with `{dir}` for its directory and `{node}` for its name; null: memory. */
+  readonly durableArgs: readonly string[] | null;
+  /** Nodes that run, but are not members until a fault adds them. */
+  readonly spares: readonly string[];
+  readonly latency: Latency;
+  readonly nemesis: readonly Injection[];
+  /** How long faults without a rate are on, and how long they are off, on average. */
+  readonly nemesisIntervalMs: number;
+  /** What is printed at once: lines that nodes write to stderr, and messages that are sent, received or lost. */
+  readonly logs?: readonly ('stderr' | 'send' | 'recv' | 'lost')[];
+  readonly workload: Workload;
+  readonly settings?: Settings;
+  /** The time without faults and requests before the final calls, if the workload needs one. */
+  readonly settleMs?: number;
+  readonly concurrency: number;
+  /** Operations per second over all clients; Infinity: as many as possible. */
+  readonly rate: number;
+  readonly timeMs: number;
+  /** Weights of the kinds of operations (default: the workload's own). */
+  readonly mix?: Mix | undefined;
+  /** How many keys are in use at a time (default: the workload's own number). */
+  readonly keys?: number | undefined;
+  /** The error of each node's wall clock, in milliseconds; 0 for nodes that are not named. */
+  readonly clockOffsetsMs: { readonly [node: string]: number };
+  readonly seed: number;
+  /** After the last fault, every node must answer within this time. */
+  readonly recoveryTimeoutMs: number;
+};
+
+/** What a run needs of its process. */
+export type RunHost = {
+  readonly nowMs: () => number;
+  /** An existing directory for the stderr of the nodes. */
+  readonly logDir: string;
+  /** An existing directory, in which each node has its own. If absent, nodes have none. */
+  readonly dataDir?: string | null;
+  /** The address for `actorum admin`; none if absent. */
+  readonly listen?: Address | null;
+  /** Ends the run early. */
+  readonly interrupted: AbortSignal;
+  /** Called with a description when something happens. */
+  readonly tell: (timeMs: number, text: string) => void;
+  /** Called for each line of the logs that `RunOptions.logs` names. */
+  readonly log?: (timeMs: number, text: string) => void;
+  /** Receives the trace; if absent, nothing is recorded. */
+  readonly trace?: TraceHost | null;
+};
+
+/** How long clients wait for a reply. If nodes are killed, a long wait would leave restarted nodes without requests. */
+export function timeoutMsOf({ workload, latency, nemesis }: RunOptions): number {
+  const kills = FAULTS.some(
+    ({ name, stops }) => stops === 'down' && nemesis.some(({ fault }) => fault === name),
+  );
+  return (kills ? undefined : workload.timeoutMs) ?? timeoutMsFor(latency.meanMs);
+}
+
+/** The arguments that a run adds to those of its program. @param dataDir the parent of the nodes' directories */
+export function argsOf(node: string, options: RunOptions, dataDir: string | null): string[] {
+  const { durableArgs, spares, workload, clockOffsetsMs } = options;
+  const dir = dataDir === null ? '' : join(dataDir, node);
+  const filled = (arg: string): string => arg.replaceAll('{dir}', dir).replaceAll('{node}', node);
+  return [
+    ...(dataDir === null ? [] : (durableArgs ?? []).map(filled)),
+    ...(spares.includes(node) ? ['--join'] : []),
+    ...(workload.mode === undefined ? [] : [`--mode=${workload.mode}`]),
+    ...(Object.hasOwn(clockOffsetsMs, node) ? [`--clock-offset-ms=${clockOffsetsMs[node]}`] : []),
+  ];
+}

@@ -1,0 +1,117 @@
+import type { TraceRecord, TraceSink, VerdictRecord } from '../../trace/format.ts';
+import { parseHeader, parseRecord } from '../../trace/reader.ts';
+import { Tracer } from '../../trace/tracer.ts';
+import { DueQueue } from '../../util/due-queue.ts';
+import type { Link } from '../faults/fault.ts';
+
+/** The receiver of a run's trace. */
+export type TraceHost = {
+  readonly sink: TraceSink;
+  /** The start of the run's clock, in milliseconds since 1970. */
+  readonly originMs: number;
+};
+
+/** How long a record waits for earlier ones from other processes. */
+const HOLD_MS = 60;
+
+/**
+ * The trace of a whole run: records of the network, of faults, and of the nodes themselves.
+ *
+ * It sorts the records of all processes by their times, so that a step comes before the message that it caused. If a
+ * record arrives too late for that, it gets the time of the one before it: time never goes back in a trace.
+ */
+export class RunTrace {
+  /** Records what happens between the nodes. */
+  readonly tracer: Tracer;
+  readonly #sink: TraceSink;
+  readonly #startedAtMs: number;
+  readonly #sinceStartMs: () => number;
+  /**
+   * For each node, its start in the time of the run; null if its header could not be read. Each node counts milliseconds
+   * since its own start. Processes of one machine agree about the time to a fraction of a millisecond.
+   */
+  readonly #offsetMs = new Map<string, number | null>();
+  readonly #waiting = new DueQueue<TraceRecord>();
+  #timer: NodeJS.Timeout | undefined;
+  #latestMs = 0;
+
+  /** @param startMs the start of the run, by its clock */
+  constructor({ sink, originMs }: TraceHost, startMs: number, sinceStartMs: () => number) {
+    this.#sink = sink;
+    this.#startedAtMs = originMs + startMs;
+    this.#sinceStartMs = sinceStartMs;
+    this.tracer = new Tracer((record) => this.take(record), sinceStartMs);
+  }
+
+  /**
+   * Takes a line of a node's trace: first its header, then records. Damaged records are skipped, and counted as
+   * dropped.
+   */
+  readonly takeLine = (node: string, line: string): void => {
+    const offsetMs = this.#offsetMs.get(node);
+    if (offsetMs === undefined) {
+      const header = parseHeader(line);
+      const isKnown = !('problem' in header) && header.startedAtMs !== undefined;
+      this.#offsetMs.set(node, isKnown ? (header.startedAtMs as number) - this.#startedAtMs : null);
+      return;
+    }
+    if (offsetMs === null) return;
+    const record = parseRecord(line);
+    if ('problem' in record) {
+      this.take({ kind: 'dropped', t: this.#sinceStartMs(), count: 1, node });
+      return;
+    }
+    const t = Math.round((record.t + offsetMs) * 1000) / 1000;
+    this.take(record.kind === 'dropped' ? { ...record, t, node } : { ...record, t });
+  };
+
+  /** Called before a process of the node starts: its next line is the header of a new trace. */
+  started(node: string): void {
+    this.#offsetMs.delete(node);
+  }
+
+  /** Records that a fault has begun or ended. @param cut all links that are cut now */
+  fault(fault: string, nodes: readonly string[], text: string, cut: readonly Link[]): void {
+    this.tracer.fault({
+      fault,
+      text,
+      ...(nodes.length === 0 ? {} : { nodes }),
+      ...(fault === 'partition' ? { cut } : {}),
+    });
+  }
+
+  /** Ends the trace with the verdict. */
+  close(verdict: VerdictRecord['verdict'], text: string): void {
+    this.flush();
+    this.tracer.verdict(verdict, text);
+    this.flush();
+  }
+
+  /** Takes a record with any time. */
+  take(record: TraceRecord): true {
+    this.#waiting.add(record.t, record);
+    this.#timer ??= setTimeout(() => this.#passOnDue(), HOLD_MS);
+    return true;
+  }
+
+  /** Passes on all waiting records. */
+  flush(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#passOn(Number.POSITIVE_INFINITY);
+  }
+
+  #passOnDue(): void {
+    this.#passOn(this.#sinceStartMs() - HOLD_MS);
+    this.#timer = this.#waiting.size === 0 ? undefined : setTimeout(() => this.#passOnDue(), HOLD_MS);
+  }
+
+  #passOn(untilMs: number): void {
+    while ((this.#waiting.firstDueMs ?? Number.POSITIVE_INFINITY) <= untilMs) {
+      const record = this.#waiting.takeFirst();
+      if (record === undefined) return;
+      this.#latestMs = Math.max(this.#latestMs, record.t);
+      this.#sink(record.t === this.#latestMs ? record : { ...record, t: this.#latestMs });
+    }
+  }
+}

@@ -1,0 +1,335 @@
+import { setMaxListeners } from 'node:events';
+import { join } from 'node:path';
+import type { Operators } from '../../maelstrom/admin/operators.ts';
+import { counted } from '../../util/html/numbers.ts';
+import { Dice } from '../../util/prng.ts';
+import type { FaultBand, ParameterValue } from '../faults/fault.ts';
+import { someFault } from '../faults/grammar.ts';
+import { FaultScheduler } from '../faults/scheduler.ts';
+import type { Circumstances } from '../histories/index.ts';
+import type { RunSource } from '../report/source.ts';
+import type { Clients, Reply, Request } from '../workloads/workload.ts';
+import { openDoor } from './admin-socket.ts';
+import { Client, ClientRunner } from './clients.ts';
+import { Cluster, StartError } from './cluster.ts';
+import { FaultyProcesses } from './faulty-processes.ts';
+import { type Finding, Findings } from './findings.ts';
+import { LeaderWatch } from './leader-watch.ts';
+import { Network } from './network.ts';
+import { Pace } from './pace.ts';
+import { Recorder } from './recorder.ts';
+import { awaitAgreement, awaitAllAnswers, type RecoveryOptions } from './recovery.ts';
+import { argsOf, type RunHost, type RunOptions, timeoutMsOf } from './run-options.ts';
+import { RunTrace } from './run-trace.ts';
+import { sleep } from './sleep.ts';
+import { WallClocks } from './wall-clocks.ts';
+
+const ASK_TIMEOUT_MS = 1000;
+/** After the last fault, the cluster must report its members within this time. */
+const SETTLE_TIMEOUT_MS = 10_000;
+/** The number of the run's own first client, above those of the load and those that send `init`. */
+const FIRST_CLIENT = 2_000_001;
+const ONLY_ERRORS = 'answers only with errors after the load, which Maelstrom allows';
+const UNHOOKED =
+  'has a correct clock, unless it reads $ACTORUM_CLOCK_FILE: clock-skew has hooks only for Node, Python and Ruby';
+
+/**
+ * One run: a cluster under load and faults, from its start to its end. Failures of nodes never throw here; they become
+ * findings.
+ */
+export class Run {
+  readonly options: RunOptions;
+  readonly findings = new Findings();
+  readonly recorder = new Recorder(() => this.sinceStartMs());
+  readonly leaders = new LeaderWatch(
+    () => this.sinceStartMs(),
+    ({ node, term }) => this.#tell(`${node} leads, term ${term}`),
+  );
+  readonly network: Network;
+  /** The time of load and faults. Null until the load is over, and if the cluster did not start. */
+  load: RunSource['load'] = null;
+  readonly #host: RunHost;
+  readonly #startMs: number;
+  readonly #dice: Dice;
+  readonly #timeoutMs: number;
+  /** Aborted when the run must end early: the user interrupts it, or a node has crashed, which decides the verdict. */
+  readonly #abandon = new AbortController();
+  readonly #abandoned = this.#abandon.signal;
+  /** Null if nothing is recorded. */
+  readonly trace: RunTrace | null;
+  readonly #cluster: Cluster;
+  readonly #clocks: WallClocks | undefined;
+  #faulty: FaultyProcesses | null = null;
+  #faults: FaultScheduler | null = null;
+  #door: Operators | null = null;
+  #clients = FIRST_CLIENT;
+
+  constructor(options: RunOptions, host: RunHost) {
+    const { nowMs, interrupted, trace, logDir } = host;
+    this.options = options;
+    this.#host = host;
+    this.#startMs = nowMs();
+    this.#dice = new Dice(options.seed);
+    this.#timeoutMs = timeoutMsOf(options);
+    interrupted.addEventListener('abort', () => this.#abandon.abort());
+    // Every wait in the run listens to this signal.
+    setMaxListeners(0, this.#abandoned);
+    this.trace = trace ? new RunTrace(trace, this.#startMs, () => this.sinceStartMs()) : null;
+    this.network = new Network({
+      latency: options.latency,
+      dice: this.#dice.fork(),
+      nowMs: () => this.sinceStartMs(),
+      onTraffic: (event, text) =>
+        options.logs?.includes(event) && host.log?.(this.sinceStartMs(), `${event} ${text}`),
+      onViolation: (node, problem) => this.#note('protocol', node, problem),
+      onNote: (node, text) => this.findings.mention(node, text),
+      onPeerMessage: (message) => this.leaders.watch(message),
+      tracer: this.trace?.tracer ?? null,
+    });
+    if (!options.program.isOurs && someFault(options.nemesis, ({ shiftsClocks }) => shiftsClocks))
+      this.#clocks = new WallClocks(join(logDir, 'clocks'), options.nodes);
+    this.#cluster = new Cluster({
+      ...options,
+      logDir,
+      network: this.network,
+      argsOf: (node) => argsOf(node, options, host.dataDir ?? null),
+      variablesOf: (node) => this.#clocks?.variablesOf(node),
+      setup: options.workload.setup?.(options.nodes, options.settings),
+      onExit: (node, how) => this.#lose(node, how),
+      onTraceLine: this.trace?.takeLine,
+      onStderrLine: options.logs?.includes('stderr')
+        ? (node, line) => host.log?.(this.sinceStartMs(), `${node}: ${line}`)
+        : undefined,
+      onStart: (node) => {
+        this.trace?.started(node);
+        this.leaders.started(node);
+      },
+    });
+  }
+
+  /** The latest known members of the cluster. */
+  get members(): readonly string[] {
+    return this.#faulty?.memberNames ?? this.options.nodes;
+  }
+
+  /** All faults so far. */
+  get faults(): readonly FaultBand[] {
+    return this.#faults?.bands ?? [];
+  }
+
+  /** The parameter of each of `faults`, such as `leader`. */
+  get faultParameters(): readonly ParameterValue[] {
+    return this.#faults?.strikes.map(({ parameter }) => parameter) ?? [];
+  }
+
+  /** Possible causes of lost writes: wrong clocks and cut links. */
+  get circumstances(): Required<Circumstances> {
+    const always = { fromMs: 0, toMs: Number.POSITIVE_INFINITY };
+    const offsets = Object.entries(this.options.clockOffsetsMs);
+    const { clocks, cuts } = this.#faults?.circumstances ?? { clocks: [], cuts: [] };
+    return {
+      clocks: [...offsets.map(([node, offsetMs]) => ({ node, offsetMs, ...always })), ...clocks],
+      cuts,
+    };
+  }
+
+  /** Whether mistakes that Maelstrom accepts are only notes. */
+  get #isLenient(): boolean {
+    return this.options.workload.isMaelstroms === true && !this.options.program.isOurs;
+  }
+
+  sinceStartMs(): number {
+    return this.#host.nowMs() - this.#startMs;
+  }
+
+  /** Starts the nodes, runs load and faults, ends all faults, and makes the final calls at every node. */
+  async start(): Promise<void> {
+    if (!(await this.#startNodes())) return;
+    const { workload, concurrency, rate, mix, keys, nodes, settings } = this.options;
+    const clients = workload.clients({
+      dice: this.#dice.fork(),
+      count: concurrency,
+      nodes: () => this.members,
+      mix,
+      keys,
+      settings,
+    });
+    const runner = new ClientRunner(clients, {
+      network: this.network,
+      timeoutMs: this.#timeoutMs,
+      replies: workload.replies,
+      onMalformed: this.#isLenient
+        ? (node, text) =>
+            this.findings.tolerate({ kind: 'protocol', node, timeMs: this.sinceStartMs(), text })
+        : undefined,
+      observer: this.recorder,
+      nowMs: this.#host.nowMs,
+      firstClient: nodes.length + 1,
+    });
+    const { listen } = this.#host;
+    const all = this.#cluster.members.map(({ id }) => id);
+    try {
+      if (listen) this.#door = await openDoor(listen, this.network, all, (text) => this.#tell(text));
+      await this.#loadAndFaults(runner);
+      // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
+      if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);
+      if (!this.#abandoned.aborted)
+        this.findings.requireEachKind(this.recorder.events, workload.eachKindMustSucceed === true);
+    } finally {
+      runner.close();
+      await this.#door?.close();
+      this.network.close();
+      await this.#cluster.stop();
+    }
+  }
+
+  /** @returns false if they did not start, which is a finding */
+  async #startNodes(): Promise<boolean> {
+    const { program, nodes } = this.options;
+    const { interrupted } = this.#host;
+    try {
+      await this.#cluster.start(interrupted);
+    } catch (error) {
+      if (!(error instanceof StartError)) throw error;
+      if (!interrupted.aborted) this.#note('start', error.node, error.how);
+      return false;
+    }
+    this.#tell(`${counted(nodes.length, 'process', 'processes')} of ${program.name} answered init`);
+    for (const node of nodes)
+      if (this.#clocks?.isHooked(node) === false) this.findings.mention(node, UNHOOKED);
+    return true;
+  }
+
+  async #loadAndFaults(runner: ClientRunner): Promise<void> {
+    const { rate, concurrency, timeMs } = this.options;
+    const pace = new Pace(rate, this.#dice.fork(), this.#host.nowMs);
+    const fromMs = this.sinceStartMs();
+    this.#startFaults();
+    const working = runner.run(concurrency, pace);
+    await sleep(timeMs, this.#abandoned);
+    const toMs = this.sinceStartMs();
+    pace.end();
+    await this.#heal();
+    if (this.#abandoned.aborted) runner.giveUp();
+    await working;
+    this.load = { fromMs, toMs };
+  }
+
+  #startFaults(): void {
+    const sinceStartMs = () => this.sinceStartMs();
+    const faulty = new FaultyProcesses({
+      network: this.network,
+      processes: this.#cluster.members,
+      clocks: this.#clocks,
+      founders: this.options.nodes,
+      leader: () => this.leaders.leader,
+      ask: (node, request) => this.#ask(node, request),
+      sinceStartMs,
+      onEvent: (fault, nodes, text) => this.trace?.fault(fault, nodes, text, this.network.links.cutLinks),
+      note: (kind, node, text) => (kind === 'crash' ? this.#lose(node, text) : this.#note(kind, node, text)),
+      abandoned: this.#abandoned,
+    });
+    this.#faulty = faulty;
+    this.#faults = new FaultScheduler({
+      clock: {
+        get nowMs() {
+          return sinceStartMs();
+        },
+        // After the end of all faults nothing waits for these timers, and they do nothing.
+        after: (delayMs, run) => setTimeout(run, delayMs).unref(),
+      },
+      dice: this.#dice.fork(),
+      cluster: faulty.target,
+      load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
+      record: (fault, nodes, text) => {
+        this.recorder.nemesis(fault, nodes);
+        this.#tell(text === '' ? fault.replace(/-end$/, ' ends') : `${fault}: ${text}`);
+      },
+      tracer: this.trace?.tracer ?? null,
+    });
+    this.#faults.begin(this.options.nemesis);
+  }
+
+  /** Ends all faults; resolves when no link is cut and every node runs. */
+  async #heal(): Promise<void> {
+    const { nemesis, spares } = this.options;
+    this.#faults?.heal();
+    await this.#faulty?.settled();
+    await this.#door?.close();
+    if (spares.length > 0 || this.#door !== null) {
+      const known = await this.#faulty?.learnMembers(this.sinceStartMs() + SETTLE_TIMEOUT_MS);
+      if (!known) this.#noteLate(this.members.join(' '), 'did not report the members', SETTLE_TIMEOUT_MS);
+    }
+    if (nemesis.length === 0 || this.#abandoned.aborted) return;
+    this.recorder.nemesis('heal', []);
+    this.trace?.fault('recovery', [], 'all faults end, and every node runs', []);
+  }
+
+  /** Checks that every node answers, and that stores hold the same data. */
+  async #awaitRecovery(runner: ClientRunner, clients: Clients): Promise<void> {
+    const { recoveryTimeoutMs: limitMs, workload, settleMs = 0 } = this.options;
+    const { members } = this;
+    const options: RecoveryOptions = {
+      workload: workload.name,
+      clients,
+      nowMs: this.#host.nowMs,
+      limitMs,
+      abandoned: this.#abandoned,
+      onLate: (node, problem) => this.#noteLate(node, problem, limitMs),
+      onUnsupported: (node, problem) => this.#note('workload', node, problem),
+    };
+    if (workload.settles && !this.#abandoned.aborted) {
+      this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
+      await sleep(settleMs, this.#abandoned);
+    }
+    if (workload.nodesMustAgree) {
+      // These calls are not in the history.
+      const about = { timeoutMs: this.#timeoutMs, replies: workload.replies };
+      const readers = members.map(() => this.#client(about));
+      await awaitAgreement(options, members, readers);
+      for (const reader of readers) reader.close();
+    }
+    if (this.#abandoned.aborted) return;
+    const { events } = this.recorder;
+    const before = events.length;
+    // Maelstrom's lin-kv has no final reads. A follower there may answer every request with "not a leader".
+    const excuse = (node: string, problem: string) =>
+      this.findings.mention(node, `${ONLY_ERRORS}: it ${problem}`);
+    const onExcused = this.#isLenient && !workload.settles ? excuse : undefined;
+    const isServed = await awaitAllAnswers(options, members, () => runner.performer(-1), onExcused);
+    if (isServed && events.length > before) this.#tell('every node has answered the last reads');
+  }
+
+  #client(options: ConstructorParameters<typeof Client>[2]): Client {
+    this.#clients += 1;
+    return new Client(`c${this.#clients}`, this.network, options);
+  }
+
+  async #ask(node: string, request: Request): Promise<Reply> {
+    const client = this.#client({ timeoutMs: ASK_TIMEOUT_MS });
+    const reply = await client.call(node, request);
+    client.close();
+    return reply;
+  }
+
+  #lose(node: string, how: string): void {
+    if (this.#host.interrupted.aborted) return;
+    this.#note('crash', node, how);
+    this.trace?.fault('crash', [node], `${node} ${how}`, []);
+    this.#abandon.abort();
+  }
+
+  #noteLate(node: string, problem: string, limitMs: number): void {
+    if (this.#abandoned.aborted) return;
+    this.#note('progress', node, `${problem} within ${limitMs / 1000} s after the last fault`);
+  }
+
+  #note(kind: Finding['kind'], node: string, text: string): void {
+    const isKept = this.findings.add({ kind, node, timeMs: this.sinceStartMs(), text });
+    if (isKept) this.#tell(`${node} ${text}`);
+  }
+
+  #tell(text: string): void {
+    this.#host.tell(this.sinceStartMs(), text);
+  }
+}

@@ -1,0 +1,276 @@
+import { group, sum } from 'd3-array';
+import { type Asked, type Service, serviceOf } from '../../util/availability.ts';
+import { shortened } from '../../util/html/markup.ts';
+import { formatNumber } from '../../util/html/numbers.ts';
+import type { FaultBand } from '../faults/fault.ts';
+import { FAULTS } from '../faults/index.ts';
+import { isServed, type Json, type Operation, operations } from '../histories/index.ts';
+import type { RunSource } from './source.ts';
+import { endOf } from './summary.ts';
+import { type Level, levelsOf, type Outcome } from './windows.ts';
+
+/**
+ * What a run did, as the pictures of its report show it. The page contains this data, so its size is limited. Times are
+ * milliseconds since the run began.
+ */
+export type RunData = {
+  readonly endMs: number;
+  /** The initial nodes of the cluster, followed by all others that led or got requests. */
+  readonly nodes: readonly string[];
+  readonly load: RunSource['load'];
+  /** In the order in which they began. */
+  readonly faults: readonly ShownFault[];
+  readonly levels: readonly Level[];
+  readonly service: Service;
+  readonly leaderships: RunSource['leaderships'];
+  /** The messages between nodes by type, the most frequent one first. */
+  readonly messages: {
+    readonly widthMs: number;
+    readonly types: readonly { readonly name: string; readonly counts: readonly number[] }[];
+  };
+  /** In the order in which they began. */
+  readonly operations: readonly ShownOperation[];
+  /** The number of lanes for the operations. */
+  readonly lanes: number;
+  /** Notes on data that was left out to limit the size of the page. */
+  readonly leftOut: readonly string[];
+};
+
+/** If a fault had no duration, `toMs` is `fromMs`. */
+export type ShownFault = {
+  readonly name: string;
+  readonly colour: string;
+  /** The description without the name of the fault. */
+  readonly what: string;
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** False when the fault lasted until the end of the run. */
+  readonly ended: boolean;
+  readonly nodes: readonly string[];
+  /** The nodes were down, so none of them led. */
+  readonly isDown: boolean;
+};
+
+/** An operation, with the node that got it, and when it began and ended. */
+export type ShownOperation = Asked & {
+  /** `write 5`, `cas 1 → 2`, `read → 3` */
+  readonly deed: string;
+  readonly outcome: Outcome;
+  /** The reason of a failure or an unknown outcome; empty otherwise. */
+  readonly error: string;
+  /** Empty if the operation has none. */
+  readonly key: string;
+  readonly process: number;
+  /**
+   * After an operation of unknown outcome, a client continues with a new process number. So consecutive processes share
+   * a lane, and there are about as many lanes as clients.
+   */
+  readonly lane: number;
+};
+
+/** The most operations, faults and leaderships that a page contains. */
+export const MOST_OPERATIONS = 60_000;
+const MOST_FAULTS = 2000;
+const MOST_LEADERSHIPS = 5000;
+/** The most types of messages that are drawn separately. All others are combined. */
+const MOST_TYPES = 7;
+/** A history may name any number of nodes. */
+const MOST_NODES = 32;
+const MOST_LETTERS = 24;
+const MOST_ERROR_LETTERS = 160;
+const MOST_FAULT_LETTERS = 120;
+/** The colour of events that are listed as faults without being one, such as a node that refuses to start. */
+const OTHER_COLOUR = '#6b7684';
+
+/**
+ * @param share the share of the page's size limits for this run, from 0 to 1
+ * @throws HistoryError if the events of the source are not a valid history
+ */
+export function dataOf(source: RunSource, share = 1): RunData {
+  const { history, load, faults, leaderships } = source;
+  const endMs = endOf(source);
+  const all = shownOperations(operations(history, false), endMs);
+  const nodes = nodesOf(source, all);
+  const kept = keptOperations(all, Math.floor(MOST_OPERATIONS * share));
+  const leftOut = (some: number, every: number, what: string): string[] =>
+    some >= every ? [] : [`Of ${formatNumber(every)} ${what}, ${formatNumber(some)} are shown.`];
+  return {
+    endMs,
+    nodes,
+    load,
+    faults: faults.slice(0, MOST_FAULTS).map((band) => shownFault(band, endMs)),
+    // The final reads all take place at the same time, and are not part of the load.
+    levels: levelsOf(
+      all.filter(({ deed }) => !deed.startsWith('final ')),
+      endMs,
+    ),
+    service: serviceOf(all, nodes, endMs, load ?? { fromMs: 0, toMs: endMs }),
+    leaderships: leaderships.slice(0, MOST_LEADERSHIPS),
+    messages: messagesOf(source.messages),
+    operations: kept,
+    lanes: all.reduce((most, { lane }) => Math.max(most, lane + 1), 0),
+    leftOut: [
+      ...leftOut(kept.length, all.length, 'operations in the timeline'),
+      ...leftOut(MOST_FAULTS, faults.length, 'faults'),
+      ...leftOut(MOST_LEADERSHIPS, leaderships.length, 'leaderships'),
+    ],
+  };
+}
+
+function shownOperations(all: readonly Operation[], runEndMs: number): ShownOperation[] {
+  const endOfOne = ({ completion }: Operation): number => completion?.timeMs ?? runEndMs;
+  // The operations of a process do not overlap, so its last one also ends last.
+  const processes = [...group(all, ({ process }) => process).values()].map((own) => ({
+    process: own[0]?.process,
+    fromMs: own[0]?.invocation.timeMs ?? 0,
+    toMs: endOfOne(own.at(-1) as Operation),
+  }));
+  const lanes = inLines(processes).flatMap((line, lane) =>
+    line.map(({ process }) => [process, lane] as const),
+  );
+  const laneOf = new Map(lanes);
+  return all.map((operation) => {
+    const { process, key, invocation, completion } = operation;
+    const outcome = outcomeOf(operation);
+    const error = completion === undefined ? 'the run ended first' : (completion.error ?? '');
+    return {
+      deed: deedOf(operation),
+      outcome,
+      served: outcome === 'ok' || outcome === 'refused',
+      node: invocation.node ?? '',
+      error: shortened(error, MOST_ERROR_LETTERS),
+      key: invocation.key === undefined ? '' : shortened(textOf(key), MOST_LETTERS),
+      process,
+      lane: laneOf.get(process) ?? 0,
+      beganMs: invocation.timeMs,
+      endedMs: endOfOne(operation),
+    };
+  });
+}
+
+/** Distributes periods over lines, so that those in one line do not overlap. They must be in the order of their begin. */
+export function inLines<T extends { readonly fromMs: number; readonly toMs: number }>(
+  all: readonly T[],
+): T[][] {
+  const lines: T[][] = [];
+  for (const one of all) {
+    const line = lines.find((some) => (some.at(-1)?.toMs ?? 0) <= one.fromMs);
+    if (line === undefined) lines.push([one]);
+    else line.push(one);
+  }
+  return lines;
+}
+
+/** All operations if they fit. Otherwise unserved ones are preferred, and the others are evenly sampled. */
+function keptOperations(all: readonly ShownOperation[], most: number): readonly ShownOperation[] {
+  if (all.length <= most) return all;
+  const evenly = (some: readonly ShownOperation[], limit: number) => {
+    const step = Math.ceil(some.length / limit);
+    return some.filter((_, i) => i % step === 0);
+  };
+  const unserved = evenly(
+    all.filter(({ served }) => !served),
+    Math.floor(most / 2),
+  );
+  const served = all.filter((operation) => operation.served);
+  const kept = new Set([...unserved, ...evenly(served, most - unserved.length)]);
+  return all.filter((operation) => kept.has(operation));
+}
+
+/** The outcome of an operation in the report, where refused operations are separate. */
+export function outcomeOf({ outcome, completion }: Operation): Outcome {
+  return outcome === 'fail' && completion !== undefined && isServed(completion) ? 'refused' : outcome;
+}
+
+/** An operation in a few letters: `write 5`, `cas 1 → 2`, `read → 3`. */
+export function deedOf({ f, outcome, invocation, completion }: Operation): string {
+  const name = f.replaceAll('_', ' ');
+  if (f.endsWith('read')) {
+    const seen = completion?.value ?? null;
+    return outcome === 'ok'
+      ? `${name} → ${seen === null ? 'nothing' : shortened(textOf(seen), MOST_LETTERS)}`
+      : name;
+  }
+  const value = invocation.value ?? completion?.value;
+  if (value === undefined) return name;
+  const values = f === 'cas' && Array.isArray(value) ? value : [value];
+  return `${name} ${shortened(values.map(textOf).join(' → '), MOST_LETTERS)}`;
+}
+
+function textOf(value: Json): string {
+  return typeof value === 'number' || typeof value === 'boolean' ? String(value) : JSON.stringify(value);
+}
+
+/** The nodes of the cluster, and others that were added during the run. */
+function nodesOf({ nodes, leaderships }: RunSource, all: readonly ShownOperation[]): string[] {
+  const named = new Set([...leaderships, ...all].map(({ node }) => node ?? ''));
+  const others = [...named].filter((node) => node !== '' && !nodes.includes(node));
+  others.sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  return [...nodes, ...others].slice(0, Math.max(nodes.length, MOST_NODES));
+}
+
+function shownFault({ fault, nodes, text, fromMs, toMs }: FaultBand, endMs: number): ShownFault {
+  const { colour = OTHER_COLOUR, stops } = FAULTS.find(({ name }) => name === fault) ?? {};
+  // The picture shows the name above the description.
+  const what = text.startsWith(`${fault}: `) ? text.slice(fault.length + 2) : text;
+  return {
+    name: fault,
+    colour,
+    what: shortened(what, MOST_FAULT_LETTERS),
+    fromMs,
+    toMs: toMs ?? endMs,
+    ended: toMs !== null,
+    nodes,
+    isDown: stops === 'down',
+  };
+}
+
+function messagesOf({ widthMs, counts }: RunSource['messages']): RunData['messages'] {
+  const types = [...counts].map(([name, some]) => ({ name, counts: some }));
+  types.sort((a, b) => sum(b.counts) - sum(a.counts));
+  const rest = types.splice(types.length > MOST_TYPES + 1 ? MOST_TYPES : types.length);
+  if (rest.length === 0) return { widthMs, types };
+  const windows = Array.from({ length: Math.max(...rest.map((type) => type.counts.length)) }, (_, i) =>
+    sum(rest, (type) => type.counts[i]),
+  );
+  return { widthMs, types: [...types, { name: `${rest.length} others`, counts: windows }] };
+}
+
+/** A run as JSON for its page. Operations are lists there, which take a third of the space of objects. */
+export type PackedRun = Omit<RunData, 'operations'> & {
+  /** The distinct combinations of the fields that many operations share. Each operation begins with its index here. */
+  readonly kinds: readonly Pick<ShownOperation, 'outcome' | 'served' | 'node' | 'error'>[];
+  readonly operations: readonly (readonly [
+    kind: number,
+    beganMs: number,
+    endedMs: number,
+    process: number,
+    lane: number,
+    key: string,
+    deed: string,
+  ])[];
+};
+
+export function packed(run: RunData): PackedRun {
+  const kinds = new Map<string, number>();
+  const all = run.operations.map(({ beganMs, endedMs, process, lane, key, deed, ...kind }) => {
+    const name = JSON.stringify(kind);
+    const place = kinds.get(name) ?? kinds.size;
+    kinds.set(name, place);
+    return [place, tenth(beganMs), tenth(endedMs), process, lane, key, deed] as const;
+  });
+  return { ...run, kinds: [...kinds.keys()].map((kind) => JSON.parse(kind)), operations: all };
+}
+
+export function unpacked({ kinds, ...run }: PackedRun): RunData {
+  const all = run.operations.map(([kind, beganMs, endedMs, process, lane, key, deed]) => {
+    const common = kinds[kind] as PackedRun['kinds'][number];
+    return { ...common, beganMs, endedMs, process, lane, key, deed };
+  });
+  return { ...run, operations: all };
+}
+
+/** Rounds to a tenth of a millisecond. */
+function tenth(ms: number): number {
+  return Math.round(ms * 10) / 10;
+}

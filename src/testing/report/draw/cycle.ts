@@ -1,0 +1,73 @@
+import { element, rounded, shortened, text } from '../../../util/html/markup.ts';
+import type { Contradiction } from '../../histories/index.ts';
+
+/** Left of the boxes, the last arrow returns to the first one. */
+const LEFT = 26;
+const TOP = 4;
+const LINE = 18;
+const PADDING = 10;
+/** The length of an arrow between two boxes, and its distance from the left edge of the picture. */
+const ARROW = 50;
+const ARROW_X = LEFT + 20;
+/** The approximate width of a letter, in pixels. */
+const LETTER = 7.3;
+const LEAST_LETTERS = 36;
+const MOST_LETTERS = 60;
+const REASON_LINE = /\S.{0,47}(?= |$)|\S+/g;
+/** The most steps in a box. The text below the picture contains all. */
+const MOST_STEPS = 12;
+
+const NAMES: { readonly [kind: string]: string } = {
+  ww: 'write, then write (ww)',
+  wr: 'write, then read (wr)',
+  rw: 'read, then write (rw)',
+  realtime: 'real time',
+  process: 'same client',
+};
+
+/** Draws a cycle of transactions from top to bottom. Each arrow says why one must precede the next. */
+export function drawCycle({ title, operations, labels = [], cycle = [] }: Contradiction): string {
+  const steps = labels.map((label) => {
+    const all = label.split('; ').map((step) => shortened(step, MOST_LETTERS));
+    return all.length > MOST_STEPS ? [...all.slice(0, MOST_STEPS - 1), '…'] : all;
+  });
+  // A long reason would make the picture too small on a phone.
+  const reasons = cycle.map(({ reason }) =>
+    reason.split('; ').flatMap((part) => part.match(REASON_LINE) ?? []),
+  );
+  const texts = [...steps.flat(), ...reasons.flat()];
+  const width = LEFT + 3 * PADDING + LETTER * Math.max(LEAST_LETTERS, ...texts.map(({ length }) => length));
+  let y = TOP;
+  const parts = operations.flatMap(({ process, outcome, invocation }, place) => {
+    const [kind, reason] = [cycle[place]?.kind ?? '', reasons[place] ?? []];
+    const own = steps[place] ?? [];
+    const top = y;
+    const bottom = top + (own.length + 1) * LINE + 1.5 * PADDING;
+    y = bottom + ARROW + Math.max(0, reason.length - 1) * LINE;
+    const isOpen = outcome === 'info';
+    const at = invocation.node === undefined ? '' : ` at ${shortened(invocation.node, 10)}`;
+    const origin = `client ${process}${at}${isOpen ? ', unknown' : ''}`;
+    const box = { x: LEFT, y: top, width: width - LEFT - 2, height: bottom - top, rx: 6 };
+    const course =
+      place < operations.length - 1
+        ? `V${rounded(y - 2)}m-5 -8l5 8l5 -8`
+        : `V${rounded(y - 14)}q0 8 -8 8H12q-8 0 -8 -8V${TOP + 24}q0 -8 8 -8H${LEFT - 2}m-8 -5l8 5l-8 5`;
+    return [
+      element('rect', { class: `deed reads${isOpen ? ' open' : ''}`, ...box }),
+      text(LEFT + PADDING, top + LINE + 2, `T${place + 1}`, 'deed-name'),
+      text(width - PADDING - 2, top + LINE + 2, origin, 'tick', 'end'),
+      ...own.map((step, row) => text(LEFT + PADDING, top + (row + 2) * LINE + 3, step, 'step')),
+      element('path', { class: 'precedes', d: `M${ARROW_X} ${rounded(bottom)}${course}` }),
+      text(ARROW_X + 14, bottom + 21, NAMES[kind] ?? kind, 'deed-name'),
+      ...reason.map((line, row) => text(ARROW_X + 14, bottom + 37 + row * LINE, line, 'deed-detail')),
+    ];
+  });
+  const size = {
+    viewBox: `0 0 ${rounded(width)} ${y}`,
+    width,
+    height: y,
+    style: `max-width:${Math.round(width * 1.2)}px`,
+  };
+  const about = { role: 'img', 'aria-label': `${title}. The text below describes the cycle.` };
+  return element('svg', { class: 'contradiction cycle', ...size, ...about }, parts.join(''));
+}

@@ -1,0 +1,78 @@
+import { escaped, shortened } from '../../util/html/markup.ts';
+import { formatNumber } from '../../util/html/numbers.ts';
+import type { Headline } from '../workloads/workload.ts';
+import type { ReportedRun } from './tables.ts';
+
+const MOST_LETTERS = 160;
+/** With less time with service than this, a run shows too little to be called correct throughout. */
+const LEAST_SERVICE = 0.25;
+
+/** The result of one run in one sentence. */
+export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick<Headline, 'kind' | 'text'> {
+  const { valid, headlines, contradictions } = source.judgement;
+  const last = headlines.at(-1);
+  const [found] = contradictions;
+  if (valid === false) {
+    const text = found === undefined ? sentenceOf(last) : `${found.title.replace(/\.$/, '')}.`;
+    return { kind: 'bad', text };
+  }
+  if (valid === true && source.notExercised?.length)
+    return { kind: 'fair', text: `No wrong answer was found, but ${source.notExercised.join(', and ')}.` };
+  if (last?.kind !== 'good') return { kind: 'fair', text: sentenceOf(last) };
+  if (!summary.servedShare) {
+    return { kind: 'fair', text: 'No operation was served under load, so nothing is shown.' };
+  }
+  const { faults } = source;
+  const under =
+    faults.length === 0
+      ? ''
+      : ` under ${faults.length === 1 ? 'one' : formatNumber(faults.length)} fault${faults.length === 1 ? '' : 's'}`;
+  const { timeWithService: share, majorityShare } = summary;
+  const most =
+    majorityShare === null || majorityShare === 1
+      ? ''
+      : ` (a majority was up and connected ${wholePercent(majorityShare)} of the time)`;
+  if (share !== null && share < LEAST_SERVICE) {
+    const text = `No wrong answer was found, but clients were served only ${wholePercent(share)} of the time${under}${most}.`;
+    return { kind: 'fair', text };
+  }
+  const served = share === null ? '' : `; served clients ${wholePercent(share)} of the time${under}${most}`;
+  return {
+    kind: 'good',
+    text: `${source.mode === null ? 'Correct throughout' : sentenceOf(last).slice(0, -1)}${served}.`,
+  };
+}
+
+/** The result of several runs with the same load in one sentence. */
+export function headlineOfAll(runs: readonly ReportedRun[]): Pick<Headline, 'kind' | 'text'> {
+  const kinds = runs.map((run) => headlineOf(run).kind);
+  const kind = kinds.includes('bad') ? 'bad' : kinds.includes('fair') ? 'fair' : 'good';
+  const texts = runs.map(({ source }) => source.judgement.headlines.at(-1)?.text ?? '');
+  return { kind, text: `${texts.join('; ')}.` };
+}
+
+/** The verdict on the page: the sentence, and below it the lines that the terminal shows. */
+export function verdictMarkup(
+  { kind, text }: Pick<Headline, 'kind' | 'text'>,
+  { source }: ReportedRun,
+  level: 1 | 2,
+): string {
+  const { headlines, notes = [] } = source.judgement;
+  const lines = [...headlines.toReversed().map((one) => `${one.mark}: ${one.text}.`), ...notes].map(escaped);
+  return `<div class="verdict ${kind}"><h${level}>${escaped(text)}</h${level}>
+${lines.map((line) => `<p>${line}</p>`).join('')}</div>`;
+}
+
+/** The text of a headline up to its first full stop or JSON value. The full text is shown below it. */
+function sentenceOf(headline: Headline | undefined): string {
+  const [first = ''] = (headline?.text ?? '').split(/\.?\n|\. |: [{[]"/);
+  const text = first.replace(/^[a-z]/, (letter) => letter.toUpperCase()).replace(/\.$/, '');
+  return `${shortened(text, MOST_LETTERS)}.`;
+}
+
+/** A share in whole percent. Only 1 becomes `100 %`, and only 0 becomes `0 %`. */
+function wholePercent(share: number): string {
+  const percent =
+    share === 1 || share === 0 ? share * 100 : Math.min(99, Math.max(1, Math.round(share * 100)));
+  return `${percent}\u00a0%`;
+}

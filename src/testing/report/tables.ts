@@ -1,0 +1,84 @@
+import { element, escaped, table } from '../../util/html/markup.ts';
+import { formatMs, formatNumber } from '../../util/html/numbers.ts';
+import { timeText } from '../../util/html/ticks.ts';
+import type { RunData } from './data.ts';
+import { faultLook, faultWords } from './draw/frame.ts';
+import type { RunSource } from './source.ts';
+import { rowsOf, type Summary } from './summary.ts';
+
+/** A run on the page. */
+export type ReportedRun = { readonly source: RunSource; readonly summary: Summary; readonly data: RunData };
+
+/** The most rows in a table. A note names the number of omitted rows. */
+const MOST_ROWS = 200;
+
+/** Compares the figures of several runs with the same load. */
+export function comparisonTable(runs: readonly ReportedRun[]): string {
+  const columns = runs.map(({ source, summary }) => rowsOf(source, summary));
+  const rows = (columns[0] ?? []).map(([name], row) => {
+    const texts = columns.map((column) => column[row]?.[1] ?? '–');
+    const isLost = name.includes('LOST');
+    const cells = texts.map((words) =>
+      isLost ? `<b class="${words === '0' ? 'good' : 'bad'}">${escaped(words)}</b>` : escaped(words),
+    );
+    const depth = (name.length - name.trimStart().length) / 2;
+    return { cells: [escaped(name.trim()), ...cells], attributes: { class: `part-${depth}` } };
+  });
+  const heads = ['mode', ...runs.map(({ source }) => escaped(`${source.mode}`))];
+  return `<section><h2>The same load in each mode</h2>
+${table('the modes side by side', heads, rows, 'numbers modes')}</section>`;
+}
+
+/** The main figures of a run, with the same names and values as in the terminal. */
+export function tiles({ source, summary }: ReportedRun): string {
+  const { total, fail, info } = summary.operations.all;
+  const all = [
+    ['operations', formatNumber(total)],
+    ['  failed', formatNumber(fail)],
+    ['  unknown', formatNumber(info)],
+    // The figures of a workload with modes are in its verdict, and in the table that compares them.
+    ...rowsOf(source, summary).slice(source.mode === null ? 0 : source.judgement.figures.length),
+  ] as const;
+  const cells: string[] = [];
+  for (const [name, value] of all) {
+    // A history from a file does not say how many messages or faults there were.
+    if (source.ran === 'verify' && name === 'messages between nodes') break;
+    if (name.startsWith(' ')) cells.push(`${cells.pop()}<small>${name.trim()}: ${escaped(value)}</small>`);
+    else cells.push(`<dt>${name}</dt><dd>${escaped(value)}`);
+  }
+  return `<dl class="tiles">${cells.map((cell) => `<div>${cell}</dd></div>`).join('')}</dl>`;
+}
+
+/** The throughput and the latency as a table, with wide windows. */
+export function levelTable({ levels }: RunData): string {
+  const level = levels.at(-1);
+  if (level === undefined) return '';
+  const { counts, latency, widthMs } = level;
+  const rows = latency.slice(0, MOST_ROWS).map((one, i) => ({
+    cells: [
+      timeText(i * widthMs, Math.max(widthMs * 10, 2001)),
+      ...[counts.ok, counts.refused, counts.fail, counts.info].map((some) => formatNumber(some[i] ?? 0)),
+      ...(one === null ? ['–', '–', '–', '–'] : [one.p50, one.p95, one.p99, one.max].map(formatMs)),
+    ],
+  }));
+  const heads = ['from', 'ok', 'refused', 'failed', 'unknown', 'p50', 'p95', 'p99', 'max'];
+  return `<details><summary>throughput and latency as a table, in windows of ${formatMs(widthMs)}</summary>
+${table('throughput and latency', heads, rows, 'numbers')}</details>`;
+}
+
+/** All faults with their times. The script turns the times into buttons. */
+export function faultTable({ faults }: RunData): string {
+  if (faults.length === 0) return '';
+  const rows = faults.slice(0, MOST_ROWS).map(({ name, colour, what, fromMs, toMs, ended }) => ({
+    attributes: { 'data-from': fromMs, 'data-to': toMs },
+    cells: [
+      timeText(fromMs, 2001),
+      toMs === fromMs ? 'at once' : `${formatMs(toMs - fromMs)}${ended ? '' : ', to the end'}`,
+      element('i', faultLook(colour), ' ') + escaped(faultWords(name)),
+      escaped(what),
+    ],
+  }));
+  const more = faults.length - rows.length;
+  return `<section><h2>Faults</h2>${table('faults', ['at', 'for', 'fault', 'details'], rows, 'faults')}
+${more === 0 ? '' : `<p class="note">And ${formatNumber(more)} more.</p>`}</section>`;
+}

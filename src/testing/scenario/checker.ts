@@ -1,0 +1,186 @@
+import { type Json, sameJson } from '../../../machines/json.ts';
+import type { TrailEntry, TrailPage } from '../../actors/recent-steps.ts';
+import { viewOf } from '../../actors/record.ts';
+import { REPEATED_STATE_LENGTH } from '../../replica/raft/idempotency.ts';
+import { excerpt } from '../../runtime/plain-data.ts';
+import { counted } from '../../util/html/numbers.ts';
+import type { HistoryEvent } from '../histories/history.ts';
+import { type Operation, operations } from '../histories/operations.ts';
+import type { Headline, Judgement } from '../workloads/workload.ts';
+import { Finding, Replay, type Version } from './replay.ts';
+import type { Scenario } from './scenario.ts';
+
+/** The value of a `send` in the history. All attempts to send an event have the same name. */
+export type Sent = { readonly name: string; readonly event: Json };
+/** The value of a `watch`: the snapshots that a subscriber got, which are all of those after `after`, up to `through`. */
+export type Watched = {
+  readonly after: number;
+  readonly through: number;
+  readonly snapshots: readonly Json[];
+};
+
+/**
+ * Checks a history of actors. The cluster's trail names an order of all steps. The history is linearizable (Herlihy and
+ * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every answer that the
+ * clients got, and if the order agrees with real time. This takes linear time.
+ */
+export function judgeActors(scenario: Scenario, history: readonly HistoryEvent[]): Judgement {
+  const all = operations(history, false);
+  const reads = all.filter(({ f, outcome }) => f === 'trail' && outcome === 'ok');
+  const pages = reads.map(({ completion }) => completion?.value as TrailPage);
+  // The key of a read is the last index that it asked for.
+  const last = pages.find(({ through }, place) => through < Number(reads[place]?.key));
+  const nothing = { anomalies: [], contradictions: [], figures: [], details: {} };
+  if (last === undefined) {
+    return {
+      ...nothing,
+      valid: 'unknown',
+      headlines: [
+        { kind: 'fair', mark: 'UNKNOWN', text: 'no node has listed the applied events at the end' },
+      ],
+    };
+  }
+  const replay = new Replay(scenario);
+  try {
+    for (const { entries } of pages)
+      for (const entry of entries) replay.apply(JSON.parse(entry) as TrailEntry);
+    const asked = all.filter(({ f }) => f === 'send' || f === 'read');
+    checkOrder(replay, asked);
+    for (const operation of asked) checkAnswer(replay, operation);
+    for (const operation of all) if (operation.f === 'watch') checkWatch(replay, operation, last.through);
+    replay.end(Math.min(...pages.map(({ nowMs }) => nowMs)));
+  } catch (error) {
+    if (!(error instanceof Finding)) throw error;
+    const { type, actor, message } = error;
+    const headline: Headline = { kind: 'bad', mark: type.replaceAll('-', ' ').toUpperCase(), text: message };
+    return {
+      ...nothing,
+      valid: false,
+      headlines: [headline],
+      anomalies: [{ type, key: actor, text: replay.storyOf(actor) }],
+    };
+  }
+  const held = scenario.properties.filter(({ kind }) => kind !== 'sometimes').length;
+  const text = `the machines give every answer of the cluster, one event at a time${held === 0 ? '' : `; ${counted(held, 'property holds', 'properties hold')}`}`;
+  const { counts, unseen, failure } = replay;
+  const isEmpty = counts.events === 0;
+  return {
+    ...nothing,
+    valid: isEmpty ? 'unknown' : true,
+    headlines: [
+      isEmpty
+        ? { kind: 'fair', mark: 'UNKNOWN', text: 'no actor has taken an event' }
+        : { kind: 'good', mark: 'LINEARIZABLE', text },
+    ],
+    figures: [
+      [
+        'actors',
+        `${counted(replay.size, 'actor')} took ${counted(counts.events, 'event')} and refused ${counts.refused}; ${counted(counts.timers, 'timer')} fired, ${counted(counts.promises, 'promise')} ended${counts.messages === 0 ? '' : `, ${counted(counts.messages, 'event')} went between actors`}`,
+      ],
+      ...(unseen.length === 0 ? [] : [['not seen', unseen.join('; ')] as const]),
+      ...(failure === null ? [] : [['guessed', `with guessed data, ${failure}`] as const]),
+    ],
+    details: { actors: counts, unseen },
+  };
+}
+
+const nameOf = ({ invocation }: Operation) => (invocation.value as Sent).name;
+
+/** An operation in words. */
+function spell(operation: Operation): string {
+  const { f, key, invocation } = operation;
+  const what = f === 'send' ? `${excerpt((invocation.value as Sent).event)} for` : 'the read of';
+  return `${what} ${key} (at ${invocation.node}, ${Math.round(invocation.timeMs)} ms)`;
+}
+
+/** No operation takes effect before one that had ended when it began, and no event is applied that could not be. */
+function checkOrder(replay: Replay, asked: readonly Operation[]): void {
+  const indexOf = (one: Operation) =>
+    one.f === 'send' ? replay.requests.get(nameOf(one))?.index : one.completion?.shownIndex;
+  const ended = asked.filter(({ outcome }) => outcome === 'ok').sort((a, b) => endOf(a) - endOf(b));
+  const unexplained = new Map(replay.requests);
+  let latest: { readonly index: number; readonly operation?: Operation } = { index: 0 };
+  let place = 0;
+  for (const operation of asked) {
+    for (let one = ended[place]; one && endOf(one) < operation.invocation.index; one = ended[++place]) {
+      const index = indexOf(one) ?? 0;
+      if (index > latest.index) latest = { index, operation: one };
+    }
+    const index = indexOf(operation);
+    if (index === undefined || operation.outcome === 'fail') continue;
+    const isEvent = operation.f === 'send';
+    // An event counts from the first attempt that may have been applied.
+    if (isEvent && !unexplained.delete(nameOf(operation))) continue;
+    if (latest.operation === undefined || index >= latest.index + (isEvent ? 1 : 0)) continue;
+    const text = `${spell(operation)} took effect at index ${index}, but began after ${spell(latest.operation)} had ended with index ${latest.index}`;
+    throw new Finding('not-linearizable', String(operation.key), text);
+  }
+  for (const { actor, index } of unexplained.values()) {
+    throw new Finding(
+      'not-linearizable',
+      actor,
+      `${actor} got an event at index ${index}, although every attempt to send it had failed for certain`,
+    );
+  }
+}
+
+const endOf = ({ completion }: Operation) => completion?.index ?? 0;
+
+function checkAnswer(replay: Replay, operation: Operation): void {
+  const { f, key, outcome, completion } = operation;
+  if (outcome !== 'ok' || completion === undefined) return;
+  const actor = String(key);
+  const versions = replay.versionsOf(actor);
+  let allowed: readonly Json[];
+  if (f === 'read') {
+    const version = versions.findLast(({ index }) => index <= (completion.shownIndex ?? 0));
+    const view = version === undefined ? null : viewOf(version.row);
+    const { output } = (completion.value ?? {}) as { readonly output?: Json };
+    // After a rollback, the leader shows an actor of a later version with an error.
+    const isTooNew = view !== null && typeof output === 'string' && output.endsWith('deploy the later code');
+    allowed = [isTooNew ? { ...view, status: 'error', output } : view];
+  } else {
+    const applied = replay.requests.get(nameOf(operation));
+    if (applied?.actor !== actor) {
+      throw new Finding(
+        'lost-event',
+        actor,
+        `${spell(operation)} was answered, but the cluster does not have it`,
+      );
+    }
+    const place = versions.findLastIndex(({ index }) => index === applied.index);
+    const own = versions[place];
+    // A repeated event for a large actor is answered with a later state.
+    const isLarge = own !== undefined && own.row[0].length > REPEATED_STATE_LENGTH;
+    const shown = versions.slice(place, isLarge ? undefined : place + 1);
+    allowed =
+      own === undefined
+        ? ['refused']
+        : shown.map(({ row }) => ({ ...viewOf(row), emitted: JSON.parse(own.emitted) }));
+  }
+  if (allowed.some((one) => sameJson(one, completion.value ?? null))) return;
+  throw new Finding(
+    'not-linearizable',
+    actor,
+    `${spell(operation)} was answered with ${excerpt(completion.value)}, but the cluster has committed ${excerpt(allowed[0])}`,
+  );
+}
+
+/** A subscriber sees every state, once and in order. @param known the last index of the trail */
+function checkWatch(replay: Replay, { key, completion }: Operation, known: number): void {
+  const actor = String(key);
+  const { after, through, snapshots } = (completion as HistoryEvent).value as Watched;
+  const got = snapshots.filter((one) => (one as Pick<Version, 'index'>).index <= known);
+  const wanted = replay
+    .versionsOf(actor)
+    .filter(({ index }) => index > after && index <= through)
+    .map(({ index, row, emitted }) => ({ index, ...viewOf(row), emitted: JSON.parse(emitted) }));
+  for (let place = 0; place < Math.max(got.length, wanted.length); place += 1) {
+    if (sameJson(got[place] ?? null, wanted[place] ?? null)) continue;
+    throw new Finding(
+      'missed-state',
+      actor,
+      `a subscriber of ${actor} got ${excerpt(got[place])} in place of ${excerpt(wanted[place])}`,
+    );
+  }
+}

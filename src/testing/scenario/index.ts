@@ -1,0 +1,33 @@
+import { openSandbox } from '../../actors/user-code.ts';
+import { afterThisTurn } from '../../host/clock.ts';
+import type { NodeOptions } from '../../replica/replica.ts';
+import { ClusterNode } from '../../server/node.ts';
+import { loadScenario } from './load.ts';
+
+/** Processes under test are paused and share their cores, so only an endless step should pass its deadline. */
+const DEADLINE_MS = 5000;
+
+/**
+ * Puts the node of `actorum serve` behind a process of `actorum test --actors`, with the machines of a module.
+ * @throws UsageError when the module cannot be loaded
+ */
+export async function coreUnderTest(
+  file: string,
+  warn: (text: string) => void,
+): Promise<NodeOptions['createCore']> {
+  const { types } = await loadScenario(file);
+  const sandbox = openSandbox({
+    deadlineMs: DEADLINE_MS,
+    ownsProcess: true,
+    warn: (_actor, text) => warn(text),
+  });
+  return (id, ids, memory, ports, options, streams) =>
+    new ClusterNode(
+      id,
+      ids,
+      memory,
+      { ...ports, defer: afterThisTurn, sandbox },
+      { ...options, types },
+      streams,
+    );
+}

@@ -1,0 +1,97 @@
+import { Console } from 'node:console';
+import crypto from 'node:crypto';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
+import { basename, resolve } from 'node:path';
+import { MODULE_MACHINES } from '../../actors/actor-types.ts';
+import { watchMachines } from '../../actors/xstate-internals.ts';
+import { loadModule } from '../../host/load-module.ts';
+import { followVirtualGlobals } from '../../host/virtual-globals.ts';
+import { type Exported, machinesIn } from '../../runtime/introspection/machines.ts';
+import { inWords, UsageError } from '../../util/usage.ts';
+import { guessScenario } from './guess.ts';
+import { Scenario, type ScenarioOptions } from './scenario.ts';
+
+type Exports = Readonly<Record<string, unknown>>;
+
+/** The machines that these modules export. @throws UsageError when one has none, or cannot be loaded */
+export async function loadMachines(files: readonly string[]): Promise<readonly Exported[]> {
+  const all: Exported[] = [];
+  for (const file of files) all.push(...machinesOf(await loadWatching(file), file));
+  return all;
+}
+
+let isVirtual = false;
+
+/** Loads a module for `actorum sim`, `test` or `check`. @throws UsageError when it cannot be loaded */
+export function loadUnderTest(file: string): Promise<Exports> {
+  if (!isVirtual) {
+    followVirtualGlobals(crypto);
+    syncBuiltinESMExports();
+    // Stdout carries the result of `--json`, or the messages of a node.
+    globalThis.console = new Console(process.stderr);
+  }
+  isVirtual = true;
+  return loadWatching(file);
+}
+
+/**
+ * The scenario that a module exports; of several, the default export. Without one, it is guessed from the machines.
+ * @throws UsageError when the module has neither, or cannot be loaded
+ */
+export async function loadScenario(file: string): Promise<Scenario> {
+  return scenarioIn(await loadUnderTest(file), file);
+}
+
+/** @see loadScenario */
+export function scenarioIn(exported: Exports, file: string): Scenario {
+  const names = Object.keys(exported).filter((name) => optionsIn(exported[name])?.actors !== undefined);
+  const [name, ...others] = names.includes('default') ? ['default'] : names;
+  if (others.length > 0) {
+    throw new UsageError(
+      `${file} exports the scenarios ${inWords(names, 'and')}`,
+      'make one of them the default export',
+    );
+  }
+  if (name !== undefined) return new Scenario(optionsIn(exported[name]) as ScenarioOptions);
+  return guessScenario(machinesOf(exported, file));
+}
+
+/** What a command tells the user about a module without a scenario. */
+export function guessNote(file: string, { guess }: Scenario): string {
+  const note = `${file} exports no scenario, so its events are guessed and it has no properties: see docs/test-your-actors.md`;
+  const lines = [note, ...(guess?.failures ?? []).map((text) => `  every guess throws: ${text}`)];
+  if (guess?.alwaysThrows) {
+    lines.push(
+      "  An event creates an actor with the input { id }. If the machine needs another, give it meta: { creation: 'explicit' }.",
+    );
+  }
+  return lines.join('\n');
+}
+
+/** Looks at a field, because the module has its own copy of this package. */
+function optionsIn(value: unknown): ScenarioOptions | undefined {
+  return (value as { readonly scenario?: ScenarioOptions } | undefined)?.scenario;
+}
+
+/**
+ * Loads a module, and tells its machines of all machines that it has created. `spawn(child)` within a function shows no
+ * name, and with this list a restarted node finds the child by its id.
+ */
+async function loadWatching(file: string): Promise<Exports> {
+  let watch: ReturnType<typeof watchMachines> | null = null;
+  try {
+    watch = watchMachines(createRequire(resolve(file))('xstate'));
+  } catch {
+    // The module has no XState 5. Loading it gives the better message.
+  }
+  const exported = await loadModule(file).finally(() => watch?.stop());
+  for (const machine of watch?.machines ?? [])
+    Object.defineProperty(machine, MODULE_MACHINES, { value: watch?.machines });
+  return exported;
+}
+
+function machinesOf(exported: Exports, file: string): readonly Exported[] {
+  const found = machinesIn(exported, basename(file).replace(/\..*$/, ''));
+  if (found.length > 0) return found;
+  throw new UsageError(`${file} exports no machine`, 'export a machine of XState');
+}

@@ -1,0 +1,263 @@
+import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { JsonEvent, Once } from '../../../machines/operations.ts';
+import { statesOf } from '../../actors/actor-types.ts';
+import { hashOf, type RecordedCause, type TrailEntry } from '../../actors/recent-steps.ts';
+import { detailsOf, invocationsOf, partsOf, restingStateOf, viewOf } from '../../actors/record.ts';
+import { REJECTED, RESOLVED } from '../../actors/xstate-internals.ts';
+import { eventText } from '../../runtime/introspection/labels.ts';
+import { excerpt, stateText } from '../../runtime/plain-data.ts';
+import { isUsageError } from '../../util/usage.ts';
+import type { Copy, Property, Scenario } from './scenario.ts';
+import { argumentsIn, failureText, isFinding, nodesIn, type Observed, observe, pathsOf } from './world.ts';
+
+/** What is wrong with a run. The message is one sentence. */
+export class Finding extends Error {
+  /** The type of the anomaly, such as `lost-timer`. */
+  readonly type: string;
+  /** The actor concerned, as `type/id`. */
+  readonly actor: string;
+
+  constructor(type: string, actor: string, message: string) {
+    super(message);
+    this.type = type;
+    this.actor = actor;
+  }
+}
+
+/** An actor after a step. */
+export type Version = {
+  readonly index: number;
+  readonly row: ActorRow;
+  /** As JSON. */
+  readonly emitted: string;
+  readonly before: ActorRow | null;
+  readonly event: JsonEvent;
+};
+
+/** A copy of the scenario, with the properties that have held in it at some time. */
+type Played = Copy & { readonly held: Set<Property> };
+
+/** A timer, a promise or a message is lost if a healthy cluster leaves it open for so long. */
+const OVERDUE_MS = 4000;
+/** The least time between the end of all faults and the last reads: for an election, and for overdue timers. */
+export const SETTLE_MS = 8000;
+const STORY_LINES = 20;
+
+/** The name of a request in histories. */
+export const spellOnce = ({ series, number }: Once) => `${series} ${number}`;
+
+/**
+ * Follows the changes of a trail, one at a time. It checks that each step ran on the committed state of its actor and had a
+ * cause that was open, and checks the properties after each. It runs no machine, because machines need not be pure.
+ */
+export class Replay {
+  /** The requests of clients, by their names. */
+  readonly requests = new Map<string, { readonly index: number; readonly actor: string }>();
+  readonly counts = { events: 0, refused: 0, timers: 0, promises: 0, messages: 0 };
+  /** The first error of a machine with guessed events. */
+  failure: string | null = null;
+  readonly #scenario: Scenario;
+  readonly #actors: { [name: string]: Observed } = {};
+  /** With the time at which each was sent. */
+  readonly #outbox = new Map<string, OutboxMessage & { readonly sentMs: number }>();
+  readonly #versions = new Map<string, Version[]>();
+  readonly #copies = new Map<number | null, Played>();
+
+  constructor(scenario: Scenario) {
+    this.#scenario = scenario;
+  }
+
+  /** The number of actors. */
+  get size(): number {
+    return this.#versions.size;
+  }
+
+  /** The states that no actor has reached, the events that none has taken, and the `sometimes` properties that have never held. */
+  get unseen(): readonly string[] {
+    const { types, properties } = this.#scenario;
+    const actors = Object.entries(this.#actors);
+    const states = types.all.flatMap(({ name, machine }) => {
+      const seen = new Set(
+        actors.flatMap(([actor, { visited }]) => (partsOf(actor)[0] === name ? visited : [])),
+      );
+      // An actor does not stay in the others.
+      const lasting = statesOf(machine.root).filter(
+        ({ type, always, parent }) => type !== 'history' && !always && (type !== 'final' || !parent?.parent),
+      );
+      return pathsOf(lasting).flatMap((path) => (seen.has(path) ? [] : [`${name} in state ${path}`]));
+    });
+    const copies = [...this.#copies.values()];
+    const never = properties.filter(
+      (one) => one.kind === 'sometimes' && !copies.some(({ held }) => held.has(one)),
+    );
+    const untaken = new Set(
+      this.#scenario.copy(null).events.map(({ to, event }) => `${partsOf(to)[0]} take ${event.type}`),
+    );
+    for (const [actor, versions] of this.#versions)
+      for (const { event } of versions) untaken.delete(`${partsOf(actor)[0]} take ${event.type}`);
+    return [...states, ...untaken, ...never.map(({ name }) => `"${name}"`)];
+  }
+
+  versionsOf(actor: string): readonly Version[] {
+    return this.#versions.get(actor) ?? [];
+  }
+
+  /** @throws Finding */
+  apply([index, change]: TrailEntry): void {
+    const { name: actor, row, emitted, request, sent = [], taken = [], timeMs } = change;
+    const cause = JSON.parse(change.cause) as RecordedCause;
+    const known = this.#actors[actor];
+    const before = known?.row ?? null;
+    if (cause.before !== hashOf(before)) {
+      const text = `the step of ${actor} at index ${index} ran on a state that is not the committed one`;
+      throw new Finding('wrong-state', actor, text);
+    }
+    this.#checkCause(actor, index, cause, before);
+    if (request !== undefined) {
+      const first = this.requests.get(spellOnce(request.once));
+      if (first !== undefined)
+        throw new Finding(
+          'applied-twice',
+          actor,
+          `${actor} got the same request at index ${first.index} and at index ${index}`,
+        );
+      this.requests.set(spellOnce(request.once), { index, actor });
+      this.counts[row === undefined ? 'refused' : 'events'] += 1;
+    }
+    for (const id of taken) this.#outbox.delete(id);
+    for (const message of sent) this.#outbox.set(message.id, { ...message, sentMs: timeMs });
+    if (row != null) this.#actors[actor] = observe(this.#scenario, actor, known, row, emitted ?? '[]');
+    if (row != null && emitted !== undefined) {
+      if (known === undefined) this.#versions.set(actor, []);
+      this.#versions.get(actor)?.push({ index, row, emitted, before, event: eventOf(cause, before) });
+    }
+    // Faults of the cluster can make it suspend an invocation. That is no failure of the machine.
+    const failure = cause.type === 'suspend' ? undefined : cause.failure;
+    if (isFinding(this.#scenario, failure))
+      throw new Finding('actor-failed', actor, failureText(failure, cause.event as object));
+    if (this.#scenario.guess !== null) this.failure ??= failure ?? null;
+    if (emitted !== undefined || taken.length > 0) this.#checkProperties(actor);
+  }
+
+  /**
+   * Checks what must have happened by the end.
+   * @param nowMs the wall clock, after the cluster has been without faults for `SETTLE_MS`
+   * @throws Finding
+   */
+  end(nowMs: number): void {
+    const waiting = new Set<string>();
+    const expect = (actor: string, sinceMs: number, type: string, text: string) => {
+      waiting.add(actor);
+      if (sinceMs < nowMs - OVERDUE_MS) throw new Finding(type, actor, text);
+    };
+    for (const [actor, { row }] of Object.entries(this.#actors)) {
+      if (restingStateOf(row) === 'suspended') waiting.add(actor);
+      else
+        for (const { key, id = key, dueMs } of detailsOf(row).timers ?? [])
+          expect(actor, dueMs, 'lost-timer', `the timer ${id} of ${actor} never fired`);
+      for (const { id, invocation } of invocationsOf(row))
+        if (invocation.kind === 'promise')
+          expect(actor, invocation.sinceMs, 'lost-promise', `the promise ${id} of ${actor} never ended`);
+    }
+    for (const { from, to, sentMs } of this.#outbox.values()) {
+      if (restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
+        expect(to, sentMs, 'lost-message', `an event of ${from} never reached ${to}`);
+    }
+    for (const { names, held } of this.#copies.values()) {
+      const actors = [...names.values()];
+      const open = this.#scenario.properties.find((one) => one.kind === 'eventually' && !held.has(one));
+      if (open === undefined || actors.some((actor) => waiting.has(actor))) continue;
+      const text = `"${open.name}" never happened, and no timer or promise is left`;
+      throw new Finding('property-broken', actors[0] as string, text);
+    }
+  }
+
+  /** The latest events of an actor and of the others in its copy of the scenario, one line each. */
+  storyOf(actor: string): string {
+    const names = new Set([actor, ...this.#scenario.copy(this.#numberOf(actor)).names.values()]);
+    const steps = [...names].flatMap((name) =>
+      this.versionsOf(name).map((version) => ({ name, ...version })),
+    );
+    const rows = steps
+      .sort((a, b) => a.index - b.index)
+      .slice(-STORY_LINES)
+      .map(({ name, index, row, before, event: { type, ...data } }) => {
+        const nodes = before === null ? [] : nodesIn(this.#scenario, name, before);
+        const owner = nodes.find(({ transitions }) => transitions.has(type));
+        const { value, context } = viewOf(row);
+        const text = `${owner ? eventText(owner, type) : type} ${Object.keys(data).length === 0 ? '' : excerpt(data, 40)}`;
+        return [`index ${index}`, name, text, `${stateText(value)} ${excerpt(context, 80)}`];
+      });
+    if (rows.length === 0) return `${actor} has taken no event before.`;
+    const widths = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
+    const lines = rows.map(
+      (row) => `  ${row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join('  ')}`,
+    );
+    return [
+      `The ${steps.length > STORY_LINES ? `last ${STORY_LINES} ` : ''}events that led there:`,
+      ...lines,
+    ].join('\n');
+  }
+
+  /** A timer, an invocation or a message must be open when it causes a step. */
+  #checkCause(actor: string, index: number, { type, key }: RecordedCause, before: ActorRow | null): void {
+    const late = (anomaly: string, what: string) =>
+      new Finding(anomaly, actor, `${actor} took ${what} at index ${index}`);
+    if (type === 'timer') {
+      if (before === null || detailsOf(before).timers?.[0]?.key !== key)
+        throw late('late-timer', 'a timer that was not its next one');
+      this.counts.timers += 1;
+    } else if (type === 'invocation' && key !== null) {
+      if (!invocationsOf(before).some((child) => child.key === key))
+        throw late('late-result', `the end of ${key}, for which it no longer waited,`);
+      this.counts.promises += 1;
+    } else if (type === 'message') {
+      const message = this.#outbox.get(String(key));
+      if (message === undefined) throw late('delivered-twice', 'an event that was not in the outbox');
+      for (const first of this.#outbox.values()) {
+        if (first === message) break;
+        if (first.from === message.from && first.to === actor)
+          throw late('reordered', `an event of ${message.from} before an earlier one`);
+      }
+      this.counts.messages += 1;
+    }
+  }
+
+  /** The number of the copy that an actor belongs to. */
+  #numberOf(actor: string): number | null {
+    const number = this.#scenario.hasCopies ? /-(\d+)$/.exec(actor)?.[1] : undefined;
+    return number === undefined ? null : Number(number);
+  }
+
+  #checkProperties(actor: string): void {
+    const { properties } = this.#scenario;
+    const number = this.#numberOf(actor);
+    const known = this.#copies.get(number);
+    const copy = known ?? { ...this.#scenario.copy(number), held: new Set<Property>() };
+    // Machines can create actors that are not part of the scenario.
+    if (properties.length === 0 || (known === undefined && ![...copy.names.values()].includes(actor))) return;
+    this.#copies.set(number, copy);
+    const now = { actors: this.#actors, outbox: [...this.#outbox.values()] };
+    for (const world of known === undefined ? [{ actors: {}, outbox: [] }, now] : [now]) {
+      const given = argumentsIn(this.#scenario, world, copy);
+      for (const property of properties) {
+        const { kind, name, holds } = property;
+        try {
+          if (holds(...given)) copy.held.add(property);
+          else if (kind === 'always') throw new Finding('property-broken', actor, `"${name}" does not hold`);
+        } catch (error) {
+          if (error instanceof Finding) throw error;
+          const reason = isUsageError(error) ? `${error.message}; ${error.hint}` : String(error);
+          throw new Finding('property-broken', actor, `"${name}" throws: ${reason}`);
+        }
+      }
+    }
+  }
+}
+
+/** The event of a step. The end of an invocation is named as its parent gets it. */
+function eventOf({ type, key, event = { type } }: RecordedCause, before: ActorRow | null): JsonEvent {
+  const { id } = invocationsOf(before).find((child) => child.key === key) ?? {};
+  if (event.type === RESOLVED) return { type: `xstate.done.actor.${id}`, output: event.data ?? null };
+  return event.type === REJECTED ? { type: `xstate.error.actor.${id}`, error: event.data ?? null } : event;
+}

@@ -1,0 +1,296 @@
+import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
+import {
+  type ActorType,
+  ActorTypes,
+  familyOf,
+  type InvocationResult,
+  type StandIns,
+  statesOf,
+} from '../../actors/actor-types.ts';
+import { nameOf } from '../../actors/record.ts';
+import { withVirtualGlobals } from '../../host/virtual-globals.ts';
+import { hash } from '../../replica/cluster-identity.ts';
+import { type Exported, isNamed } from '../../runtime/introspection/machines.ts';
+import { inWords, UsageError } from '../../util/usage.ts';
+import { LAST_BUILD } from '../faults/deploy.ts';
+
+/**
+ * An actor of a scenario: its machine, or the machine with a fixed id, which other machines contain, or with its input.
+ * Without one, the input is `{ id }`.
+ */
+type Role =
+  | AnyStateMachine
+  | { readonly machine: AnyStateMachine; readonly id?: string; readonly input?: unknown };
+export type Roles = { readonly [name: string]: Role };
+type MachineOf<R> = R extends AnyStateMachine
+  ? R
+  : R extends { readonly machine: infer M extends AnyStateMachine }
+    ? M
+    : never;
+type Events<A> = { readonly [Name in keyof A]?: readonly EventFromLogic<MachineOf<A[Name]>>[] };
+
+/** What a property can ask about the past of an actor. */
+export type Past<Emitted extends string = string> = {
+  /** Whether the actor is or was in a state, such as `paid` or `shipping.packed`. States that it only passed within one event do not count. */
+  was(state: string): boolean;
+  /** How often the actor has emitted an event of this type: 0, 1, 2, or 3 for three times and more. */
+  timesEmitted(type: Emitted): number;
+};
+
+/** The actors as a property sees them: XState snapshots with their past. An actor without events is in its first state. */
+export type Actors<A> = {
+  readonly [Name in keyof A]: SnapshotFrom<MachineOf<A[Name]>> &
+    Past<EmittedFrom<MachineOf<A[Name]>>['type']>;
+};
+
+/** An event that one actor has sent to another, which has not got it yet. Both have their names in the scenario. */
+export type UnderWay = { readonly from: string; readonly to: string; readonly event: AnyEventObject };
+
+/** A property, made by `always`, `sometimes` or `eventually`. */
+export type Property<A = Roles> = {
+  (actors: Actors<A>, messages: readonly UnderWay[]): boolean;
+  readonly kind: 'always' | 'sometimes' | 'eventually';
+  readonly name: string;
+  readonly holds: (actors: Actors<A>, messages: readonly UnderWay[]) => boolean;
+};
+
+export type ScenarioOptions<A extends Roles = Roles> = {
+  /** The actors, by names of your choice. Their types are the ids of their machines. */
+  readonly actors: A;
+  /** The events that clients send, in any order and again and again. A function gets the ids of the actors. */
+  readonly events?: Events<A> | ((ids: { readonly [Name in keyof A]: string }) => Events<A>);
+  /**
+   * How invocations can end, by the `id` or `src` of their `invoke`. They are never run. Without an entry, a promise ends with
+   * the output `null`, or with an error if its state has an `onError`; a callback or an observable stays open.
+   */
+  readonly results?: {
+    readonly [invoked: string]: readonly ({ readonly output: unknown } | { readonly error: unknown })[];
+  };
+  /** The most events of clients in one run of `actorum check`. Default: 6. */
+  readonly maxEvents?: number;
+  readonly properties?: readonly Property<A>[];
+  /** Whether the machines' own action functions run. Default: false, so that a test sends no mail. */
+  readonly runsActions?: boolean;
+};
+
+/** What is known about the machines of a module without a scenario. */
+export type Guess = {
+  /** The errors of the events that have thrown with every guess. */
+  readonly failures: readonly string[];
+  /** No step but the creation succeeds. */
+  readonly alwaysThrows: boolean;
+};
+
+/** Stands among the events of clients for the creation of an actor. */
+export const CREATE = { type: 'xstate.init' } as const;
+
+/** One copy of the actors of a scenario. A simulation plays many, because actors come to an end. */
+export type Copy = {
+  /** The name `type/id` of each actor, by its name in the scenario. */
+  readonly names: ReadonlyMap<string, string>;
+  readonly events: readonly { readonly to: string; readonly event: AnyEventObject }[];
+};
+
+/** Longer delays are shortened, so that they end in a run. Shorter ones are lengthened, so that loops do not fill it. */
+const MIDDLE_MS = 500;
+
+/** The time for a delay in a run. Delays keep their order: 1 ms takes 0.2 s, 30 minutes 1.4 s, and a year 4.7 s. */
+export function standInMs(ms: number): number {
+  return MIDDLE_MS * Math.sqrt(Math.sqrt(Math.sqrt(Math.max(0.5, ms) / MIDDLE_MS)));
+}
+
+/** Stand-ins without invocations that end, for a given build of the code. */
+export function standInsFor(given: Partial<StandIns>, build = 0): StandIns {
+  return {
+    runsActions: false,
+    delayMs: (ms) => standInMs(ms) * (1 - (build % 3) / 10),
+    resultsOf: () => [],
+    inputOf: (_name, id) => ({ id }),
+    deployed: (type) => deployed(type, Math.floor(build / 2)),
+    onStart() {},
+    refuses: (event) => build > 0 && (hash(build, event) >>> 8) % 5 === 0,
+    isolate: (nowMs, seed, run) => withVirtualGlobals(nowMs, () => hash(0, seed()), run),
+    ...given,
+  };
+}
+
+/** A type after so many later versions, whose migrations change nothing. */
+function deployed(type: ActorType, count: number): ActorType {
+  const versions = Array.from({ length: count }, (_, at) => `${type.version || 0}.${at + 1}`);
+  const steps = versions.map((to, at) => ({
+    from: versions[at - 1] ?? type.version,
+    to,
+    migrate: <T>(old: T) => old,
+  }));
+  return { ...type, version: versions.at(-1) ?? type.version, chain: [...type.chain, ...steps] };
+}
+
+/** The checked options of a scenario. `actorum sim`, `test` and `check` share it. */
+export class Scenario {
+  /** The machines, with stand-ins for their delays and invocations: as they are, and after the last possible deploy. */
+  readonly types: ActorTypes;
+  readonly latest: ActorTypes;
+  readonly properties: readonly Property[];
+  readonly maxEvents: number;
+  /** Not null if the module has no scenario, so that its events were guessed. A machine may then throw. */
+  readonly guess: Guess | null;
+  readonly #machines: Exported[] = [];
+  readonly #roles: readonly {
+    readonly role: string;
+    readonly type: string;
+    readonly id: string | undefined;
+    /** Encoded, so that each actor gets its own copy. */
+    readonly input: string | null;
+  }[];
+  readonly #options: ScenarioOptions;
+
+  /** @throws UsageError when the options contradict the machines */
+  constructor(options: ScenarioOptions, guess: Guess | null = null) {
+    this.#options = options;
+    this.guess = guess;
+    this.properties = options.properties ?? [];
+    this.maxEvents = options.maxEvents ?? 6;
+    if (!Number.isInteger(this.maxEvents) || this.maxEvents < 1) {
+      throw new UsageError(
+        `"maxEvents" of the scenario is ${this.maxEvents}`,
+        'it takes a whole number from 1',
+      );
+    }
+    const roles = Object.entries(options.actors ?? {}).map(([role, given]) => {
+      const one: Exclude<Role, AnyStateMachine> = given && 'machine' in given ? given : { machine: given };
+      return { ...one, role, type: this.#addType(role, one.machine) };
+    });
+    if (roles.length === 0)
+      throw new UsageError('the scenario has no actors', 'list them in "actors", such as { order }');
+    this.types = this.typesOf(0);
+    this.latest = this.typesOf(LAST_BUILD);
+    this.#roles = roles.map(({ role, type, id, input }) => {
+      return {
+        role,
+        type,
+        id,
+        input: input === undefined ? null : this.#encode(input, `the input of ${role}`),
+      };
+    });
+    const invoked = this.#machines
+      .flatMap(({ machine }) => familyOf(machine))
+      .flatMap(({ root, implementations }) => [
+        ...statesOf(root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [id, String(src)])),
+        ...Object.keys(implementations.actors),
+      ]);
+    if (guess === null) requireKnown('results', options.results, [...new Set(invoked)], 'promise');
+    for (const [key, some] of Object.entries(options.results ?? {}))
+      for (const one of some) checkResult(key, one);
+    this.copy(null);
+  }
+
+  /** The machines as a node has them after so many deploys. @param onStart called when an invocation would start */
+  typesOf(build: number, onStart: StandIns['onStart'] = () => {}): ActorTypes {
+    const { results = {}, runsActions = false } = this.#options;
+    const given = (key: string) => (Object.hasOwn(results, key) ? results[key] : undefined);
+    const resultsOf: StandIns['resultsOf'] = ({ id, src, invocation }, root) =>
+      given(id) ??
+      given(src) ??
+      (invocation?.kind === 'promise' ? [{ output: null }, ...errorsOf(root, id)] : []);
+    const inputOf: StandIns['inputOf'] = (name, id) => {
+      const { input } =
+        this.#roles.find((one) =>
+          [name, name.replace(/-\d+$/, '')].includes(nameOf(one.type, one.id ?? one.role)),
+        ) ??
+        this.#roles.find(({ type }) => name.startsWith(nameOf(type, ''))) ??
+        {};
+      return input == null ? { id } : this.types.codec.decode(input);
+    };
+    return new ActorTypes(this.#machines, standInsFor({ runsActions, resultsOf, inputOf, onStart }, build));
+  }
+
+  /** Whether there can be several copies. An actor with a fixed id would be part of all of them. */
+  get hasCopies(): boolean {
+    return this.#roles.every(({ id }) => id === undefined);
+  }
+
+  /** @param number becomes the end of each id, as in `ann-7`; null for ids without a number */
+  copy(number: number | null): Copy {
+    const ids = Object.fromEntries(
+      this.#roles.map(({ role, id }) => [role, id ?? (number === null ? role : `${role}-${number}`)]),
+    );
+    const names = new Map(this.#roles.map(({ role, type }) => [role, nameOf(type, ids[role] as string)]));
+    const given = this.#options.events;
+    const events = typeof given === 'function' ? given(ids) : given;
+    requireKnown('events', events, [...names.keys()], 'actor');
+    return {
+      names,
+      events: [...names].flatMap(([role, to]) =>
+        (events?.[role] ?? []).map((event) => ({ to, event: this.#eventFor(role, event) })),
+      ),
+    };
+  }
+
+  #addType(role: string, machine: AnyStateMachine): string {
+    if (typeof machine?.resolveState !== 'function') {
+      throw new UsageError(
+        `the actor "${role}" is no machine`,
+        'give it a machine of XState, or { machine, id }',
+      );
+    }
+    const known = this.#machines.find((type) => type.machine === machine);
+    if (known !== undefined) return known.name;
+    const name = isNamed(machine) ? machine.id : role;
+    if (this.#machines.some((type) => type.name === name))
+      throw new UsageError(`the scenario has two machines "${name}"`, 'give each its own id');
+    this.#machines.push({ name, machine });
+    return name;
+  }
+
+  #eventFor(role: string, event: { readonly type?: unknown } | null): AnyEventObject {
+    if (typeof event?.type !== 'string' || event.type.startsWith('xstate.')) {
+      const text = `"events" has ${JSON.stringify(event)} for "${role}"`;
+      throw new UsageError(text, 'it takes events of clients, such as { type: "PAY" }');
+    }
+    this.#encode(event, `an event for ${role}`);
+    return event as AnyEventObject;
+  }
+
+  #encode(value: unknown, what: string): string {
+    try {
+      return this.types.codec.encode(value, (path) => `${path.slice(1) || 'all'} of ${what}`);
+    } catch (error) {
+      throw new UsageError((error as Error).message, 'docs/actors.md lists the values that actors can hold');
+    }
+  }
+}
+
+/** An error for a promise, if the machine or one of its children expects one. */
+export function errorsOf(root: AnyStateMachine, child: string): readonly InvocationResult[] {
+  if (!familyOf(root).some(({ events }) => events.includes(`xstate.error.actor.${child}`))) return [];
+  return [{ error: Object.defineProperty(new Error(`${child} has failed`), 'stack', { value: '' }) }];
+}
+
+/** @throws UsageError unless each field of the option has a known name and a list with at least one item */
+function requireKnown(
+  option: string,
+  given: object | undefined,
+  known: readonly string[],
+  what: string,
+): void {
+  for (const [name, list] of Object.entries(given ?? {})) {
+    if (!known.includes(name)) {
+      const hint = known.length === 0 ? 'it has none' : `it has ${inWords(known, 'and')}`;
+      throw new UsageError(`"${option}" names "${name}", which is no ${what} of the scenario`, hint);
+    }
+    if (!Array.isArray(list) || list.length === 0) {
+      throw new UsageError(
+        `"${option}" has no list for "${name}", or an empty one`,
+        'list at least one item, or leave the name out',
+      );
+    }
+  }
+}
+
+function checkResult(key: string, result: object | null): void {
+  if (result !== null && typeof result === 'object' && ('output' in result || 'error' in result)) return;
+  throw new UsageError(
+    `a result of ${key} is ${JSON.stringify(result)}`,
+    'it takes { output: … } or { error: … }',
+  );
+}

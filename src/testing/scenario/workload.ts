@@ -1,0 +1,177 @@
+import type { Json } from '../../../machines/json.ts';
+import { type ActorView, ERROR, isDefinite } from '../../../machines/operations.ts';
+import { takenBy } from '../../actors/actor-types.ts';
+import type { TrailPage } from '../../actors/recent-steps.ts';
+import { partsOf } from '../../actors/record.ts';
+import { plainText } from '../../actors/values.ts';
+import { anything, index, type ReplyShapes } from '../workloads/replies.ts';
+import {
+  type Call,
+  type Clients,
+  type ClientsOptions,
+  draw,
+  type Outcome,
+  type Reply,
+  type Workload,
+} from '../workloads/workload.ts';
+import { judgeActors, type Sent } from './checker.ts';
+import { SETTLE_MS, spellOnce } from './replay.ts';
+import { type Copy, CREATE, type Scenario } from './scenario.ts';
+import { requestsOf, typeOf } from './world.ts';
+
+const MIX = { send: 80, read: 20 };
+
+const VIEW = { value: anything, context: anything, status: anything, output: anything };
+const STEP = [{ type: 'send_ok', fields: { ...VIEW, emitted: anything, commit_index: index } }];
+const REPLIES: ReplyShapes = {
+  send: STEP,
+  create: STEP,
+  look: [{}, VIEW].map((view) => ({
+    type: 'look_ok',
+    fields: { ...view, takes: anything, commit_index: index },
+  })),
+  trail: [{ type: 'read_ok', fields: { value: anything, commit_index: index } }],
+};
+
+/** The workload of `--actors`: clients send the events of a scenario, and read the actors. */
+export function actorsWorkload(scenario: Scenario): Workload {
+  // An actor that cannot start is a usage error, and no failure of a run.
+  requestsOf(scenario);
+  return {
+    name: 'actors',
+    help: 'the machines of a module as durable actors',
+    replies: REPLIES,
+    needs: 'majority',
+    // Timers and promises must end.
+    settles: true,
+    leastSettleMs: SETTLE_MS,
+    mix: MIX,
+    clients: (options) => new ActorClients(scenario, options),
+    judge: (history) => judgeActors(scenario, history),
+  };
+}
+
+/** How many indexes of the trail one request reads. */
+const PAGE = 500;
+/** Clients sometimes return to one of so many earlier copies, so that events meet timers and late states. */
+const EARLIER_COPIES = 20;
+/** The chances that a client returns to an earlier copy, and that it picks an event which the actor probably takes. */
+const RETURNS = 0.4;
+const AIMS = 0.85;
+/** The chances that a client sends an event again: without an answer, and with one. */
+const RETRIES = 0.85;
+const REPEATS = 0.05;
+
+/** Clients that name each event and repeat it at any node, as `actorum/client` does. */
+class ActorClients implements Clients {
+  readonly #scenario: Scenario;
+  readonly #options: ClientsOptions;
+  /** The latest copies of the scenario, and those in use with the number of operations that they still get. */
+  readonly #copies: Copy[] = [];
+  readonly #inUse: { readonly copy: Copy; left: number }[] = [];
+  readonly #again = new Map<number, Call>();
+  /** The events that each actor took when a client last saw it. */
+  readonly #takes = new Map<string, readonly string[]>();
+  #copyCount = 0;
+  #eventCount = 0;
+  /** The node that lists the trail, and how far it has. */
+  #reader: string | null = null;
+  #through = 0;
+
+  constructor(scenario: Scenario, options: ClientsOptions) {
+    this.#scenario = scenario;
+    this.#options = options;
+  }
+
+  next(client: number): Call {
+    const { dice, nodes, mix = MIX } = this.#options;
+    const node = dice.pick(nodes());
+    const again = this.#again.get(client);
+    if (again !== undefined) return { ...again, node };
+    const copy = this.#copyFor(client);
+    const { names } = copy;
+    if (draw(mix, dice) === 'read') {
+      const key = dice.pick([...names.values()]);
+      const [actor, id] = partsOf(key);
+      return { node, operation: { f: 'read', key }, request: { type: 'look', actor, id } };
+    }
+    const events = requestsOf(this.#scenario, copy);
+    const taken = events.filter(({ to, event }) => this.#takenBy(to).includes(event.type));
+    const { to: key, event } = dice.pick(taken.length > 0 && dice.chance(AIMS) ? taken : events);
+    const [actor, id] = partsOf(key);
+    this.#eventCount += 1;
+    const once = { series: `c${client}`, number: this.#eventCount, floor: this.#eventCount };
+    const value: Sent = { event: JSON.parse(plainText(event)), name: spellOnce(once) };
+    const request =
+      event === CREATE
+        ? { type: 'create', actor, id, once }
+        : { type: 'send', actor, id, once, event: this.#scenario.types.codec.encode(event, String) };
+    return { node, operation: { f: 'send', key, value }, request };
+  }
+
+  ended(client: number, call: Call, reply: Reply): Outcome {
+    const { f, key } = call.operation;
+    const outcome = outcomeOf(f, reply);
+    const { type, value } = outcome;
+    if (f === 'send' && this.#options.dice.chance(type === 'ok' ? REPEATS : RETRIES))
+      this.#again.set(client, call);
+    else this.#again.delete(client);
+    if (typeof value !== 'object' || value === null) return outcome;
+    if (f !== 'trail') {
+      const { machine } = typeOf(this.#scenario, String(key));
+      const view = value as ActorView;
+      this.#takes.set(String(key), view.status === 'active' ? takenBy(machine, view.value) : []);
+    } else if (call.node === this.#reader) this.#through = (value as TrailPage).through;
+    return outcome;
+  }
+
+  /** One node lists the whole trail. Each other one shows its clock. */
+  *finalCalls(node: string): Iterable<Call> {
+    const page = (from: number, to: number): Call => ({
+      node,
+      operation: { f: 'trail', key: to },
+      request: { type: 'trail', from, to },
+    });
+    this.#reader ??= node;
+    if (node !== this.#reader) return yield page(1, 0);
+    for (let after = 0; this.#through === after; after += PAGE) yield page(after + 1, after + PAGE);
+  }
+
+  #takenBy(name: string): readonly string[] {
+    return this.#takes.get(name) ?? [CREATE.type, ...takenBy(typeOf(this.#scenario, name).machine, {})];
+  }
+
+  #copyFor(client: number): Copy {
+    const { dice, keys = 2 } = this.#options;
+    if (!this.#scenario.hasCopies) return this.#scenario.copy(null);
+    if (this.#copies.length > 0 && dice.chance(RETURNS)) return dice.pick(this.#copies);
+    let used = this.#inUse[client % keys];
+    if (used === undefined || used.left === 0) {
+      this.#copyCount += 1;
+      used = {
+        copy: this.#scenario.copy(this.#copyCount),
+        left: 1 + dice.below(3 * this.#scenario.maxEvents),
+      };
+      this.#inUse[client % keys] = used;
+      if (this.#copies.push(used.copy) > EARLIER_COPIES) this.#copies.shift();
+    }
+    used.left -= 1;
+    return used.copy;
+  }
+}
+
+function outcomeOf(f: string, reply: Reply): Outcome {
+  const open = f === 'send' ? 'info' : 'fail';
+  if (typeof reply === 'string') return { type: open, error: reply };
+  const { type, in_reply_to: _, msg_id: __, takes: ___, commit_index: shownIndex, ...view } = reply;
+  if (type !== 'error') {
+    const value = f === 'trail' ? view.value : 'status' in view ? view : null;
+    return { type: 'ok', value: value as Json, shownIndex: shownIndex as number };
+  }
+  // A refusal shows the state of the actor, so it is checked like any answer.
+  if (reply.code === ERROR.abort) return { type: 'ok', value: 'refused' };
+  return {
+    type: isDefinite(reply.code as number) ? 'fail' : open,
+    error: `code ${reply.code}: ${reply.text}`,
+  };
+}

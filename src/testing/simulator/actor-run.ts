@@ -1,0 +1,113 @@
+import { invariant } from '../../../machines/assert.ts';
+import type { ActorRow } from '../../../machines/durable/changes.ts';
+import { sameJson } from '../../../machines/json.ts';
+import { NO_SANDBOX } from '../../actors/ports.ts';
+import { ACTOR } from '../../replica/raft/state-machine.ts';
+import type { NodeOptions } from '../../replica/replica.ts';
+import { ClusterNode } from '../../server/node.ts';
+import type { TraceSink } from '../../trace/format.ts';
+import { counted } from '../../util/html/numbers.ts';
+import { SETTLE_MS } from '../scenario/replay.ts';
+import type { Scenario } from '../scenario/scenario.ts';
+import { actorsWorkload } from '../scenario/workload.ts';
+import type { Figure } from '../workloads/workload.ts';
+import type { EndedCall } from './clients.ts';
+import type { SimulatedHost } from './host.ts';
+import type { SimulationOptions } from './options.ts';
+import { type Course, until } from './run.ts';
+import { LogRun } from './simulation.ts';
+import { Subscribers } from './subscribers.ts';
+
+/** The time between the arrival of input at a node and its turn. */
+const TURN_MS = 0.2;
+
+/** Creates the node of `actorum serve` on a simulated machine. */
+export function simulatedCore(
+  typesOf: (node: () => ClusterNode, build: number) => ClusterNode['actors']['types'],
+): NonNullable<NodeOptions['createCore']> {
+  return (id, ids, memory, ports, options, streams) => {
+    const defer = (run: () => void) => ports.timers.set('turn', TURN_MS, run);
+    const types = typesOf(() => node, options.build ?? 0);
+    const node: ClusterNode = new ClusterNode(
+      id,
+      ids,
+      memory,
+      { ...ports, defer, sandbox: NO_SANDBOX },
+      { ...options, types },
+      streams,
+    );
+    return node;
+  };
+}
+
+/** A run of Raft with the user's machines: clients send the events of a scenario, and subscribers follow the actors. */
+export class ActorRun extends LogRun {
+  readonly #subscribers: Subscribers;
+
+  constructor(
+    scenario: Scenario,
+    options: SimulationOptions,
+    observe: (line: string) => void = () => {},
+    records: TraceSink | null = null,
+  ) {
+    const createCore = simulatedCore((node, build) =>
+      scenario.typesOf(build, (name, key) => checkCommitted(node(), name, key)),
+    );
+    super(options, observe, records, { workload: actorsWorkload(scenario), createCore });
+    this.#subscribers = new Subscribers(this.schedule, this.dice.fork(), (key, value) =>
+      this.clients.observe({ f: 'watch', key }, value),
+    );
+  }
+
+  override onStart(host: SimulatedHost): void {
+    super.onStart(host);
+    this.#subscribers.serve(host);
+  }
+
+  protected override onEnd(ended: EndedCall): void {
+    super.onEnd(ended);
+    const { f, key } = ended.call.operation;
+    const { shownIndex } = ended.outcome;
+    if (f === 'send' && shownIndex !== undefined) this.#subscribers.add(String(key), shownIndex);
+  }
+
+  protected override *recover(): Course {
+    yield until(this.schedule.nowMs + SETTLE_MS);
+    yield* super.recover();
+    this.#subscribers.end();
+    this.#compareNodes();
+  }
+
+  protected override figures(): readonly Figure[] {
+    const { snapshots, connections, gaps } = this.#subscribers;
+    const told =
+      gaps === 0 ? '' : `; ${counted(gaps, 'time')} no node had the missed ones any more (status 410)`;
+    return [
+      [
+        'subscribers',
+        `got ${counted(snapshots, 'snapshot')} over ${counted(connections, 'connection')}${told}`,
+      ],
+      ...super.figures(),
+    ];
+  }
+
+  /** The checker sees the trail of one node. All nodes at the same index must have the same actors. */
+  #compareNodes(): void {
+    const all = this.cluster.hosts.flatMap(({ node, failure }) =>
+      failure === null ? (node?.raftReplica?.registers ?? []) : [],
+    );
+    for (const one of all) {
+      const first = all.find(({ appliedIndex }) => appliedIndex === one.appliedIndex) ?? one;
+      for (const name of new Set([...first.entries().keys(), ...one.entries().keys()])) {
+        const [a = null, b = null] = [first, one].map((registers) => registers.entries().get(name));
+        invariant(sameJson(a, b), 'all nodes have the same actors', () => ({ name, states: [a, b] }));
+      }
+    }
+  }
+}
+
+function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {
+  const row = replica.registers.entries().get(ACTOR + name)?.[1] as ActorRow | undefined;
+  const isCommitted = row?.[1].includes(JSON.stringify(key)) ?? false;
+  invariant(isCommitted, 'an invocation starts after its commit', () => ({ node: id, key }));
+}

@@ -1,0 +1,212 @@
+import type { Json } from '../../../machines/json.ts';
+import type { Dice } from '../../util/prng.ts';
+import { type HistoryEvent, isServed } from '../histories/history.ts';
+import {
+  type Call,
+  completionOf,
+  type Clients as Drawn,
+  type Outcome,
+  type Reply,
+  type Workload,
+} from '../workloads/workload.ts';
+import type { Body, Network } from './network.ts';
+import type { Schedule } from './schedule.ts';
+
+/** The timeout of a client, as in Maelstrom. */
+export const CLIENT_TIMEOUT_MS = 1000;
+/** After this time a session repeats a read with the same id. */
+const REPEAT_MS = 100;
+/**
+ * How soon a session tries again to reach a node that is down. So its read is the first request to a restarted node.
+ */
+const RECONNECT_MS = 10;
+
+export type ClientsOptions = {
+  readonly workload: Workload;
+  readonly count: number;
+  /** The nodes that clients may use; more may join. */
+  readonly nodes: readonly string[];
+  readonly keys: number;
+  /** The size of written values in messages; 0 for plain numbers. The history always contains numbers. */
+  readonly valueBytes: number;
+  /** Called when an operation has ended. */
+  onEnd(ended: EndedCall): void;
+};
+
+export type EndedCall = {
+  readonly call: Call;
+  readonly startedMs: number;
+  readonly outcome: Outcome;
+  readonly reply: Reply;
+  /** The client's own link has lost each copy of the request, or its answer. */
+  readonly isLost: boolean;
+};
+
+/** Performs the operations of a workload's clients in virtual time, and records the history. */
+export class Clients {
+  readonly history: HistoryEvent[] = [];
+  readonly #schedule: Schedule;
+  readonly #dice: Dice;
+  readonly #network: Network;
+  readonly #options: ClientsOptions;
+  readonly #drawn: Drawn;
+  /** The latest request of each client: how often it was sent, and how many copies and answers were lost. */
+  readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
+  #processes = 0;
+  /** The number of clients that `single` has added. */
+  singles = 0;
+
+  constructor(schedule: Schedule, dice: Dice, network: Network, options: ClientsOptions) {
+    this.#schedule = schedule;
+    this.#dice = dice;
+    this.#network = network;
+    this.#options = options;
+    network.onClientLoss = (client, msgId) => {
+      const request = this.#requests.get(client);
+      if (request !== undefined && request.msgId === msgId) request.lost += 1;
+    };
+    const { workload, count, nodes, keys } = options;
+    this.#drawn = workload.clients({ dice: dice.fork(), count, nodes: () => nodes, keys });
+  }
+
+  /** Lets all clients perform operations until `untilMs`, each at this rate and one at a time. */
+  run(opsPerSecond: number, untilMs: number): void {
+    if (opsPerSecond === 0) return;
+    const waitMs = () => this.#dice.waitMs(opsPerSecond);
+    for (let client = 0; client < this.#options.count; client += 1) {
+      let process = this.#newProcess();
+      const next = () => {
+        this.#schedule.after(
+          waitMs(),
+          () => {
+            if (this.#schedule.nowMs >= untilMs) return;
+            this.#perform(`c${client}`, client, process, this.#drawn.next(client), ({ type }) => {
+              // The operation may still be under way, so the client continues as a new process.
+              if (type === 'info') process = this.#newProcess();
+              next();
+            });
+          },
+          waitMs,
+        );
+      };
+      next();
+    }
+  }
+
+  /** Whether the workload has plain reads and writes, for `single`. */
+  get takesSingles(): boolean {
+    return this.#drawn.single !== undefined;
+  }
+
+  /** Lets a new client send one read or write to this node, if the workload has such operations. */
+  single(kind: 'read' | 'write', node: string): void {
+    const call = this.#drawn.single?.(kind, node);
+    if (call === undefined) return;
+    this.singles += 1;
+    this.#perform(`c-${this.singles}`, -1, this.#newProcess(), call, () => {});
+  }
+
+  /** Repeats each final call of a node until the node serves it. Without final calls, any operation will do. */
+  finish(node: string, done: () => void): void {
+    const process = this.#newProcess();
+    const calls = this.#drawn.finalCalls(node)[Symbol.iterator]();
+    const next = (call: Call | undefined) => {
+      if (call === undefined) return done();
+      this.#perform(`c-${node}`, -1, process, call, (outcome) =>
+        next(isServed(outcome) ? calls.next().value : call),
+      );
+    };
+    const first = calls.next().value;
+    // A workload that settles allows no write after its final calls.
+    if (first === undefined && !this.#options.workload.settles) this.#probe(node, done);
+    else next(first);
+  }
+
+  /** Sends new operations to a node until it serves one. A write whose outcome is unknown must not be repeated. */
+  #probe(node: string, done: () => void): void {
+    const client = this.#options.count + this.#options.nodes.indexOf(node);
+    this.#perform(
+      `c-${node}`,
+      client,
+      this.#newProcess(),
+      { ...this.#drawn.next(client), node },
+      (outcome) => (isServed(outcome) ? done() : this.#probe(node, done)),
+    );
+  }
+
+  /** Records what a client has seen without a request, such as the events of a stream. */
+  observe(operation: Call['operation'], value: Json): void {
+    const process = this.#newProcess();
+    this.record({ process, type: 'invoke', ...operation });
+    this.record({ process, type: 'ok', ...operation, value });
+  }
+
+  record(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {
+    this.history.push({ index: this.history.length, timeMs: this.#schedule.nowMs, ...event });
+  }
+
+  #newProcess(): number {
+    this.#processes += 1;
+    return this.#processes - 1;
+  }
+
+  #perform(
+    name: string,
+    client: number,
+    process: number,
+    call: Call,
+    done: (outcome: Outcome) => void,
+  ): void {
+    const { node, operation } = call;
+    const { f, session } = operation;
+    this.record({ process, type: 'invoke', ...operation, node });
+    const msgId = this.history.length;
+    const startedMs = this.#schedule.nowMs;
+    const request = { msgId, sent: 0, lost: 0 };
+    this.#requests.set(name, request);
+    let isOver = false;
+    const end = (reply: Reply) => {
+      if (isOver) return;
+      isOver = true;
+      this.#schedule.cancel(timeout);
+      const outcome = this.#drawn.ended(client, call, reply);
+      this.record(completionOf(process, call, outcome));
+      const isLost = reply === 'no answer' && request.lost > 0 && request.lost >= request.sent;
+      this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
+      done(outcome);
+    };
+    const timeout = this.#schedule.after(CLIENT_TIMEOUT_MS, () => end('no answer'));
+    this.#network.attachClient(name, (reply) => {
+      if (reply.in_reply_to === msgId) end(this.#shrunk(reply));
+    });
+    const body = { ...this.#grown(call.request as Body), msg_id: msgId };
+    const isRepeated = session !== undefined && (f === 'read' || f === 'ryw_read');
+    const send = () => {
+      if (isOver) return;
+      const isUp = this.#network.isUp(node);
+      if (isUp || !isRepeated) {
+        request.sent += 1;
+        this.#network.sendCalmly(name, node, body);
+      }
+      if (isRepeated) this.#schedule.after(isUp ? REPEAT_MS : RECONNECT_MS, send);
+    };
+    send();
+  }
+
+  /** Replaces the numbers in a request by values of the configured size. */
+  #grown(request: Body): Body {
+    const { valueBytes } = this.#options;
+    if (valueBytes === 0) return request;
+    const grown = (field: 'value' | 'from' | 'to') =>
+      typeof request[field] === 'number' ? { [field]: `${request[field]} `.padEnd(valueBytes, '.') } : {};
+    return { ...request, ...grown('value'), ...grown('from'), ...grown('to') };
+  }
+
+  /** Replaces a large value in a reply by its number. */
+  #shrunk(reply: Body): Reply & object {
+    if (this.#options.valueBytes === 0) return reply as Reply & object;
+    const { value } = reply;
+    const small: Json | undefined = typeof value === 'string' ? Number.parseInt(value, 10) : value;
+    return { ...reply, ...(small === undefined ? {} : { value: small }) } as Reply & object;
+  }
+}

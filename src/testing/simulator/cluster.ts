@@ -1,0 +1,327 @@
+import { invariant } from '../../../machines/assert.ts';
+import { membershipOf } from '../../../machines/raft/membership.ts';
+import type { Membership } from '../../../machines/raft/types.ts';
+import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
+import type { Tracer } from '../../trace/tracer.ts';
+import type { Dice } from '../../util/prng.ts';
+import type { Fate, FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
+import { someFault } from '../faults/grammar.ts';
+import { FaultScheduler } from '../faults/scheduler.ts';
+import { BUGS } from './bugs.ts';
+import type { Refusal } from './drive.ts';
+import { type HostWatcher, SimulatedHost } from './host.ts';
+import type { Network } from './network.ts';
+import { type SimulationOptions, simulatedNodes, spareNodes } from './options.ts';
+import { Roster } from './roster.ts';
+import type { Schedule } from './schedule.ts';
+
+/** Is told what happens in a cluster. */
+export type ClusterWatcher = HostWatcher & {
+  /** Called before a machine crashes and loses its memory, and after an unusable disk has ended its node. */
+  onCrash?(host: SimulatedHost): void;
+  /** Called when a node stays down because its disk is damaged. */
+  onLoss?(host: SimulatedHost): void;
+};
+
+export type ClusterOptions = Pick<NodeOptions, 'createCore'> & {
+  readonly options: SimulationOptions;
+  readonly schedule: Schedule;
+  readonly network: Network;
+  readonly dice: Dice;
+  readonly tracer: Tracer | null;
+  /** Only for workloads without a log. */
+  readonly store?: Omit<StoreOptions, 'life' | 'restored'>;
+  readonly watcher: ClusterWatcher;
+  record(fault: string, nodes: readonly string[], text: string): void;
+};
+
+/** The longest time until a node whose disk has failed is restarted. */
+const REVIVAL_MS = 2500;
+
+/** The name of the operator on the network. */
+const OPERATOR = 'c-operator';
+const MOST_VOTERS = 7;
+
+/** The nodes of a simulation, and their faults. */
+export class Cluster {
+  readonly hosts: readonly SimulatedHost[];
+  /** The names of the nodes that run or have run, in the order of their first start. Clients may use them. */
+  readonly names: string[];
+  readonly roster = new Roster();
+  /** Nodes that refused to start. */
+  readonly refused: string[] = [];
+  readonly faults: FaultScheduler;
+  readonly #options: ClusterOptions;
+  #syncMs: number;
+  #isFounded = false;
+  /** The number of requests that the operator has sent. */
+  #requests = 0;
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    const { schedule, dice, network, record, tracer } = options;
+    this.#syncMs = options.options.syncMs;
+    this.names = simulatedNodes(options.options);
+    const founders = this.names.slice();
+    this.roster.see('', [{ index: 0, membership: membershipOf(founders) }]);
+    this.hosts = [
+      ...founders.map((name) => this.#create(name, founders, false)),
+      ...spareNodes(options.options).map((name) => this.#create(name, [name], true)),
+    ];
+    network.attach(OPERATOR, () => {});
+    this.faults = new FaultScheduler({
+      clock: schedule,
+      dice: dice.fork(),
+      cluster: this.#forFaults(),
+      record,
+      tracer,
+    });
+  }
+
+  /** Starts all nodes except the spares, and starts the faults. */
+  start(): void {
+    for (const host of this.hosts) if (this.names.includes(host.name)) host.start();
+    const { nemesis, strikes } = this.#options.options;
+    if (strikes === undefined) this.faults.begin(nemesis);
+    else for (const strike of strikes) this.faults.repeat(strike);
+  }
+
+  /** Ends all faults, and starts every node whose disk is not damaged. */
+  heal(): void {
+    this.#options.network.calm();
+    this.#syncMs = 0;
+    const { tracer, record } = this.#options;
+    tracer?.fault({ fault: 'recovery', text: 'all faults end, and every node runs' });
+    this.faults.heal();
+    record('heal', [], '');
+    // A deploy that has begun is completed.
+    const build = Math.max(...this.hosts.flatMap((host) => [host.build, host.latestBuild]));
+    for (const host of this.hosts) {
+      host.build = build;
+      if (host.node !== null && host.startedBuild !== build) this.#crash(host, 'lost');
+    }
+    for (const host of this.hosts) if (host.hasRun) this.#revive(host);
+    for (const { name, isDown, hasRun } of this.hosts) {
+      invariant(
+        !isDown || !hasRun || this.refused.includes(name),
+        'every node runs after healing',
+        () => name,
+      );
+    }
+  }
+
+  /** Figures about the disks, for the report. */
+  get stats() {
+    const sum = (of: (host: SimulatedHost) => number) =>
+      this.hosts.reduce((total, host) => total + of(host), 0);
+    return {
+      /** The number of commits to the disk of each node. */
+      commits: Object.fromEntries(this.hosts.map(({ name, drive }) => [name, drive.commits])),
+      /** The numbers of acknowledged syncs, and of starts at which a node restored all acknowledged data. */
+      syncs: sum(({ witness }) => witness.syncs),
+      restarts: sum(({ witness }) => witness.restarts),
+      refused: this.refused,
+    };
+  }
+
+  #create(name: string, cluster: readonly string[], joins: boolean): SimulatedHost {
+    const { schedule, dice, network, options, store, watcher } = this.#options;
+    const { workload, rywWaitMs, checkpointEntries, trailingEntries } = options;
+    const isChecked = someFault(options.nemesis, (fault, parameter) => fault.damagesRecords?.(parameter));
+    const host: SimulatedHost = new SimulatedHost(name, cluster, {
+      schedule,
+      dice: dice.fork(),
+      drive: { dice: dice.fork(), isChecked, journalBytes: options.journalBytes },
+      raftGate: options.bug === undefined ? undefined : BUGS[options.bug].gate,
+      workload,
+      rywWaitMs,
+      settings: { checkpointEntries, trailingEntries },
+      joins,
+      createCore: this.#options.createCore,
+      ...(store === undefined ? {} : { store }),
+      syncMs: () => this.#syncMs,
+      watcher,
+      onCommit: (number) => this.#isCrashPoint(host, number),
+      onFailure: () => this.#reviveLater(host),
+      onRefusal: (refusal) => this.#refuse(host, refusal),
+      send: (src, dest, body) => {
+        if (dest.startsWith('c')) network.sendCalmly(src, dest, body);
+        else network.send(src, dest, body);
+      },
+    });
+    network.attach(
+      name,
+      (line) => host.deliver(line),
+      () => host.node !== null,
+      (packet) => host.hand(packet),
+    );
+    return host;
+  }
+
+  /** Whether the machine has to crash in this commit. If so, it crashes right after the current event. */
+  #isCrashPoint(host: SimulatedHost, number: number): boolean {
+    const { options, schedule } = this.#options;
+    const { crashAt } = options;
+    if (crashAt === null || crashAt.node !== host.name || crashAt.commit !== number) return false;
+    const fate = crashAt.kept === 'all' ? 'kept' : 'lost';
+    schedule.after(0, () => this.faults.kill(host, fate, crashAt.downMs));
+    return true;
+  }
+
+  /**
+   * Restarts a node whose disk has failed. The node may notice the failure only after the fault has ended, and then no
+   * fault restarts it.
+   */
+  #reviveLater(host: SimulatedHost): void {
+    const { life } = host;
+    this.#options.schedule.after(REVIVAL_MS, () => {
+      if (host.life === life) this.#revive(host);
+    });
+  }
+
+  #refuse(host: SimulatedHost, { refused, text }: Refusal): void {
+    const { record, watcher, tracer } = this.#options;
+    const { name } = host;
+    watcher.onCrash?.(host);
+    record('refused', [name], text);
+    const { nowMs } = this.#options.schedule;
+    this.faults.bands.push({
+      fault: 'refused',
+      nodes: [name],
+      text: `${name}: ${text}`,
+      fromMs: nowMs,
+      toMs: nowMs,
+    });
+    // The rest of the text is advice for an operator.
+    const cause = text.split(/[:;]/, 1)[0];
+    tracer?.fault({ fault: 'crash', nodes: [name], text: `${name} does not run: ${cause}` });
+    if (refused !== 'damaged') return;
+    invariant(this.roster.damaged.has(name), 'a disk that nothing has damaged lets its node start', () => ({
+      name,
+      text,
+    }));
+    if (!this.refused.includes(name)) this.refused.push(name);
+    watcher.onLoss?.(host);
+  }
+
+  #forFaults(): Omit<FaultyCluster, 'dice' | 'draw'> {
+    const { network, schedule } = this.#options;
+    const hosts = () => this.hosts.filter(({ hasRun }) => hasRun);
+    // Faults get their nodes from here.
+    const hostOf = (node: FaultyNode) => node as SimulatedHost;
+    return {
+      get nodes() {
+        return hosts();
+      },
+      cut: (links) => network.cut(links),
+      disturb: (trouble, links) => network.disturb(trouble, links),
+      pause: (node) => this.#pause(hostOf(node)),
+      crash: (node, fate) => this.#crash(hostOf(node), fate),
+      start: (node) => this.#start(hostOf(node)),
+      revive: (node) => this.#revive(hostOf(node)),
+      mayLose: ({ name }) => {
+        const { damaged } = this.roster;
+        if (damaged.has(name) || !this.roster.canLose(name, schedule.nowMs)) return false;
+        damaged.add(name);
+        return true;
+      },
+      isFounded: () => {
+        const founders = simulatedNodes(this.#options.options);
+        this.#isFounded ||= this.hosts.every(
+          ({ name, witness }) => !founders.includes(name) || witness.hasLog,
+        );
+        return this.#isFounded;
+      },
+      canMakeUpFor: (node) => {
+        const { name, witness } = hostOf(node);
+        const others = this.hosts.filter((host) => host.name !== name && host.witness.covers(witness));
+        return this.roster.needsOneOf(new Set(others.map((host) => host.name)), name);
+      },
+      members: () => this.#members(),
+      changeMembers: (change) => this.#changeMembers(change),
+    };
+  }
+
+  #pause(host: SimulatedHost): () => void {
+    const { tracer } = this.#options;
+    const nodes = [host.name];
+    host.pause();
+    tracer?.fault({ fault: 'pause', nodes, text: `${host.name} is paused` });
+    return () => {
+      host.resume();
+      tracer?.fault({ fault: 'resume', nodes, text: `${host.name} resumes` });
+    };
+  }
+
+  #crash(host: SimulatedHost, fate: Fate): number | null {
+    this.#options.watcher.onCrash?.(host);
+    const left = host.crash(fate);
+    const text = `${host.name} crashes and loses its unsynced writes`;
+    this.#options.tracer?.fault({
+      fault: 'crash',
+      nodes: [host.name],
+      text: left === null ? text : `${text}, except ${left} records`,
+    });
+    return left;
+  }
+
+  /** Starts a node from its disk, unless it runs. If the disk cannot be used, the node stays down. */
+  #start(host: SimulatedHost): void {
+    const { name, isDown, hasRun } = host;
+    if (!isDown) return;
+    if (!this.names.includes(name)) this.names.push(name);
+    const text = `${name} starts ${hasRun ? 'again, from its disk' : 'for the first time'}`;
+    this.#options.tracer?.fault({ fault: 'restart', nodes: [name], text });
+    host.start();
+  }
+
+  #revive(host: SimulatedHost): void {
+    if (host.failure !== null || host.drive.hasFailed) this.#crash(host, 'lost');
+    this.#start(host);
+  }
+
+  #members(): ReturnType<FaultyCluster['members']> {
+    const leader = this.hosts.find(({ isRunning, leads }) => isRunning && leads);
+    const membership = leader?.raft?.context.membership;
+    if (leader === undefined || membership === undefined || membership.outgoing.length > 0) return null;
+    const { voters, learners } = membership;
+    const outside = this.hosts
+      .map(({ name }) => name)
+      .filter((name) => ![...voters, ...learners].includes(name));
+    return { leader: leader.name, voters, learners, outside };
+  }
+
+  /** Nodes that have never run start with an empty disk before they join. */
+  #changeMembers(change: MemberChange): string | null {
+    const { network, schedule, dice } = this.#options;
+    const at = this.hosts
+      .find(({ isRunning, leads }) => isRunning && leads)
+      ?.raft?.context.memberships.at(-1);
+    if (at === undefined) return null;
+    const target = changed(at.membership, change);
+    const { voters } = target;
+    if (voters.length === 0 || voters.length > MOST_VOTERS || !this.roster.canBecome(target)) return null;
+    this.roster.ask(target, schedule.nowMs);
+    const joining = [...change.add, ...change.learners];
+    for (const host of this.hosts) if (joining.includes(host.name) && !host.hasRun) this.#start(host);
+    const via = dice.pick(this.names);
+    this.#requests += 1;
+    const body = { type: 'change_members', ...change, if_index: at.index, msg_id: this.#requests };
+    network.sendCalmly(OPERATOR, via, body);
+    return via;
+  }
+}
+
+/** The membership after the change. */
+function changed(
+  { voters, learners }: Membership,
+  { add, remove, learners: fresh }: MemberChange,
+): Membership {
+  const without = (names: readonly string[], gone: readonly string[]) =>
+    names.filter((name) => !gone.includes(name));
+  return {
+    voters: [...new Set([...without(voters, [...remove, ...fresh]), ...add])].sort(),
+    outgoing: [],
+    learners: [...new Set([...without(learners, [...remove, ...add]), ...fresh])].sort(),
+  };
+}

@@ -1,0 +1,136 @@
+import { hasLog, WORKLOADS } from '../../../machines/operations.ts';
+import { MODES } from '../../../machines/store/operations.ts';
+import { inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
+import { readNemesis, readStrikes, spellNemesis } from '../faults/grammar.ts';
+import { BUG_NAMES } from './bugs.ts';
+import { readMoves } from './moves.ts';
+import {
+  drawOptions,
+  faultsFor,
+  givenOf,
+  NUMBERS,
+  readCrashPoint,
+  type SimulationOptions,
+  simulatedNodes,
+  spareNodes,
+} from './options.ts';
+
+/** Reads the options of a run from texts. The command line and links have the same ones. */
+
+/** The names of all options that determine a run. */
+export const RUN_OPTIONS: readonly string[] = [
+  'seed',
+  'workload',
+  'mode',
+  ...Object.keys(NUMBERS),
+  'nemesis',
+  'strikes',
+  'crash-rate',
+  'crash-at',
+  'bug',
+  'moves',
+];
+
+/** The options that the seed does not draw. */
+type Fixed = { -readonly [F in keyof SimulationOptions]?: SimulationOptions[F] } & {
+  /** Crashes per second, in place of the fault `kill` of the nemesis. */
+  crashRate?: number;
+};
+
+type Given = { readonly [option: string]: string | boolean | undefined };
+
+/** @throws UsageError that names the wrong option */
+export function readFixed(given: Given): Fixed {
+  const fixed: Fixed = {};
+  const textOf = (name: string) => given[name] as string | undefined;
+  const [workload, actors] = ['workload', 'actors'].map(textOf);
+  if (actors !== undefined) Object.assign(fixed, { actors, workload: 'ryw-kv' });
+  if (workload !== undefined) fixed.workload = oneOf('--workload', workload, WORKLOADS);
+  for (const [name, { field, only, ...range }] of Object.entries(NUMBERS)) {
+    const text = textOf(name);
+    if (text === undefined) continue;
+    if (only !== undefined) refuseOthers(name, only, fixed.workload);
+    fixed[field] = numberOption(`--${name}`, text, range);
+  }
+  const mode = textOf('mode');
+  if (mode !== undefined) {
+    refuseOthers('mode', ['lww-kv'], fixed.workload);
+    fixed.mode = oneOf('--mode', mode, MODES);
+  }
+  const nemesis = textOf('nemesis');
+  if (nemesis !== undefined)
+    fixed.nemesis = readNemesis(nemesis, faultsFor(fixed.workload ?? 'lin-kv', fixed.actors !== undefined));
+  const crashAt = textOf('crash-at');
+  if (crashAt !== undefined) fixed.crashAt = readCrashPoint(crashAt);
+  const [crashRate, strikes, moves, bug] = ['crash-rate', 'strikes', 'moves', 'bug'].map(textOf);
+  if (crashRate !== undefined)
+    fixed.crashRate = numberOption('--crash-rate', crashRate, { min: 0, max: 100 });
+  if (strikes !== undefined) fixed.strikes = readStrikes(strikes);
+  if (moves !== undefined) fixed.moves = readMoves(moves);
+  if (bug !== undefined) refuseOthers('bug', WORKLOADS.filter(hasLog), fixed.workload ?? 'lin-kv');
+  if (bug !== undefined) fixed.bug = oneOf('--bug', bug, BUG_NAMES);
+  const { minDelayMs, maxDelayMs } = fixed;
+  if (minDelayMs !== undefined && maxDelayMs !== undefined && minDelayMs > maxDelayMs) {
+    throw new UsageError(
+      `--min-delay-ms ${minDelayMs} is above --max-delay-ms ${maxDelayMs}`,
+      'lower the first or raise the second',
+    );
+  }
+  return fixed;
+}
+
+function refuseOthers(name: string, only: readonly string[], workload: string | undefined): void {
+  if (only.includes(workload ?? '')) return;
+  const given = workload === undefined ? 'without --workload' : `with --workload ${workload}`;
+  throw new UsageError(`--${name} has no effect ${given}`, `add --workload ${inWords(only, 'or')}`);
+}
+
+/** The options of the run with this seed: those that were given, and those that the seed draws. */
+export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): SimulationOptions {
+  const { crashRate, ...others } = fixed;
+  const options = { ...drawOptions(seed, fixed.workload, fixed.actors !== undefined), ...others };
+  if (crashRate !== undefined) {
+    const kills = crashRate === 0 ? [] : readNemesis(`kill@${crashRate}`);
+    options.nemesis = [...kills, ...options.nemesis.filter(({ fault }) => fault !== 'kill')];
+  }
+  const { minDelayMs, maxDelayMs } = options;
+  if (minDelayMs <= maxDelayMs) return options;
+  // Only one of the two was given: it is used for both.
+  const delayMs = fixed.minDelayMs ?? maxDelayMs;
+  return { ...options, minDelayMs: delayMs, maxDelayMs: delayMs };
+}
+
+/**
+ * Checks that the options of a single run name only its own nodes and faults. (If there are many runs, those without
+ * such a node have no such crash or move.)
+ * @throws UsageError if there is no node or fault with that name
+ */
+export function checkNames(options: SimulationOptions): void {
+  const names = [...simulatedNodes(options), ...spareNodes(options)];
+  const { crashAt, moves = [], strikes = [], nemesis } = options;
+  const named = {
+    '--crash-at': crashAt === null ? [] : [crashAt.node],
+    '--moves': moves.flatMap(({ nodes }) => nodes),
+  };
+  for (const [option, nodes] of Object.entries(named)) {
+    const node = nodes.find((name) => !names.includes(name));
+    if (node === undefined) continue;
+    throw new UsageError(
+      `${option} names the node "${node}", and this run has ${names.join(', ')}`,
+      'name one of these, or set --nodes',
+    );
+  }
+  for (const { fault, parameter } of strikes) {
+    if (nemesis.some((one) => one.fault === fault && one.parameter === parameter)) continue;
+    const name = spellNemesis([{ fault, parameter, perSecond: null }]);
+    throw new UsageError(`--strikes names the fault "${name}", which this run lacks`, 'add it to --nemesis');
+  }
+}
+
+/** The part after `#` of the link that replays this run; null if the page cannot replay it. */
+export function linkOf(options: SimulationOptions): string | null {
+  if (options.actors !== undefined) return null;
+  return givenOf(options)
+    .map(([name, text]) => `${name}=${text}`)
+    .join('&');
+}

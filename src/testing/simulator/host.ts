@@ -1,0 +1,360 @@
+import { filter } from 'rxjs';
+import type { SnapshotFrom } from 'xstate';
+import type { Workload } from '../../../machines/operations.ts';
+import type { RaftInput, RestoredState } from '../../../machines/raft/context.ts';
+import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
+import { SOLUTIONS } from '../../maelstrom/handlers/index.ts';
+import { Node } from '../../maelstrom/node.ts';
+import { createReceiver, type Handed, type Line, type Receiver } from '../../protocol/receiver.ts';
+import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
+import { type CellStep, listen } from '../../runtime/chart-actor.ts';
+import type { Disk, DiskFailure, Restored } from '../../runtime/ports.ts';
+import { StorageError } from '../../storage/storage-error.ts';
+import { Dice } from '../../util/prng.ts';
+import type { DiskCopy, Fate, FaultyNode } from '../faults/fault.ts';
+import { DiskWitness } from './disk-witness.ts';
+import type { Opening, Refusal, SimulatedDrive } from './drive.ts';
+import { createDrive, type DriveOptions } from './journaled-drive.ts';
+import type { Body } from './network.ts';
+import { type Schedule, simulatedTimers } from './schedule.ts';
+
+/** The longest time for which a node collects lines before it handles them in one turn. */
+const WAKE_MS = 0.5;
+/** The wall clock at virtual time 0. Nodes take their incarnations from this clock; any date will do. */
+export const EPOCH_MS = 1_700_000_000_000;
+/** The defaults of `actorum node`. */
+export const DEFAULT_STORE = { mode: 'lww', gossipIntervalMs: 500, tombstoneGraceMs: 3_600_000 } as const;
+
+/** Is told what the nodes do. */
+export type HostWatcher = {
+  /** Called for every step of every cell. */
+  onStep?(host: SimulatedHost, step: CellStep): void;
+  /** Called when a node has become the leader. */
+  onElection?(host: SimulatedHost, term: number): void;
+  /** Called when a node takes a checkpoint of everything that it has applied so far. */
+  onCheckpoint?(host: SimulatedHost): void;
+  /** Called when a node has started and restored the data on its disk. */
+  onStart?(host: SimulatedHost): void;
+  /** Called when a node has sent its last message, after the end of its input. */
+  onExit?(host: SimulatedHost): void;
+};
+
+/** What a simulated machine needs from the simulation. */
+export type Surroundings = Pick<NodeOptions, 'raftGate' | 'createCore'> & {
+  readonly schedule: Schedule;
+  readonly dice: Dice;
+  send(src: string, dest: string, body: Body): void;
+  readonly watcher: HostWatcher;
+  /** It determines the meaning of plain requests. */
+  readonly workload: Workload;
+  /** How long a read waits for its follower to catch up. */
+  readonly rywWaitMs: number;
+  /** Only for workloads without a log. */
+  readonly store?: Omit<StoreOptions, 'life'>;
+  /** The current longest duration of a sync. */
+  syncMs(): number;
+  readonly drive?: DriveOptions;
+  readonly settings?: RaftInput['settings'];
+  /** The node belongs to no cluster until it is added to one. */
+  readonly joins?: boolean;
+  /**
+   * Called before each commit, with its number, counted from 1 across all restarts.
+   * @returns whether the commit never completes, because the machine is about to crash
+   */
+  onCommit?(number: number): boolean;
+  /** Called when a disk failure has stopped the node. */
+  onFailure?(): void;
+  /** Called when the node cannot start from its disk, and is down. */
+  onRefusal?(refusal: Refusal): void;
+};
+
+/**
+ * A machine that runs one node in virtual time. It can crash, which loses unsynced writes, and restart from its disk.
+ * It can also be paused: then it handles everything that happened in the meantime when it resumes.
+ */
+export class SimulatedHost implements FaultyNode {
+  readonly name: string;
+  readonly drive: SimulatedDrive<unknown>;
+  readonly witness: DiskWitness;
+  /** The extra duration of each sync, in milliseconds: the least and the most. */
+  slowMs: readonly [least: number, most: number] = [0, 0];
+  /** The error of its wall clock, in milliseconds. */
+  clockOffsetMs = 0;
+  /** The build of the user's machines with which the node starts next. */
+  build = 0;
+  /** The build with which it has started last, and the highest one so far. */
+  startedBuild = 0;
+  latestBuild = 0;
+  /** Whether the machine is off. When it is on, its node may still be starting. */
+  isDown = true;
+  /** The running node; null while it is down. */
+  node: Node | null = null;
+  /** Increases with every crash, so that callbacks from before a crash can be ignored. */
+  life = 0;
+  /** The disk failure that has stopped the node; null while the node works, and while it is down. */
+  failure: DiskFailure | null = null;
+  /** The Raft state that the node restored at its latest start. */
+  restored: RestoredState | undefined;
+  readonly #world: Surroundings;
+  readonly #cluster: readonly string[];
+  #receiver: Receiver | null = null;
+  #paused = false;
+  readonly #driveDice: Dice;
+  #lines: (Line | Handed)[] = [];
+  #awake = false;
+  /** When the latest sync is complete. */
+  #syncedMs = 0;
+  /** Timers that expired during a pause. */
+  #overdue: (() => void)[] = [];
+
+  constructor(name: string, cluster: readonly string[], world: Surroundings) {
+    this.name = name;
+    this.#cluster = cluster;
+    this.#world = world;
+    this.witness = new DiskWitness(name);
+    const { drive = { dice: new Dice(0) } } = world;
+    this.#driveDice = drive.dice;
+    this.drive = createDrive(
+      drive,
+      (run) => this.#afterSync(run),
+      (number) => world.onCommit?.(number) ?? false,
+    );
+  }
+
+  get isRunning(): boolean {
+    return this.node !== null && !this.#paused && this.failure === null;
+  }
+
+  /** The disk accepts writes, and syncs take no longer than usual. */
+  get isDiskSound(): boolean {
+    return this.slowMs[1] === 0 && this.drive.isSound;
+  }
+
+  /** The machine was started at least once. */
+  get hasRun(): boolean {
+    return !this.isDown || this.life > 0;
+  }
+
+  /** The state of the Raft chart; null if the node has none, or has stopped. */
+  get raft(): SnapshotFrom<typeof raftMachine> | null {
+    return this.failure === null ? (this.node?.raftReplica?.raft.snapshot ?? null) : null;
+  }
+
+  get leads(): boolean {
+    return this.raft?.matches('leader') ?? false;
+  }
+
+  transferLeadership(to: string): void {
+    this.node?.raftReplica?.transferLeadership(to);
+  }
+
+  handOver(): void {
+    this.#run(() => this.node?.core?.handOver?.(() => {}));
+  }
+
+  /** Replaces its disk by one with these records. */
+  replaceDisk(records: DiskCopy): void {
+    this.drive.replace(records);
+    this.witness.replaced();
+  }
+
+  /** Starts the machine. The node runs as soon as the state that it has restored from its disk is durable. */
+  start(): void {
+    this.isDown = false;
+    const life = this.life;
+    // Two starts within the same millisecond need different times.
+    const nowMs = this.#wallMs() + this.life;
+    this.drive.open({ node: this.name, cluster: this.#cluster }, nowMs, (opening) => {
+      if (life !== this.life) return;
+      this.#run(() => this.#opened(opening));
+    });
+  }
+
+  #opened(opening: Opening): void {
+    if ('refused' in opening) return this.#refuse(opening);
+    const { raft, store } = opening.restored;
+    // The items can be iterated only once.
+    const items = store === null ? [] : [...store.items];
+    const restored = { ...opening.restored, store: store === null ? null : { ...store, items } };
+    this.witness.restarted(restored);
+    this.restored = raft ?? undefined;
+    const disk = this.witness.before(opening.disk, {
+      checkpoint: () => this.#world.watcher.onCheckpoint?.(this),
+    });
+    this.#begin(disk, restored);
+  }
+
+  /** Runs all code of the node. If the node finds that its disk is damaged, the machine goes down. */
+  #run(act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error;
+      this.#refuse({ refused: error.kind, text: error.message });
+    }
+  }
+
+  /** Called when a disk failure has stopped the node. If the disk is damaged, the machine goes down, too. */
+  #fail(failure: DiskFailure): void {
+    this.failure = failure;
+    if (failure.kind !== 'damaged') return this.#world.onFailure?.();
+    const life = this.life;
+    // After the current event, so that the node can still answer its clients.
+    this.#world.schedule.after(0, () => {
+      if (life === this.life) this.#refuse({ refused: failure.kind, text: failure.text });
+    });
+  }
+
+  #refuse(refusal: Refusal): void {
+    this.crash('lost');
+    this.#world.onRefusal?.(refusal);
+  }
+
+  #begin(disk: Disk, restored: Restored): void {
+    const { schedule, dice, settings, joins, createCore, watcher, workload } = this.#world;
+    const life = this.life;
+    const warn = (text: string) => {
+      throw new Error(`${this.name} could not read a message of its own cluster: ${text}`);
+    };
+    const wallMs = () => this.#wallMs();
+    this.startedBuild = this.build;
+    this.latestBuild = Math.max(this.latestBuild, this.build);
+    this.#receiver = createReceiver(warn, workload, SOLUTIONS[workload]?.requests, createCore && wallMs);
+    this.node = new Node(
+      {
+        nowMs: () => schedule.nowMs,
+        wallMs,
+        timers: simulatedTimers(schedule, (run) => this.#live(life, run)),
+        wire: {
+          send: (src, dest, body) => {
+            if (dest === 'init') return;
+            this.witness.sends(dest, body);
+            this.#world.send(src, dest, body);
+          },
+        },
+      },
+      {
+        seed: dice.seed(),
+        workload,
+        solution: SOLUTIONS[workload],
+        rywWaitMs: this.#world.rywWaitMs,
+        raftGate: this.#world.raftGate,
+        isNew: this.witness.syncs === 0,
+        store: { ...(this.#world.store ?? DEFAULT_STORE), life: `life${this.life}` },
+        open: (_node, _cluster, opened) => opened({ disk, restored, isDurable: true }),
+        ...(settings === undefined ? {} : { settings }),
+        ...(joins === undefined ? {} : { joins }),
+        createCore,
+        build: this.build,
+      },
+    );
+    const { steps, leaderChanges, failures, notices } = this.node;
+    listen(notices, ({ kind, text }) => (kind.endsWith('message') ? warn(text) : undefined));
+    listen(steps, (step) => watcher.onStep?.(this, step));
+    const elections = leaderChanges.pipe(filter(({ node, leader }) => leader === node));
+    listen(elections, ({ term }) => watcher.onElection?.(this, term));
+    listen(failures, (failure) => this.#fail(failure));
+    failures.subscribe({ complete: () => watcher.onExit?.(this) });
+    const text = JSON.stringify({
+      src: 'init',
+      dest: this.name,
+      body: { type: 'init', msg_id: 0, node_id: this.name, node_ids: this.#cluster },
+    });
+    this.#take([{ text, bytes: text.length }]);
+    if (this.node !== null) watcher.onStart?.(this);
+  }
+
+  #wallMs(): number {
+    return EPOCH_MS + Math.floor(this.#world.schedule.nowMs) + this.clockOffsetMs;
+  }
+
+  /**
+   * Crashes the machine: unsynced writes are lost, unless `fate` keeps them.
+   * @returns how many records of an unfinished batch remain; null if there was no batch
+   */
+  crash(fate: Fate = 'lost'): number | null {
+    this.life += 1;
+    this.isDown = true;
+    this.node = null;
+    this.#receiver = null;
+    this.#paused = false;
+    this.failure = null;
+    this.restored = undefined;
+    this.#lines = [];
+    this.#overdue = [];
+    this.#awake = false;
+    this.#syncedMs = 0;
+    return this.drive.crash(fate);
+  }
+
+  pause(): void {
+    this.#paused = true;
+  }
+
+  resume(): void {
+    if (!this.#paused) return;
+    this.#paused = false;
+    const overdue = this.#overdue;
+    this.#overdue = [];
+    for (const fire of overdue) fire();
+    this.#wake();
+  }
+
+  /** Receives a line. The node handles lines that arrive close together in one turn, as from a pipe. */
+  deliver(text: string): void {
+    this.hand({ text, bytes: text.length });
+  }
+
+  /** The same for messages that are not lines. */
+  hand(message: Line | Handed): void {
+    if (this.node === null) return;
+    this.#lines.push(message);
+    this.#wake();
+  }
+
+  #wake(): void {
+    if (this.#awake || this.#lines.length === 0) return;
+    this.#awake = true;
+    const life = this.life;
+    const { schedule, dice } = this.#world;
+    schedule.after(dice.between(0, WAKE_MS), () => {
+      if (life !== this.life) return;
+      this.#awake = false;
+      if (this.#paused) return;
+      const lines = this.#lines;
+      this.#lines = [];
+      this.#take(lines);
+    });
+  }
+
+  #afterSync(run: () => void): void {
+    const life = this.life;
+    const { schedule } = this.#world;
+    const [leastMs, mostMs] = this.slowMs;
+    const syncMs = this.#driveDice.between(leastMs, this.#world.syncMs() + mostMs);
+    // A disk completes syncs in order.
+    this.#syncedMs = Math.max(this.#syncedMs, schedule.nowMs + syncMs);
+    if (this.#syncedMs <= schedule.nowMs) this.#run(run);
+    else schedule.after(this.#syncedMs - schedule.nowMs, () => this.#live(life, run));
+  }
+
+  #take(lines: readonly (Line | Handed)[]): void {
+    const [node, receiver] = [this.node, this.#receiver];
+    if (node === null || receiver === null) return;
+    // In a cluster of one, each message is a turn of its own, so that a crash can come between any two.
+    const batches = (node.replica?.isAlone ?? true) ? lines.map((line) => [line]) : [lines];
+    this.#run(() => {
+      for (const batch of batches) {
+        for (const event of receiver.receive(batch)) node.receive(event);
+        node.endTurn();
+      }
+    });
+  }
+
+  /** Runs a callback of this life of the node: never after a crash, and during a pause only at its end. */
+  #live(life: number, run: () => void): void {
+    if (life !== this.life) return;
+    if (this.#paused) this.#overdue.push(() => this.#live(life, run));
+    else this.#run(run);
+  }
+}

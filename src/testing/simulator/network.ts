@@ -1,0 +1,252 @@
+import type { Tracer } from '../../trace/tracer.ts';
+import type { Dice } from '../../util/prng.ts';
+import { Tally } from '../../util/tally.ts';
+import type { Link, LinkTrouble } from '../faults/fault.ts';
+import { describeCut, fateOf, Links } from '../faults/links.ts';
+import type { Schedule } from './schedule.ts';
+import type { Trace } from './trace.ts';
+import { type Body, type Carried, lineOf, Packet } from './trace.ts';
+
+export type { Body };
+/** Receives a message as a line, as from a pipe. */
+export type Deliver = (line: string) => void;
+/** Receives a message that is not a line. The receiver must not change it. */
+export type Hand = (packet: Packet) => void;
+type Address = { readonly deliver: Deliver; readonly isUp: () => boolean; readonly hand: Hand | null };
+
+/** A copy of a message on its way. Copies are numbered from 1, in the order of sending. */
+export type Transit = {
+  readonly number: number;
+  readonly src: string;
+  readonly dest: string;
+  readonly body: Body;
+  readonly sentMs: number;
+  readonly dueMs: number;
+};
+
+export type NetworkOptions = {
+  /** The extra delay of a message between a client and a node. */
+  readonly clientDelayMs?: number;
+  /** The shortest and the longest delay of a message between two nodes. */
+  readonly delayMs?: readonly [least: number, most: number];
+  readonly tracer?: Tracer | null;
+  /** Every message is sent as a line. */
+  readonly onlyLines?: boolean;
+};
+
+/** The delay of a message when all faults have ended. */
+const CALM_MS = [0.5, 3] as const;
+/** After each message that is sent as a line, this many are passed as objects. */
+const HANDED_PER_LINE = 15;
+/** One in this many messages that are passed as objects is checked for changes when it arrives. */
+const HANDED_PER_CHECK = 4;
+
+/**
+ * A network that loses, repeats, delays and reorders messages, and whose links between nodes can be cut in either
+ * direction. Links between a client and a node only lose messages.
+ *
+ * On a real network, a message is a line. In a simulation, encoding takes a third of the time, so most messages are
+ * passed as objects. Two checks find the errors that a line would reveal: a message that is not JSON is rejected when
+ * it is sent, and some messages are checked when they arrive, and rejected if they were changed since. A few messages
+ * are still sent as lines, or all of them with `onlyLines`; the trace is the same.
+ */
+export class Network {
+  readonly #schedule: Schedule;
+  readonly #dice: Dice;
+  readonly #trace: Trace;
+  readonly #tracer: Tracer | null;
+  readonly #onlyLines: boolean;
+  readonly #addresses = new Map<string, Address>();
+  readonly #links = new Links();
+  #delayMs: readonly [number, number];
+  /** For links with a limited bandwidth: when each link has transmitted everything that was sent. */
+  readonly #idleMs = new Map<string, number>();
+  /** For each sender, when all its messages so far have arrived. */
+  readonly #arrivedMs = new Map<string, number>();
+  #untilLine = 0;
+  #handed = 0;
+  #transits = 0;
+  readonly #clientDelayMs: number;
+  /** The numbers of the copies that never arrive. */
+  readonly dropped = new Set<number>();
+  /** Called for each copy of a message that leaves. */
+  onTransit: ((transit: Transit) => void) | null = null;
+  /** Messages sent between nodes, by type; lost ones included. */
+  readonly sent = new Tally();
+  lost = 0;
+  duplicated = 0;
+  /** Called for each message between nodes that is lost or delayed by chance, and not by a cut link. */
+  onMishap: (src: string, dest: string, type: string) => void = () => {};
+  /** Called for each request of a client, and each answer, that is lost by chance. */
+  onClientLoss: (client: string, msgId: unknown) => void = () => {};
+
+  constructor(schedule: Schedule, dice: Dice, trace: Trace, options: NetworkOptions = {}) {
+    const { delayMs = CALM_MS, tracer = null, onlyLines = false } = options;
+    this.#schedule = schedule;
+    this.#dice = dice;
+    this.#trace = trace;
+    this.#tracer = tracer;
+    this.#onlyLines = onlyLines;
+    this.#delayMs = delayMs;
+    this.#clientDelayMs = options.clientDelayMs ?? 0;
+  }
+
+  /**
+   * @param isUp whether there is a receiver now
+   * @param hand receives messages that are not lines; if absent, all of them are lines
+   */
+  attach(name: string, deliver: Deliver, isUp: () => boolean = () => true, hand: Hand | null = null): void {
+    this.#addresses.set(name, { deliver, isUp, hand });
+  }
+
+  /** @param take called with the body of every reply, which it must not change */
+  attachClient(name: string, take: (body: Body) => void): void {
+    const deliver: Deliver = (line) => take((JSON.parse(line) as { body: Body }).body);
+    const hand: Hand = ({ body }) => take(body);
+    this.#addresses.set(name, { deliver, isUp: () => true, hand });
+  }
+
+  /** Blocks all messages on these links, including those on their way. @returns a function that undoes it */
+  cut(links: readonly Link[]): () => void {
+    const undo = this.#links.cut(links);
+    this.#traceCut();
+    return () => {
+      undo();
+      this.#traceCut();
+    };
+  }
+
+  /** Disturbs all links between nodes, or only these. @returns a function that undoes it */
+  disturb(trouble: LinkTrouble, links?: readonly Link[]): () => void {
+    return this.#links.disturb(trouble, links);
+  }
+
+  /** From now on, all messages have a short delay. */
+  calm(): void {
+    this.#delayMs = CALM_MS;
+  }
+
+  /** Whether there is a receiver at this address now. */
+  isUp(name: string): boolean {
+    return this.#addresses.get(name)?.isUp() ?? false;
+  }
+
+  /** Whether both directions work, and no fault disturbs this link in particular. */
+  isLinked(a: string, b: string): boolean {
+    return this.#links.isSound(a, b);
+  }
+
+  /** The virtual time at which all messages that this sender has sent so far have arrived. */
+  arrivedMs(src: string): number {
+    return this.#arrivedMs.get(src) ?? 0;
+  }
+
+  /** The links that are cut now. */
+  get cutLinks(): readonly Link[] {
+    return this.#links.cutLinks;
+  }
+
+  #traceCut(): void {
+    this.#tracer?.fault(describeCut(this.#links.cutLinks));
+  }
+
+  /** Sends a message from one node to another. */
+  send(src: string, dest: string, body: Body): void {
+    const type = String(body.type);
+    this.sent.count(type, this.#schedule.nowMs);
+    const trouble = this.#links.troubleOf(src, dest);
+    const id = this.#traced(src, dest, body);
+    const [firstMs, secondMs] = fateOf(trouble, this.#dice);
+    if (firstMs === undefined) {
+      this.lost += 1;
+      this.onMishap(src, dest, type);
+      this.#tracer?.lost(id, 'loss');
+      this.#trace.add(`${this.#schedule.moment} ${src} -x ${dest} ${type} lost`);
+      return;
+    }
+    const packet = new Packet(src, dest, body);
+    const asLine = this.#goesAsLine();
+    const [leastMs, mostMs] = this.#delayMs;
+    const queuedMs = Number.isFinite(trouble.bandwidthMb) ? this.#queue(packet, trouble.bandwidthMb) : 0;
+    const tookMs = this.#dice.between(leastMs, mostMs) + firstMs + queuedMs;
+    if (tookMs > mostMs) this.onMishap(src, dest, type);
+    this.#carry(packet, body, asLine, tookMs, id);
+    if (secondMs === undefined) return;
+    this.duplicated += 1;
+    this.#carry(packet, body, asLine, secondMs, id);
+  }
+
+  /** Sends a message between a client and a node. If the node takes only lines, a request need not be JSON. */
+  sendCalmly(src: string, dest: string, body: Body): void {
+    const id = this.#traced(src, dest, body);
+    const { clientLoss } = this.#links.troubleOf(src, dest);
+    if (clientLoss > 0 && this.#dice.chance(clientLoss)) {
+      if (body.in_reply_to === undefined) this.onClientLoss(src, body.msg_id);
+      else this.onClientLoss(dest, body.in_reply_to);
+      return this.#tracer?.lost(id, 'loss');
+    }
+    const isHanded = (this.#addresses.get(dest)?.hand ?? null) !== null;
+    const carried = isHanded ? new Packet(src, dest, body) : lineOf(src, dest, body);
+    const delayMs = this.#dice.between(0.1, 1) + this.#clientDelayMs;
+    this.#carry(carried, body, !isHanded || this.#goesAsLine(), delayMs, id);
+  }
+
+  /**
+   * Queues a message on a link, which transmits one at a time.
+   * @returns after how many milliseconds it is transmitted
+   */
+  #queue({ src, dest, text }: Packet, bandwidthMb: number): number {
+    const { nowMs } = this.#schedule;
+    const link = `${src} ${dest}`;
+    const idleMs = Math.max(nowMs, this.#idleMs.get(link) ?? 0) + text.length / (bandwidthMb * 1000);
+    this.#idleMs.set(link, idleMs);
+    return idleMs - nowMs;
+  }
+
+  #goesAsLine(): boolean {
+    if (this.#onlyLines || this.#untilLine === 0) {
+      this.#untilLine = HANDED_PER_LINE;
+      return true;
+    }
+    this.#untilLine -= 1;
+    return false;
+  }
+
+  #carry(carried: Carried, body: Body, asLine: boolean, delayMs: number, id: number): void {
+    // Encoded at the time of sending, like any line.
+    const line = asLine ? carried.text : null;
+    const { src, dest } = carried;
+    const sentMs = this.#schedule.nowMs;
+    if (sentMs + delayMs > this.arrivedMs(src)) this.#arrivedMs.set(src, sentMs + delayMs);
+    this.#transits += 1;
+    const number = this.#transits;
+    this.onTransit?.({ number, src, dest, body, sentMs, dueMs: sentMs + delayMs });
+    this.#schedule.after(delayMs, () => {
+      const isDropped = this.dropped.has(number);
+      if (isDropped) this.onMishap(src, dest, String(body.type));
+      const isCut = isDropped || this.#links.isCut(src, dest);
+      this.#trace.message(this.#schedule.nowMs, carried, isCut);
+      if (isCut) {
+        this.lost += 1;
+        this.#tracer?.lost(id, isDropped ? 'loss' : 'partition');
+        return;
+      }
+      const address = this.#addresses.get(dest);
+      if (this.#tracer !== null) {
+        if (address?.isUp()) this.#tracer.received(id);
+        else this.#tracer.lost(id, 'down');
+      }
+      if (address === undefined) return;
+      if (line !== null) return address.deliver(line);
+      const packet = carried as Packet;
+      this.#handed += 1;
+      if (this.#handed % HANDED_PER_CHECK === 0) packet.checkUnchanged();
+      if (address.hand === null) address.deliver(packet.text);
+      else address.hand(packet);
+    });
+  }
+
+  #traced(src: string, dest: string, body: Body): number {
+    return this.#tracer?.sent(src, dest, body as Body & { readonly type: string }) ?? 0;
+  }
+}

@@ -1,0 +1,273 @@
+import { hasLog, type Workload } from '../../../machines/operations.ts';
+import type { Mode } from '../../../machines/store/operations.ts';
+import { Dice } from '../../util/prng.ts';
+import { UsageError } from '../../util/usage.ts';
+import type { Fault } from '../faults/fault.ts';
+import {
+  drawInjections,
+  type FixedStrike,
+  type Injection,
+  someFault,
+  spellNemesis,
+  spellStrikes,
+} from '../faults/grammar.ts';
+import { FAULTS } from '../faults/index.ts';
+import type { BugName } from './bugs.ts';
+import { type Move, spellMoves } from './moves.ts';
+
+/** The options of a simulation. The seed draws each one that is not given. */
+export type SimulationOptions = {
+  readonly seed: number;
+  /** With ryw-kv, clients have sessions, and can read from any node with a token. */
+  readonly workload: Workload;
+  /** A module with the user's machines. Clients then use these in place of keys, on nodes of ryw-kv. */
+  readonly actors?: string;
+  readonly nodes: number;
+  /** Virtual seconds under faults; recovery and the final reads follow. */
+  readonly seconds: number;
+  /** Client operations per second, over all clients. */
+  readonly opsPerSecond: number;
+  readonly concurrency: number;
+  readonly keys: number;
+  /** The size of a written value; 0 for plain numbers. Only for lin-kv and ryw-kv. */
+  readonly valueBytes: number;
+  /** The shortest and the longest delay of a message. A wide range reorders messages. */
+  readonly minDelayMs: number;
+  readonly maxDelayMs: number;
+  /** The extra delay of a message between a client and a node. */
+  readonly clientDelayMs: number;
+  /** The longest duration of a disk sync. */
+  readonly syncMs: number;
+  /** The size at which the journal is moved to the database; 0 for drives without a journal. */
+  readonly journalBytes: number;
+  /** The number of entries between two checkpoints, and of those that the log keeps before a checkpoint. */
+  readonly checkpointEntries: number;
+  readonly trailingEntries: number;
+  /** How long a read waits for its follower to catch up before the leader serves it. */
+  readonly rywWaitMs: number;
+  /** These three are only for workloads without a log. */
+  readonly mode: Mode;
+  readonly gossipIntervalMs: number;
+  readonly tombstoneGraceMs: number;
+  readonly nemesis: readonly Injection[];
+  /** If present, the faults of the nemesis strike only at these times. */
+  readonly strikes?: readonly FixedStrike[];
+  /** What a player does, in the order of time. */
+  readonly moves?: readonly Move[];
+  /** A bug that is planted in every node. */
+  readonly bug?: BugName;
+  /** An additional crash; null for none. */
+  readonly crashAt: CrashPoint | null;
+  /**
+   * Every message between nodes is sent as a line; otherwise only some are (see `network.ts`). The trace is the same.
+   */
+  readonly onlyLines?: boolean;
+};
+
+/** A crash in a certain commit of this node. Commits are counted from 1, across all restarts. */
+export type CrashPoint = {
+  readonly node: string;
+  readonly commit: number;
+  /** Whether the commit remains on the disk. */
+  readonly kept: 'none' | 'all';
+  /** How long the node is down, in milliseconds. It restarts earlier if all faults end. */
+  readonly downMs: number;
+};
+
+/** Long enough that other nodes notice it, and short enough that the leader is still the same afterwards. */
+export const CRASH_POINT_MS = 150;
+
+type NumberField = {
+  [F in keyof SimulationOptions]-?: SimulationOptions[F] extends number ? F : never;
+}[keyof SimulationOptions];
+type NumberOption = {
+  readonly field: Exclude<NumberField, 'seed'>;
+  readonly min: number;
+  readonly max: number;
+  readonly whole?: true;
+  readonly help: string;
+  /** The workloads that have this option; absent for all. */
+  readonly only?: readonly Workload[];
+};
+
+/** The options that are numbers, by their names on the command line. */
+export const NUMBERS: { readonly [name: string]: NumberOption } = {
+  nodes: { field: 'nodes', min: 1, max: 25, whole: true, help: 'nodes at the beginning, 1 to 25' },
+  seconds: { field: 'seconds', min: 0.1, max: 100_000, help: 'virtual seconds under faults' },
+  ops: { field: 'opsPerSecond', min: 0, max: 10_000, help: 'client operations per second' },
+  concurrency: { field: 'concurrency', min: 1, max: 1000, whole: true, help: 'clients' },
+  keys: { field: 'keys', min: 1, max: 1000, whole: true, help: 'keys' },
+  'value-bytes': {
+    field: 'valueBytes',
+    min: 0,
+    max: 10_000_000,
+    whole: true,
+    help: 'size of a written value; 0 for numbers (lin-kv, ryw-kv)',
+  },
+  'min-delay-ms': { field: 'minDelayMs', min: 0, max: 10_000, help: 'shortest time that a message takes' },
+  'max-delay-ms': { field: 'maxDelayMs', min: 0, max: 10_000, help: 'longest time that a message takes' },
+  'client-delay-ms': { field: 'clientDelayMs', min: 0, max: 50, help: 'extra time between client and node' },
+  'sync-ms': { field: 'syncMs', min: 0, max: 10_000, help: 'longest time that a disk sync takes' },
+  'journal-bytes': {
+    field: 'journalBytes',
+    min: 0,
+    max: 10_000_000,
+    whole: true,
+    help: 'size of a full journal; 0 for disks without one',
+  },
+  'checkpoint-entries': {
+    field: 'checkpointEntries',
+    min: 1,
+    max: 1_000_000,
+    whole: true,
+    help: 'as in "actorum node"; small numbers cause snapshots',
+  },
+  'trailing-entries': {
+    field: 'trailingEntries',
+    min: 0,
+    max: 1_000_000,
+    whole: true,
+    help: 'as in "actorum node"',
+  },
+  'ryw-wait-ms': { field: 'rywWaitMs', min: 0, max: 700, help: 'as in "actorum node" (ryw-kv)' },
+  'gossip-interval-ms': {
+    field: 'gossipIntervalMs',
+    min: 1,
+    max: 60_000,
+    whole: true,
+    help: 'as in "actorum node" (workloads with gossip)',
+    only: ['lww-kv', 'broadcast', 'g-set', 'g-counter', 'pn-counter'],
+  },
+  'tombstone-grace-ms': {
+    field: 'tombstoneGraceMs',
+    min: 0,
+    max: 2 ** 31 - 1,
+    help: 'as in "actorum node" (lww-kv)',
+    only: ['lww-kv'],
+  },
+};
+
+/** No faults, and a fast network with fast disks. */
+export const CALM = { minDelayMs: 0.5, maxDelayMs: 3, syncMs: 0, nemesis: [] } as const;
+
+/** The workloads whose clients can write large values. */
+export const WITH_LARGE_VALUES: readonly Workload[] = ['lin-kv', 'ryw-kv'];
+
+/** The number of spare nodes, for faults that change the membership. */
+const SPARES = 3;
+
+/** The names of the initial nodes. */
+export function simulatedNodes({ nodes }: SimulationOptions): string[] {
+  return Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
+}
+
+/** The names of the spare nodes, which do not run until they join. */
+export function spareNodes({ nodes, nemesis }: SimulationOptions): string[] {
+  if (!someFault(nemesis, ({ needsSpares }) => needsSpares)) return [];
+  return Array.from({ length: SPARES }, (_, i) => `n${nodes + i + 1}`);
+}
+
+/** The faults that make sense for a workload. */
+export function faultsFor(workload: Workload, hasActors = false): readonly Fault[] {
+  if (hasLog(workload)) return FAULTS.filter(({ needsActors }) => hasActors || !needsActors);
+  // A damaged disk loses the writes that no other node has yet. Only the judge of lww-kv can leave those out.
+  return FAULTS.filter(
+    ({ name, needsLog }) => needsLog !== true && (workload === 'lww-kv' || name !== 'bit-flip'),
+  );
+}
+
+/** The options that a seed draws. @param given the workload; if absent, the seed draws lin-kv or ryw-kv */
+export function drawOptions(seed: number, given?: Workload, hasActors = false): SimulationOptions {
+  const dice = new Dice(seed ^ 0x5eed);
+  // Clients of ryw-kv also do everything that those of lin-kv do.
+  const drawn = dice.pick(['lin-kv', 'ryw-kv', 'ryw-kv', 'ryw-kv'] as const);
+  const workload = given ?? drawn;
+  const nemesis = drawInjections(seed, faultsFor(workload, hasActors));
+  const [minDelayMs, maxDelayMs] = dice.pick([
+    [0.5, 3],
+    [1, 30],
+    [1, 150],
+  ] as const);
+  const [opsPerSecond, concurrency] = dice.pick([
+    [20, 3],
+    [20, 5],
+    [60, 10],
+    [100, 30],
+  ] as const);
+  // Large values only cost time, unless links are narrow.
+  const isNarrow = someFault(nemesis, ({ needsLargeValues }) => needsLargeValues);
+  return {
+    seed,
+    workload,
+    nodes: dice.pick([3, 3, 5, 5, 4, 1, 2]),
+    // Some bugs appear only in the first seconds of a cluster, others only later.
+    seconds: dice.pick([3, 3, 10]),
+    opsPerSecond,
+    concurrency,
+    keys: dice.pick([1, 2, 5]),
+    valueBytes: dice.pick([1000, 20_000]) * (isNarrow && WITH_LARGE_VALUES.includes(workload) ? 1 : 0),
+    minDelayMs,
+    maxDelayMs,
+    clientDelayMs: 0,
+    syncMs: dice.pick([0, 2, 20]),
+    checkpointEntries: dice.pick([2, 2, 5, 20, 10_000]),
+    trailingEntries: dice.pick([0, 0, 5, 50]),
+    rywWaitMs: dice.pick([100, 100, 20, 0, 700]),
+    mode: dice.pick(['vv', 'vv', 'lww']),
+    gossipIntervalMs: dice.pick([500, 200, 100]),
+    tombstoneGraceMs: dice.pick([0, 100, 1000, 3_600_000]),
+    // A drive without a journal is faster, and leaves more kinds of damage (decision 0042).
+    journalBytes: seed % 10 === 5 ? dice.pick([4096, 16_384, 262_144]) : 0,
+    nemesis,
+    crashAt: null,
+  };
+}
+
+/** The seed, and the options that it does not draw: names of the command line, each with its value. */
+export function givenOf(options: SimulationOptions): (readonly [name: string, text: string])[] {
+  const { seed, workload, mode, crashAt, strikes, moves = [], bug } = options;
+  const drawn = drawOptions(seed, workload, options.actors !== undefined);
+  const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
+  const all = {
+    actors: options.actors,
+    workload: options.actors === undefined ? unless(workload, drawOptions(seed).workload) : null,
+    mode: unless(mode, drawn.mode),
+    seed,
+    ...Object.fromEntries(
+      Object.entries(NUMBERS).map(([name, { field }]) => [name, unless(options[field], drawn[field])]),
+    ),
+    nemesis: unless(spellNemesis(options.nemesis), spellNemesis(drawn.nemesis)),
+    strikes: strikes && spellStrikes(strikes),
+    'crash-at': crashAt && spellCrash(crashAt),
+    bug,
+    moves: unless(spellMoves(moves), ''),
+  };
+  return Object.entries(all).flatMap(([name, value]) =>
+    value === null || value === undefined ? [] : [[name, String(value)] as const],
+  );
+}
+
+/** The command that repeats exactly this run. */
+export function replayCommand(options: SimulationOptions): string {
+  const given = givenOf(options).map(
+    ([name, text]) => `--${name} ${text.includes(' ') ? `'${text}'` : text}`,
+  );
+  return ['npx actorum sim', ...given, '--verbose'].join(' ');
+}
+
+function spellCrash({ node, commit, kept, downMs }: CrashPoint): string {
+  return `${node}:${commit}:${kept}:${downMs}`;
+}
+
+/** Reads NODE:COMMIT:KEPT or NODE:COMMIT:KEPT:MS. @throws UsageError if the text has another format */
+export function readCrashPoint(text: string): CrashPoint {
+  const [, node, commit, kept, down] = /^(n\d+):([1-9]\d*):(none|all)(?::(\d+))?$/.exec(text) ?? [];
+  if (node === undefined || commit === undefined) {
+    throw new UsageError(
+      `--crash-at is "${text}"`,
+      'it takes NODE:COMMIT:none or NODE:COMMIT:all, and optionally :MS, such as n2:17:none or n2:17:all:5000',
+    );
+  }
+  const downMs = down === undefined ? CRASH_POINT_MS : Number(down);
+  return { node, commit: Number(commit), kept: kept as CrashPoint['kept'], downMs };
+}

@@ -1,0 +1,171 @@
+import { invariant } from '../../../machines/assert.ts';
+import { canonical, type Json } from '../../../machines/json.ts';
+import type { Entry, Origin } from '../../../machines/raft/events.ts';
+import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
+import { type Solution, solutionActors } from '../../replica/handler.ts';
+import { Digest } from './digest.ts';
+
+/**
+ * A second implementation of the state machine, independent of the node's own. It applies the committed log of a run,
+ * and knows the correct registers at every index, whether a node got there by entries or by a snapshot.
+ */
+export class Reference {
+  readonly #entries: Entry[] = [];
+  readonly #state: ReferenceState;
+  readonly #solution: Solution | undefined;
+  /** The digest of the state after each entry; the first is that of the empty state. */
+  readonly #digests: bigint[] = [0n];
+
+  readonly #memberships: MembershipAt[];
+
+  /**
+   * @param founders the members before the first entry; null if memberships are not checked
+   * @param solution applies calls. It is the node's own code, so only the judge of the history checks its answers
+   */
+  constructor(founders: Membership | null = null, solution?: Solution) {
+    this.#solution = solution;
+    this.#state = new ReferenceState(solution);
+    this.#memberships = founders === null ? [] : [{ index: 0, membership: founders }];
+  }
+
+  /** The number of applied entries. */
+  get length(): number {
+    return this.#entries.length;
+  }
+
+  /** The entry at an index, from 1. */
+  entryAt(index: number): Entry | undefined {
+    return this.#entries[index - 1];
+  }
+
+  /** Applies the next entry of the committed log. */
+  apply(entry: Entry): void {
+    this.#entries.push(entry);
+    const { op } = entry;
+    if (op?.type === 'members') this.#memberships.push({ index: this.length, membership: op.membership });
+    this.#state.apply(entry);
+    this.#digests.push(this.#state.digest);
+  }
+
+  /**
+   * Checks the registers of a node.
+   * @param values by the canonical JSON of their keys
+   * @throws InvariantViolation if they are not the result of the committed log
+   */
+  checkState(node: string, index: number, values: ReadonlyMap<string, Json>): void {
+    const digest = this.#digests[index];
+    invariant(digest !== undefined, 'only committed entries are applied', () => ({
+      node,
+      index,
+      committed: this.length,
+    }));
+    let held = 0n;
+    for (const [key, value] of values) if (/^(key|value)\//.test(key)) held ^= hashOf(key, value);
+    invariant(held === digest, 'the state at an index is the result of the committed log', () => ({
+      node,
+      index,
+      holds: [...values],
+      should: [...this.#valuesAt(index)],
+    }));
+  }
+
+  /**
+   * Checks that a checkpoint has the members that are committed at its index.
+   * @throws InvariantViolation if it does not
+   */
+  checkMembership(node: string, { index, membership }: Checkpoint): void {
+    const committed = this.#memberships.findLast((at) => at.index <= index)?.membership;
+    // A node that joins does not know the first members. The entry that adds it contains the current ones.
+    if (committed === undefined || membership.voters.length === 0) return;
+    invariant(
+      canonical(committed as never) === canonical(membership as never),
+      'a checkpoint has the members that are committed at its index',
+      () => ({ node, index, membership, committed }),
+    );
+  }
+
+  #valuesAt(index: number): ReadonlyMap<string, Json> {
+    const state = new ReferenceState(this.#solution);
+    for (const entry of this.#entries.slice(0, index)) state.apply(entry);
+    return state.values;
+  }
+}
+
+type Life = { incarnation: number; floor: number; readonly applied: Set<number> };
+
+class ReferenceState {
+  /** The index of the latest write to each key, and its value. */
+  readonly values = new Map<string, readonly [written: number, value: Json]>();
+  /** The names (`once`) of the changes that were applied. */
+  readonly #named = new Set<string>();
+  readonly #lives = new Map<string, Life>();
+  #index = 0;
+  /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
+  digest = 0n;
+  readonly #calls: ReturnType<typeof solutionActors>;
+
+  constructor(solution: Solution | undefined) {
+    this.#calls = solutionActors(solution, {
+      get: (name) => this.values.get(name),
+      set: (name, stored) => this.#put(name, stored?.[1]),
+    });
+  }
+
+  apply({ op, origin, number }: Entry): void {
+    this.#index += 1;
+    if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
+    if (op.type === 'call') return void this.#calls.perform(op, this.#index);
+    if (op.type === 'forget') return this.#named.clear();
+    // The checkers of their workloads judge all other actors.
+    if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
+    const key = `key/${canonical(op.key)}`;
+    const [written, value] = this.values.get(key) ?? [0, undefined];
+    if (op.type === 'cas') {
+      const fits = value === undefined ? op.createIfNotExists : canonical(value) === canonical(op.from);
+      if (fits) this.#put(key, op.to);
+      return;
+    }
+    if (op.once !== undefined) {
+      const name = JSON.stringify([op.once.series, op.once.number]);
+      if (this.#named.has(name)) return;
+      this.#named.add(name);
+    }
+    if (op.ifIndex !== undefined && op.ifIndex !== written) return;
+    this.#put(key, op.type === 'write' ? op.value : undefined);
+  }
+
+  /** @param value undefined deletes the key */
+  #put(key: string, value: Json | undefined): void {
+    const before = this.values.get(key);
+    if (before !== undefined) this.digest ^= hashOf(key, before);
+    this.values.delete(key);
+    if (value === undefined) return;
+    this.digest ^= hashOf(key, [this.#index, value]);
+    this.values.set(key, [this.#index, value]);
+  }
+
+  /**
+   * Whether a request takes effect. It does so only once, and only until its node has settled it (thesis 6.3). Requests
+   * of an earlier life of the node have no effect: the first request of each life names the life before it.
+   */
+  #isFirst({ node, incarnation, floor, previous }: Origin, number: number): boolean {
+    const life = this.#lives.get(node);
+    if (life === undefined || (life.incarnation !== incarnation && life.incarnation === previous)) {
+      this.#lives.set(node, { incarnation, floor, applied: new Set([number]) });
+      return true;
+    }
+    if (life.incarnation !== incarnation || number < life.floor || life.applied.has(number)) return false;
+    life.applied.add(number);
+    life.floor = Math.max(life.floor, floor);
+    return true;
+  }
+}
+
+/** The hash of a pair, with 64 bits. Nodes keep the order of an object's members, so it counts, too. */
+function hashOf(key: string, value: Json): bigint {
+  const digest = new Digest();
+  digest.text(key);
+  digest.json(value);
+  const { a, b } = digest.words;
+  return (BigInt(a >>> 0) << 32n) | BigInt(b >>> 0);
+}

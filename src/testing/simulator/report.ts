@@ -1,0 +1,148 @@
+import { hasLog } from '../../../machines/workloads.ts';
+import { counted, formatMs, formatNumber, formatPairs } from '../../util/html/numbers.ts';
+import { spellNemesis } from '../faults/grammar.ts';
+import type { RunSource } from '../report/source.ts';
+import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
+import type { RunResult } from './run.ts';
+
+/** Describes what is simulated, in the first line about a run. */
+export function describeOptions(options: SimulationOptions): string {
+  const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
+  const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
+  const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? workload);
+  return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} operations/s, ${formatNumber(seconds)} virtual seconds, faults ${spellNemesis(nemesis)}`;
+}
+
+function hasKeys({ workload, actors }: SimulationOptions): boolean {
+  return actors === undefined && (hasLog(workload) || workload === 'lww-kv');
+}
+
+/** Describes what happened in a run, with one line for each subject. */
+function describeResult({ options, stats, judgement, figures, traceHash }: RunResult): string {
+  const { ok, fail, info, served, recoveryMs } = stats;
+  const faults = Object.entries(stats.faults).filter(([name]) => !/-end$|^heal$|^refused$/.test(name));
+  const messages = Object.values(stats.messages).reduce((sum, count) => sum + count, 0);
+  const { messagesPerOperation } = judgement;
+  const cost =
+    messagesPerOperation === undefined ? '' : ` (${messagesPerOperation.toFixed(1)} per operation)`;
+  const damaged =
+    stats.refused.length === 0
+      ? ''
+      : `; ${stats.refused.join(' and ')} stayed down because its disk was damaged`;
+  return formatPairs([
+    ['faults', faults.map(([name, count]) => `${name} ${count}`).join(', ') || 'none'],
+    [
+      'clients',
+      `${formatNumber(served)} of ${counted(ok + fail + info, 'operation')} were served, ${formatNumber(ok + fail - served)} failed without effect, ${formatNumber(info)} may have been applied`,
+    ],
+    ...judgement.figures,
+    ...figures,
+    [
+      'network',
+      `${counted(messages, 'message')} between nodes${cost}, ${options.minDelayMs} to ${options.maxDelayMs} ms each; ${formatNumber(stats.lost)} lost, ${formatNumber(stats.duplicated)} duplicated`,
+    ],
+    // The number includes the first start of each node.
+    [
+      'disks',
+      `${counted(stats.syncs, 'sync')}; no acknowledged data was missing at ${counted(stats.restarts, 'start')} of nodes${damaged}`,
+    ],
+    ...(stats.invariantChecks === 0
+      ? []
+      : [['checks', `${formatNumber(stats.invariantChecks)} checks of invariants`] as const]),
+    [
+      'recovery',
+      recoveryMs === null
+        ? 'not reached'
+        : `complete at every node ${formatMs(recoveryMs)} after the faults ended`,
+    ],
+    ['trace', `${counted(stats.events, 'event')}, hash ${traceHash}`],
+  ]).join('\n');
+}
+
+/** How many lines of the trace are printed above a failure. */
+const TAIL_LINES = 100;
+
+/** What is printed about a run, besides the lines of `--verbose`. */
+export type Wanted = {
+  readonly verbose: boolean;
+  /** The last lines of the trace, also after a success. */
+  readonly tail: boolean;
+  /** One line of JSON, and nothing else. */
+  readonly json: boolean;
+  /** The result, also after a success. */
+  readonly result: boolean;
+};
+
+/** The lines about a finished run. */
+export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): readonly string[] {
+  const { options, failure, judgement, stats, traceHash } = run;
+  if (wanted.json) {
+    const about = { ...judgement.details, traceHash, options, stats, replay: replayCommand(options) };
+    return [JSON.stringify({ valid: failure === null, failure, ...about })];
+  }
+  if (failure === null) {
+    const headlines = judgement.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
+    return [
+      ...(wanted.tail ? run.traceTail() : []),
+      ...(wanted.result ? [describeResult(run), ...headlines] : []),
+    ];
+  }
+  const details = [describeResult(run), ...judgement.anomalies.map(({ text }) => text)];
+  // For the user's machines, the anomaly lists the events that matter.
+  const isTold = options.actors !== undefined && judgement.anomalies.length > 0;
+  const tail = wanted.tail ? run.traceTail() : isTold ? [] : run.traceTail().slice(-TAIL_LINES);
+  return [...tail, ...linesAboutFailure(options, failure, isStock, details)];
+}
+
+/** @param details what is known about the run besides its failure */
+export function linesAboutFailure(
+  options: SimulationOptions,
+  failure: string,
+  isStock: boolean,
+  details: readonly string[] = [],
+): readonly string[] {
+  const replay = `replay: ${replayCommand(options)}${isStock ? ' --no-accelerate' : ''}`;
+  return [describeOptions(options), ...details, `FAILED: ${failure}`, replay];
+}
+
+/** The data of the run for the report. */
+export function sourceOf(result: RunResult): RunSource {
+  const { options, failure, judgement, history, faults, circumstances, messages, leaderships, stats } =
+    result;
+  const { seed, seconds, concurrency, opsPerSecond, keys, minDelayMs, maxDelayMs } = options;
+  return {
+    ran: 'sim',
+    workload: options.actors ? 'actors' : options.workload,
+    mode: options.workload === 'lww-kv' ? options.mode : null,
+    command: replayCommand(options),
+    seed,
+    nodes: simulatedNodes(options),
+    facts: [
+      ['', counted(concurrency, 'client')],
+      ['', `${opsPerSecond} operations a second requested`],
+      ...(hasKeys(options) ? [['', counted(keys, 'key')] as const] : []),
+      ['messages take', `${minDelayMs} to ${maxDelayMs} ms`],
+    ],
+    load: { fromMs: 0, toMs: Math.min(seconds, stats.virtualSeconds) * 1000 },
+    history,
+    faults,
+    cuts: circumstances.cuts,
+    messages,
+    lostMessages: stats.lost,
+    leaderships,
+    recoveryMs: stats.recoveryMs,
+    // An invariant may end a run before clients notice anything.
+    judgement:
+      failure === null || judgement.headlines.some(({ mark, text }) => failure === `${mark}: ${text}`)
+        ? judgement
+        : {
+            ...judgement,
+            valid: false,
+            headlines: [
+              ...judgement.headlines,
+              { kind: 'bad', mark: 'FAILED', text: failure.replace(/\.$/, '') },
+            ],
+            anomalies: [{ type: 'invariant', text: failure }, ...judgement.anomalies],
+          },
+  };
+}

@@ -1,0 +1,271 @@
+import { InvariantViolation } from '../../../machines/assert.ts';
+import { hasLog } from '../../../machines/operations.ts';
+import type { NodeOptions } from '../../replica/replica.ts';
+import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { TraceSink } from '../../trace/format.ts';
+import { Tracer } from '../../trace/tracer.ts';
+import { Dice } from '../../util/prng.ts';
+import type { Tallied } from '../../util/tally.ts';
+import type { FaultBand } from '../faults/fault.ts';
+import { type HistoryEvent, isServed } from '../histories/history.ts';
+import type { Leadership } from '../report/source.ts';
+import { WORKLOADS } from '../workloads/index.ts';
+import type { Figure, Workload } from '../workloads/workload.ts';
+import { Unavailable } from './availability.ts';
+import { Clients, type EndedCall } from './clients.ts';
+import { Cluster, type ClusterWatcher } from './cluster.ts';
+import { Coverage } from './coverage.ts';
+import type { SimulatedHost } from './host.ts';
+import { Mover } from './mover.ts';
+import type { Move } from './moves.ts';
+import { Network } from './network.ts';
+import { type SimulationOptions, WITH_LARGE_VALUES } from './options.ts';
+import { Schedule } from './schedule.ts';
+import { Trace } from './trace.ts';
+
+/** The result of a simulation. */
+export type RunResult<Stats extends object = object> = ReturnType<SimulatedRun<Stats>['run']>;
+
+/** A period of a run: events happen until this virtual time, or until `isDone` holds. */
+export type Period = { readonly untilMs: number; readonly isDone: () => boolean };
+/** A part of a run. It yields each period, so that a page can show the run while it happens. */
+export type Course<Result = void> = Generator<Period, Result, undefined>;
+
+/** The user's machines, and the workload that uses them. */
+export type OwnActors = Pick<NodeOptions, 'createCore'> & { readonly workload: Workload };
+
+const NEVER = () => false;
+
+/** The period that ends at this virtual time in milliseconds, or earlier when `isDone` holds. */
+export function until(untilMs: number, isDone: () => boolean = NEVER): Period {
+  return { untilMs, isDone };
+}
+
+/** The common parts of all simulated clusters: time, network, nodes, faults and clients. */
+export abstract class SimulatedRun<Stats extends object> implements ClusterWatcher {
+  readonly options: SimulationOptions;
+  readonly schedule = new Schedule();
+  readonly network: Network;
+  readonly clients: Clients;
+  readonly cluster: Cluster;
+  /** All other dice of the run are forks of these. */
+  readonly dice: Dice;
+  /** Called for each step of a chart, before the invariants are checked. */
+  onWatch: ((host: SimulatedHost, step: CellStep) => void) | null = null;
+  protected recoveryMs: number | null = null;
+  protected readonly workload: Workload;
+  readonly #trace = new Trace();
+  readonly #tracer: Tracer | null;
+  readonly #observe: (line: string) => void;
+  readonly #coverage = new Coverage();
+  readonly #faults = new Map<string, number>();
+  readonly #leaderships: Leadership[] = [];
+  #events = 0;
+  readonly #course = this.#wholeCourse();
+  /** The current period; null when the run is over. */
+  #period: Period | null = until(0);
+  #failure: string | null = null;
+  readonly #mover: Mover;
+
+  constructor(
+    options: SimulationOptions,
+    observe: (line: string) => void,
+    records: TraceSink | null,
+    actors?: OwnActors,
+  ) {
+    this.options = options;
+    this.workload = actors?.workload ?? workloadOf(options);
+    this.#tracer = records === null ? null : new Tracer(records, () => this.schedule.nowMs);
+    this.#observe = observe;
+    const dice = new Dice(options.seed);
+    this.dice = dice;
+    const { minDelayMs, maxDelayMs, onlyLines = false, workload } = options;
+    this.network = new Network(this.schedule, dice.fork(), this.#trace, {
+      delayMs: [minDelayMs, maxDelayMs],
+      tracer: this.#tracer,
+      onlyLines,
+      clientDelayMs: options.clientDelayMs,
+    });
+    const clientDice = dice.fork();
+    this.cluster = new Cluster({
+      options,
+      schedule: this.schedule,
+      network: this.network,
+      dice,
+      tracer: this.#tracer,
+      ...(hasLog(workload) ? {} : { store: options }),
+      createCore: actors?.createCore,
+      watcher: this,
+      record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
+    });
+    this.clients = new Clients(this.schedule, clientDice, this.network, {
+      workload: this.workload,
+      count: options.concurrency,
+      nodes: this.cluster.names,
+      keys: options.keys,
+      valueBytes: actors === undefined && WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
+      onEnd: (ended) => this.onEnd(ended),
+    });
+    this.#mover = new Mover(this, options.seconds * 1000);
+  }
+
+  /** Whether the run has ended, after its recovery or with a failure. */
+  get isOver(): boolean {
+    return this.#period === null;
+  }
+
+  /** Performs the rest of the run, and judges it. */
+  run() {
+    this.advance(Number.POSITIVE_INFINITY);
+    return this.#result(this.#failure);
+  }
+
+  /**
+   * Performs all events and moves up to this virtual time in milliseconds. Pauses do not change a run.
+   * @param pauses asked after each event; the run pauses earlier if it holds
+   */
+  advance(toMs: number, pauses: () => boolean = NEVER): void {
+    try {
+      while (this.#period !== null) {
+        const { untilMs, isDone } = this.#period;
+        if (!isDone() && this.schedule.runNext(Math.min(untilMs, toMs))) {
+          this.#events += 1;
+          if (pauses()) return;
+        } else if (!isDone() && untilMs > toMs) return;
+        else this.#period = this.#course.next().value ?? null;
+      }
+    } catch (error) {
+      this.#failure = failureOf(error);
+      this.#period = null;
+    }
+  }
+
+  /** Runs load and faults, ends all faults, and then checks that the cluster recovers. */
+  *#wholeCourse(): Course {
+    const { seconds, concurrency, opsPerSecond, moves = [] } = this.options;
+    this.cluster.start();
+    for (const move of moves) this.add(move);
+    yield* this.beforeClients();
+    this.clients.run(opsPerSecond / concurrency, seconds * 1000);
+    yield until(seconds * 1000);
+    this.cluster.heal();
+    yield* this.recover();
+  }
+
+  /** Schedules a move, which must not be in the past. The run is the same as with this move in its options. */
+  add(move: Move): void {
+    this.schedule.last(move.atMs, () => this.#mover.make(move));
+  }
+
+  /** What the clients wait for. By default, they also meet nodes that are still starting. */
+  protected *beforeClients(): Course {}
+  /** Checks that the cluster recovers after the end of all faults. */
+  protected abstract recover(): Course;
+  /** Additional statistics of this kind of cluster. */
+  protected abstract stats(): Stats & { readonly invariantChecks: number };
+  /** The same statistics as texts. */
+  protected abstract figures(): readonly Figure[];
+  protected onFault(): void {}
+  /** Called when an operation has ended. */
+  protected onEnd(_ended: EndedCall): void {}
+
+  onStep(host: SimulatedHost, step: CellStep): void {
+    const { name } = host;
+    this.onWatch?.(host, step);
+    this.#trace.step(this.schedule.nowMs, name, step.cell, step.event.type);
+    this.#tracer?.step(name, step);
+    this.#coverage.step(step, () => this.cluster.faults.open);
+  }
+
+  onElection({ name }: SimulatedHost, term: number): void {
+    this.#leaderships.push({ timeMs: this.schedule.nowMs, node: name, term });
+    this.#say(`${name} leads term ${term}`);
+  }
+
+  #result(failed: string | null) {
+    const { history } = this.clients;
+    const trace = this.#trace;
+    const { circumstances, bands } = this.cluster.faults;
+    const messages = [...this.network.sent.totals.values()].reduce((sum, count) => sum + count, 0);
+    const judgement = this.workload.judge(history, {
+      isCancelled: () => false,
+      circumstances,
+      messages,
+      isStrict: true,
+    });
+    // A run without anything to check does not fail: the cluster may have been down all the time.
+    const broken = judgement.headlines.find(({ kind }) => kind === 'bad');
+    const failure = failed ?? (broken === undefined ? null : `${broken.mark}: ${broken.text}`);
+    this.#tracer?.verdict(failure === null ? 'ok' : 'illegal', failure ?? 'every property held');
+    // Only requests name a node; faults and subscriptions do not.
+    const requests = history.filter(({ node }) => node !== undefined);
+    const count = (type: HistoryEvent['type']) => requests.filter((event) => event.type === type).length;
+    return {
+      options: this.options,
+      /** What is wrong, in one line; null if every property held. */
+      failure,
+      /** The verdict on the history, also if the run itself failed. */
+      judgement,
+      history: history as readonly HistoryEvent[],
+      /** All faults of the run. */
+      faults: bands as readonly FaultBand[],
+      /** The strikes of the nemesis, for the option `strikes`. */
+      strikes: this.cluster.faults.strikes,
+      /** Cut links and wrong clocks. */
+      circumstances,
+      /** Messages between nodes over time, lost ones included. */
+      messages: this.network.sent as Tallied,
+      /** Empty if nodes have no leader. */
+      leaderships: this.#leaderships as readonly Leadership[],
+      /** See `Coverage`. */
+      reached: this.#coverage.points,
+      traceHash: this.#trace.hash,
+      /** Built on demand, because most runs never show it. */
+      traceTail: () => trace.tail,
+      stats: {
+        virtualSeconds: this.schedule.nowMs / 1000,
+        events: this.#events,
+        ok: count('ok'),
+        fail: count('fail'),
+        info: count('info'),
+        /** Operations that took effect or that the register refused, of `ok + fail + info`. */
+        served: requests.filter(isServed).length,
+        messages: Object.fromEntries([...this.network.sent.totals].sort(([a], [b]) => (a < b ? -1 : 1))),
+        lost: this.network.lost,
+        duplicated: this.network.duplicated,
+        faults: Object.fromEntries(this.#faults),
+        /** The time from the end of all faults until every node had recovered; null if that did not happen. */
+        recoveryMs: this.recoveryMs,
+        ...this.stats(),
+        ...this.cluster.stats,
+      },
+      /** Additional figures of this kind of cluster. */
+      figures: this.figures(),
+    };
+  }
+
+  #recordFault(fault: string, nodes: readonly string[], text: string): void {
+    this.onFault();
+    this.#faults.set(fault, (this.#faults.get(fault) ?? 0) + 1);
+    this.clients.record({ process: 'nemesis', type: 'info', f: fault, value: nodes });
+    this.#trace.add(`${this.schedule.moment} nemesis ${fault} ${nodes.join(' ')} ${text}`);
+    this.#say(`${fault} ${text || nodes.join(', ')}`.trimEnd());
+  }
+
+  #say(text: string): void {
+    this.#observe(`${(this.schedule.nowMs / 1000).toFixed(3).padStart(8)} s  ${text}`);
+  }
+}
+
+function workloadOf({ workload, mode }: SimulationOptions): Workload {
+  const found = WORKLOADS.find((one) => one.name === workload && (one.mode ?? mode) === mode);
+  if (found === undefined) throw new Error(`there is no workload ${workload} with mode ${mode}`);
+  return found;
+}
+
+/** Why a simulation ended early: the invariant that does not hold, or an error in the program. */
+function failureOf(error: unknown): string {
+  if (error instanceof InvariantViolation) return `an invariant does not hold: ${error.message}`;
+  if (error instanceof Unavailable) return error.message;
+  return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
+}

@@ -1,0 +1,225 @@
+import type { SnapshotFrom } from 'xstate';
+import { invariant } from '../../../machines/assert.ts';
+import type { Json } from '../../../machines/json.ts';
+import { membershipOf, membersOf } from '../../../machines/raft/membership.ts';
+import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
+import { SOLUTIONS } from '../../maelstrom/handlers/index.ts';
+import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { TraceSink } from '../../trace/format.ts';
+import { counted, formatNumber } from '../../util/html/numbers.ts';
+import { someFault } from '../faults/grammar.ts';
+import { isServed } from '../histories/history.ts';
+import type { Figure } from '../workloads/workload.ts';
+import { Availability, availabilityLimitMs } from './availability.ts';
+import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
+import type { ClusterWatcher } from './cluster.ts';
+import type { SimulatedHost } from './host.ts';
+import { Invariants, type RaftView } from './invariants.ts';
+import { type SimulationOptions, simulatedNodes } from './options.ts';
+import { type Course, type OwnActors, type RunResult, SimulatedRun, until } from './run.ts';
+
+/** After the end of all faults, every node must answer every read within this time. */
+const RECOVERY_LIMIT_MS = 10_000;
+/** After the end of all faults, earlier requests may still change the membership for this time. */
+const MEMBERSHIP_SETTLES_MS = 3000;
+
+export type SimulationStats = {
+  readonly committed: number;
+  readonly termsLed: number;
+  /** How often a node got its state from a checkpoint: its own after a restart, or another node's. */
+  readonly restores: number;
+  /** The largest number of entries in a log. */
+  readonly longestLog: number;
+  /** The number of memberships that the cluster had. */
+  readonly memberships: number;
+};
+export type SimulationResult = RunResult<SimulationStats>;
+
+type RaftSnapshot = SnapshotFrom<typeof raftMachine>;
+
+/**
+ * Simulates one cluster in virtual time: clients and faults for a while, then recovery, then every key is read from
+ * every node. The properties of the paper are checked after every step, and the history of the clients at the end. The
+ * same options give exactly the same run.
+ */
+export function simulate(
+  options: SimulationOptions,
+  observe: (line: string) => void = () => {},
+  records: TraceSink | null = null,
+): SimulationResult {
+  return new LogRun(options, observe, records).run();
+}
+
+/** A run of Raft: see `simulate`. */
+export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
+  readonly #invariants: Invariants;
+  readonly #availability: Availability;
+
+  constructor(
+    options: SimulationOptions,
+    observe: (line: string) => void,
+    records: TraceSink | null,
+    actors?: OwnActors,
+  ) {
+    super(options, observe, records, actors);
+    this.#invariants = new Invariants(membershipOf(simulatedNodes(options)), SOLUTIONS[options.workload]);
+    this.#availability = new Availability({
+      schedule: this.schedule,
+      network: this.network,
+      hosts: this.cluster.hosts,
+      memberships: () => this.cluster.roster.latest,
+      limitMs: availabilityLimitMs(options.maxDelayMs),
+    });
+    this.network.onMishap = (src, dest, type) => this.#availability.messageFailed(src, dest, type);
+  }
+
+  protected override *recover(): Course {
+    const members = yield* this.#awaitAnswers();
+    yield* this.#checkReplicas();
+    this.#checkReaders(members);
+  }
+
+  protected override stats() {
+    const { committedCount, termsLed, checks, restores, longestLog, memberships } = this.#invariants;
+    return {
+      committed: committedCount,
+      termsLed,
+      invariantChecks: checks,
+      restores,
+      longestLog,
+      memberships,
+    };
+  }
+
+  protected override figures(): readonly Figure[] {
+    const { committed, termsLed, longestLog, restores, memberships } = this.stats();
+    const parts = [
+      counted(termsLed, 'term with a leader', 'terms with a leader'),
+      counted(committed, 'committed entry', 'committed entries'),
+      `longest log ${formatNumber(longestLog)}`,
+      ...(restores === 0 ? [] : [`${counted(restores, 'restore')} from a snapshot`]),
+      ...(memberships <= 1 ? [] : [counted(memberships - 1, 'membership change')]),
+    ];
+    return [['raft', parts.join(', ')]];
+  }
+
+  protected override onEnd({ call, startedMs, outcome, isLost }: EndedCall): void {
+    // An operation that the client's own link has lost says nothing about the cluster.
+    if (isLost || this.schedule.nowMs > this.options.seconds * 1000) return;
+    const { f } = call.operation;
+    this.#availability.ended({ f, node: call.node, startedMs, isServed: isServed(outcome) });
+  }
+
+  protected override onFault(): void {
+    this.#availability.update();
+  }
+
+  onStart(_host: SimulatedHost): void {
+    this.#availability.update();
+  }
+
+  /**
+   * Waits until every member has answered a read of every key. The cluster may have to elect a leader first.
+   * @returns the members
+   */
+  *#awaitAnswers(): Course<readonly SimulatedHost[]> {
+    const healedMs = this.schedule.nowMs;
+    // A slow disk may not have finished a commit yet.
+    const isUp = () => this.cluster.hosts.every(({ isDown, raft }) => isDown || raft !== null);
+    yield until(healedMs + RECOVERY_LIMIT_MS, isUp);
+    if (someFault(this.options.nemesis, ({ needsSpares }) => needsSpares))
+      yield until(healedMs + MEMBERSHIP_SETTLES_MS);
+    // The final calls of such a workload must see every acknowledged write, so they follow the last request.
+    if (this.workload.settles) yield until(Math.max(this.schedule.nowMs, healedMs + CLIENT_TIMEOUT_MS));
+    const startedMs = this.schedule.nowMs;
+    const members = this.#members();
+    const silent = new Set(members.map(({ name }) => name));
+    for (const name of silent) this.clients.finish(name, () => silent.delete(name));
+    yield until(startedMs + RECOVERY_LIMIT_MS, () => silent.size === 0);
+    invariant(silent.size === 0, `every node answers within ${RECOVERY_LIMIT_MS} ms after healing`, () => ({
+      silent: [...silent],
+      nodes: members.map(({ name, raft }) => [name, raft?.value]),
+    }));
+    this.recoveryMs = this.schedule.nowMs - healedMs;
+    // Sessions may still repeat their last reads. In the additional second, every follower learns what is committed.
+    yield until(this.schedule.nowMs + CLIENT_TIMEOUT_MS + 1000);
+    return members;
+  }
+
+  /** The running nodes that are members according to the latest known membership. */
+  #members(): readonly SimulatedHost[] {
+    const contexts = this.cluster.hosts.flatMap(({ raft }) => raft?.context ?? []);
+    // A removed node that does not know of its removal may be in a later term, but it has committed less.
+    const latest = contexts.sort((a, b) => a.commitIndex - b.commitIndex || a.term - b.term).at(-1);
+    const names = latest === undefined ? [] : membersOf(latest.membership);
+    const members = this.cluster.hosts.filter(({ name, isDown }) => names.includes(name) && !isDown);
+    invariant(members.length > 0, 'at least one node runs at the end', () => names);
+    return members;
+  }
+
+  *#checkReplicas(): Course {
+    // A late request may still change the members, and a removed node gets no further entries.
+    const applied = () =>
+      this.#members().map(({ raft, node }) => raft && node?.raftReplica?.registers.appliedIndex);
+    const isSame = () => typeof applied()[0] === 'number' && new Set(applied()).size === 1;
+    // A write whose messages were late may have been committed a moment ago.
+    yield until(this.schedule.nowMs + 1000, isSame);
+    invariant(isSame(), 'every node has applied everything a second after recovery', applied);
+    // The registers of all members are the result of the same entries, so they agree.
+    for (const member of this.#members()) this.onCheckpoint(member);
+  }
+
+  /** Checks that all reads have ended, served or not, and that no node remembers more clients than there are. */
+  #checkReaders(members: readonly SimulatedHost[]): void {
+    // The additional clients are those of the final reads, one for each member, and the operator who changes the
+    // membership.
+    const clients = this.options.concurrency + this.clients.singles + members.length + 1;
+    for (const { name, node } of members) {
+      const waiting = node?.raftReplica?.readers.size;
+      invariant(waiting === 0, 'no read waits longer than a second after the last request', () => ({
+        name,
+        waiting,
+      }));
+      const sessions = node?.raftReplica?.sessions.size ?? 0;
+      invariant(sessions <= clients, 'a node remembers each client once', () => ({
+        name,
+        sessions,
+        clients,
+      }));
+    }
+  }
+
+  /** Checks that the registers of a node hold the result of the committed log. */
+  onCheckpoint(host: SimulatedHost): void {
+    const { raft } = host;
+    if (raft !== null) this.#invariants.checkState(host.name, viewOf(host, raft));
+  }
+
+  /** Checks what a node has applied for the last time before it crashes. */
+  onCrash(host: SimulatedHost): void {
+    const { raft } = host;
+    if (raft !== null) this.#invariants.check(host.name, viewOf(host, raft));
+    this.#invariants.forget(host.name, host.witness.durableTerm);
+  }
+
+  override onStep(host: SimulatedHost, step: CellStep): void {
+    super.onStep(host, step);
+    if (step.cell !== 'raft') return;
+    const snapshot = step.snapshot as RaftSnapshot;
+    const { context } = snapshot;
+    this.#invariants.check(host.name, viewOf(host, snapshot));
+    if (this.cluster.roster.see(host.name, context.memberships)) this.#availability.disturb();
+  }
+}
+
+const NO_VALUES: ReadonlyMap<string, Json> = new Map();
+
+function viewOf({ node }: SimulatedHost, { context, value }: RaftSnapshot): RaftView {
+  const registers = node?.raftReplica?.registers;
+  return {
+    context,
+    isLeader: typeof value === 'object' && 'leader' in value,
+    appliedIndex: registers?.appliedIndex ?? 0,
+    values: registers?.entries() ?? NO_VALUES,
+  };
+}

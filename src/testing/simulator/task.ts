@@ -1,0 +1,122 @@
+import { hasLog } from '../../../machines/operations.ts';
+import { stepWithStockXState } from '../../runtime/step.ts';
+import type { TraceSink } from '../../trace/format.ts';
+import { MessageLog } from '../../util/message-log.ts';
+import type { SurvivalResult } from '../histories/index.ts';
+import type { RunSource } from '../report/source.ts';
+import { SolutionRun } from './leaderless-run.ts';
+import type { SimulationOptions } from './options.ts';
+import { linesAbout, sourceOf, type Wanted } from './report.ts';
+import type { SimulatedRun } from './run.ts';
+import { LogRun } from './simulation.ts';
+import { StoreRun } from './store-simulation.ts';
+
+/** A run to perform. It is JSON, because another process may perform it. */
+export type Task = {
+  readonly options: SimulationOptions;
+  readonly isStock: boolean;
+  readonly wanted: Wanted;
+};
+
+/** The outcome of a run, as JSON. */
+export type Outcome = {
+  readonly failure: string | null;
+  /** What is printed about the run. The lines of `--verbose` are missing if a callback took them. */
+  readonly lines: readonly string[];
+  /** What the run reached: see `Coverage`. */
+  readonly reached: readonly string[];
+  /** With `--actors`: the states and the `sometimes` properties that the run has not reached. */
+  readonly unseen?: readonly string[] | undefined;
+  readonly traceHash: string;
+  readonly virtualSeconds: number;
+  /** Acknowledged writes of lww-kv, and how many of them were lost. */
+  readonly writes: Writes | null;
+};
+
+export type Writes = { readonly acknowledged: number; readonly lost: number };
+
+/**
+ * The reply of a worker process: the outcome, or the stack of an error in the simulator, with the lines of `--verbose`
+ * before it.
+ */
+export type Reply =
+  | { readonly outcome: Outcome; readonly error: null }
+  | { readonly outcome: null; readonly error: string; readonly lines: readonly string[] };
+
+/** Callbacks for a run in this process. */
+export type Watchers = {
+  /** Called for each line of `--verbose` at once; if absent, the lines are in the outcome. */
+  readonly observe?: ((line: string) => void) | undefined;
+  readonly records?: TraceSink | undefined;
+  /** Whether `source` has the single messages, for a report. */
+  readonly logsMessages?: boolean;
+};
+
+/** A run that was performed in this process. */
+export type Run = { readonly outcome: Outcome; readonly source: () => RunSource };
+
+/** The modules of `--actors` that this process has loaded, each with a function that creates its runs. */
+export const ACTOR_RUNS = new Map<string | undefined, typeof createRun>();
+
+/** A run of any workload that has not begun. @param observe called for each line of `--verbose` */
+export function createRun(
+  options: SimulationOptions,
+  observe: (line: string) => void = () => {},
+  records: TraceSink | null = null,
+): SimulatedRun<object> {
+  const create = ACTOR_RUNS.get(options.actors);
+  if (create !== undefined) return create(options, observe, records);
+  if (hasLog(options.workload)) return new LogRun(options, observe, records);
+  return new (options.workload === 'lww-kv' ? StoreRun : SolutionRun)(options, observe, records);
+}
+
+/** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */
+export function runTask(
+  { options, isStock, wanted }: Task,
+  { observe, records, logsMessages }: Watchers = {},
+  lines: string[] = [],
+): Run {
+  stepWithStockXState(isStock);
+  const listen = wanted.verbose ? (observe ?? ((line: string) => lines.push(line))) : undefined;
+  const messageLog = logsMessages ? new MessageLog() : undefined;
+  const result = createRun(options, listen, messageLog ? logging(messageLog, records) : records).run();
+  const { failure, judgement, reached, traceHash, stats } = result;
+  const survival = judgement.details.survival as SurvivalResult | undefined;
+  return {
+    outcome: {
+      failure,
+      lines: [...lines, ...linesAbout(result, wanted, isStock)],
+      reached,
+      unseen: judgement.details.unseen as Outcome['unseen'],
+      traceHash,
+      virtualSeconds: stats.virtualSeconds,
+      writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },
+    },
+    source: () => ({ ...sourceOf(result), messageLog }),
+  };
+}
+
+/** A sink that puts the messages of a trace into a log, and passes all records on. */
+function logging(log: MessageLog, next: TraceSink | undefined): TraceSink {
+  return (record) => {
+    // A tracer numbers its messages from 1.
+    if (record.kind === 'receive') log.ended(record.id - 1, record.t);
+    if (record.kind === 'lost') log.ended(record.id - 1, record.t, record.why);
+    if (record.kind === 'send') {
+      const { from, to, body, t } = record;
+      log.sent(from, to, body.type, JSON.stringify({ body }), t);
+    }
+    return next?.(record) ?? true;
+  };
+}
+
+/** Performs a run for another process. Errors become part of the reply, because it must be JSON. */
+export function replyTo(task: Task, watchers?: Watchers): Reply {
+  const lines: string[] = [];
+  try {
+    return { outcome: runTask(task, watchers, lines).outcome, error: null };
+  } catch (error) {
+    const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    return { outcome: null, error: stack, lines };
+  }
+}

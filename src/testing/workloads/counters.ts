@@ -1,0 +1,47 @@
+import { checkCounter } from '../histories/index.ts';
+import { judgementOf, MAELSTROM_RULES, messagesPerOperation, updatingClients } from './maelstrom.ts';
+import { integer } from './replies.ts';
+import type { Mix, Workload } from './workload.ts';
+
+const MOST_DELTA = 4;
+
+/** Maelstrom's `g-counter`. It leaves out the negative adds of `pn-counter`, so it has twice as many reads as adds. */
+export const gCounter = counter('g-counter', 'a counter that only grows', 0, { add: 1, read: 2 });
+/** Maelstrom's `pn-counter`. */
+export const pnCounter = counter('pn-counter', 'a counter that grows and shrinks', -5, { add: 1, read: 1 });
+
+function counter(name: string, about: string, leastDelta: number, mix: Mix): Workload {
+  return {
+    ...MAELSTROM_RULES,
+    name,
+    help: `${about}; every node must end with the sum`,
+    replies: {
+      add: [{ type: 'add_ok', fields: {} }],
+      read: [{ type: 'read_ok', fields: { value: integer } }],
+    },
+    needs: 'one',
+    settles: true,
+    mix,
+    clients: (options) =>
+      updatingClients(options, mix, 'value', () => {
+        const delta = leastDelta + options.dice.below(MOST_DELTA - leastDelta + 1);
+        return { operation: { f: 'add', value: delta }, request: { type: 'add', delta } };
+      }),
+    judge(history, context) {
+      const result = checkCounter(history);
+      const ends = [...new Set(result.finalReads)].join(', ');
+      const text = `the nodes end at ${ends}; the acknowledged adds sum to ${result.sum}`;
+      const isExact = ends === String(result.sum);
+      return {
+        ...judgementOf(result, {
+          ok: isExact
+            ? `every node ends at ${ends}, the sum of the adds`
+            : `${text}, and others may have happened`,
+          illegal: text,
+          unknown: 'no node answered the final read',
+        }),
+        messagesPerOperation: messagesPerOperation(history, context),
+      };
+    },
+  };
+}

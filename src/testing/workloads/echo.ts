@@ -1,0 +1,57 @@
+import { counted } from '../../util/html/numbers.ts';
+import { type HistoryEvent, operations } from '../histories/index.ts';
+import { show } from '../histories/json.ts';
+import { contradiction, Problems } from '../histories/problems.ts';
+import { judgementOf, MAELSTROM_RULES, nodeOf, outcomeBy } from './maelstrom.ts';
+import type { Judgement, Workload } from './workload.ts';
+
+/** Maelstrom's `echo`. */
+export const echo: Workload = {
+  ...MAELSTROM_RULES,
+  name: 'echo',
+  help: 'a node sends back what it gets',
+  replies: {},
+  needs: 'one',
+  mix: { echo: 1 },
+  clients: (options) => ({
+    next(client) {
+      const value = `Please echo ${options.dice.below(128)}`;
+      return {
+        node: nodeOf(client, options),
+        operation: { f: 'echo', value },
+        request: { type: 'echo', echo: value },
+      };
+    },
+    ended: (_client, _call, reply) => outcomeBy(reply, true, (body) => body.echo),
+    finalCalls: () => [],
+  }),
+  judge,
+};
+
+/** Maelstrom requires an echo for every request. Faults that it does not have, such as `kill`, excuse a missing one. */
+function judge(history: readonly HistoryEvent[]): Judgement {
+  const isExcused = history.some(({ process, f }) => process === 'nemesis' && !/^(partition|heal)/.test(f));
+  const problems = new Problems();
+  let echoes = 0;
+  for (const operation of operations(history, false)) {
+    const { outcome, invocation, completion } = operation;
+    const sent = show(invocation.value);
+    const report = (type: string, got: string) =>
+      problems.add(type, () =>
+        contradiction(
+          `A client sent ${sent} to ${invocation.node}, and got ${got}`,
+          [],
+          [operation, `${sent} → ${got}`],
+        ),
+      );
+    if (outcome !== 'ok') {
+      if (!isExcused && completion !== undefined) report('missing-echo', completion.error ?? 'no answer');
+    } else if (completion?.value === invocation.value) echoes += 1;
+    else report('wrong-echo', show(completion?.value));
+  }
+  return judgementOf(problems.result(echoes > 0), {
+    ok: `${counted(echoes, 'echo', 'echoes')}, each equal to its request`,
+    illegal: 'not every request came back',
+    unknown: 'no request was answered',
+  });
+}

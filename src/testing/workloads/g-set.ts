@@ -1,0 +1,68 @@
+import { counted, formatMs, formatNumber } from '../../util/html/numbers.ts';
+import { percentilesOf } from '../../util/percentiles.ts';
+import { checkSet } from '../histories/index.ts';
+import { judgementOf, MAELSTROM_RULES, messagesPerOperation, updatingClients } from './maelstrom.ts';
+import { list } from './replies.ts';
+import type { Workload } from './workload.ts';
+
+/** Maelstrom's `g-set`. */
+export const gSet: Workload = {
+  ...setWorkload('add', 'element', 'value'),
+  name: 'g-set',
+  help: 'a set that only grows; every element must reach every node',
+};
+
+/**
+ * A set to which clients add the integers from 0 on.
+ * @param add the type of the request that adds
+ * @param noun its field with the element
+ * @param field the field of `read_ok` with the elements
+ */
+export function setWorkload(add: string, noun: string, field: string): Omit<Workload, 'name' | 'help'> {
+  const mix = { [add]: 50, read: 50 };
+  return {
+    ...MAELSTROM_RULES,
+    replies: {
+      [add]: [{ type: `${add}_ok`, fields: {} }],
+      read: [{ type: 'read_ok', fields: { [field]: list } }],
+    },
+    needs: 'one',
+    settles: true,
+    mix,
+    clients(options) {
+      let value = -1;
+      return updatingClients(options, mix, field, () => {
+        value += 1;
+        return { operation: { f: add, value }, request: { type: add, [noun]: value } };
+      });
+    },
+    judge(history, context) {
+      const { stableLatenciesMs, ...counts } = checkSet(history, noun);
+      const result = { ...counts, stableLatencyMs: percentilesOf(stableLatenciesMs) };
+      const { attempted, lost, stale, stableLatencyMs: latency } = result;
+      const perOperation = messagesPerOperation(history, context);
+      const speed =
+        latency === null
+          ? ''
+          : `, half of them within ${formatMs(latency.p50)} and all within ${formatMs(latency.max)}`;
+      const cost = perOperation === undefined ? '' : `; ${perOperation.toFixed(1)} messages per operation`;
+      return {
+        ...judgementOf(result, {
+          ok: `${counted(stableLatenciesMs.length, noun)} reached every node${speed}${cost}`,
+          illegal: `${formatNumber(lost.length)} of ${counted(attempted, noun)} did not reach every node`,
+          unknown: `no final read returned any ${noun}`,
+        }),
+        figures: [
+          [`${noun}s of clients`, formatNumber(attempted)],
+          ['  lost', formatNumber(lost.length)],
+          ['  stale in some read', formatNumber(stale)],
+          ['stable latency, median', latency === null ? '-' : formatMs(latency.p50)],
+          ...(['p95', 'p99', 'max'] as const).flatMap((name) =>
+            latency === null ? [] : [[`  ${name}`, formatMs(latency[name])] as const],
+          ),
+        ],
+        messagesPerOperation: perOperation,
+      };
+    },
+  };
+}

@@ -1,0 +1,107 @@
+import { isDefinite } from '../../../machines/operations.ts';
+import { formatNumber } from '../../util/html/numbers.ts';
+import type { CheckResult, HistoryEvent, Json } from '../histories/index.ts';
+import type { ReplyBody } from './replies.ts';
+import type {
+  Call,
+  Clients,
+  ClientsOptions,
+  Headline,
+  JudgeContext,
+  Judgement,
+  Outcome,
+  Reply,
+} from './workload.ts';
+import { draw, type Mix } from './workload.ts';
+
+/** What Maelstrom's workloads have in common, apart from the key-value stores. */
+export const MAELSTROM_RULES = { timeoutMs: 5000, eachKindMustSucceed: true, isMaelstroms: true } as const;
+
+/** As in Maelstrom, a client always uses the same node, unless the members change. */
+export function nodeOf(client: number, { nodes }: ClientsOptions): string {
+  const members = nodes();
+  return members[client % members.length] as string;
+}
+
+/**
+ * The outcome of an operation by Maelstrom's rules: without a definite answer it is unknown.
+ * @param isRead the operation changes nothing, so it has failed unless it succeeded
+ * @param resultOf the value for the history; undefined keeps that of the invocation
+ */
+export function outcomeBy(reply: Reply, isRead: boolean, resultOf: (reply: ReplyBody) => unknown): Outcome {
+  const open = isRead ? 'fail' : 'info';
+  if (typeof reply === 'string') return { type: open, error: reply };
+  if (reply.type === 'error') return errorOutcome(reply, open);
+  const value = resultOf(reply) as Json | undefined;
+  return value === undefined ? { type: 'ok' } : { type: 'ok', value };
+}
+
+/**
+ * The outcome of an error reply. An unknown or missing code is indefinite: Maelstrom's Go library leaves out code 0.
+ * @param open the type of the outcome for an indefinite error
+ */
+export function errorOutcome({ code, text }: ReplyBody, open: 'fail' | 'info'): Outcome {
+  const name = code === undefined ? 'no code' : `code ${JSON.stringify(code)}`;
+  return {
+    type: isDefinite(code as number) ? 'fail' : open,
+    error: typeof text === 'string' ? `${name}: ${text}` : name,
+  };
+}
+
+/**
+ * Clients of one replicated value, such as a set. They update it or `read` it, and read it at every node in the end.
+ * @param field the field of `read_ok` with the value
+ */
+export function updatingClients(
+  options: ClientsOptions,
+  mix: Mix,
+  field: string,
+  update: () => Omit<Call, 'node'>,
+): Clients {
+  const read = (f: string) => ({ operation: { f }, request: { type: 'read' } });
+  return {
+    next: (client) => ({
+      node: nodeOf(client, options),
+      ...(draw(options.mix ?? mix, options.dice) === 'read' ? read('read') : update()),
+    }),
+    ended: (_, { request }, reply) => outcomeBy(reply, request.type === 'read', (body) => body[field]),
+    finalCalls: (node) => [{ node, ...read('final_read') }],
+  };
+}
+
+/** Maelstrom's `msgs-per-op` of servers: all messages of the run, divided by all operations that clients began. */
+export function messagesPerOperation(
+  history: readonly HistoryEvent[],
+  { messages }: JudgeContext,
+): number | undefined {
+  const { length } = history.filter(({ type }) => type === 'invoke');
+  return messages === undefined || length === 0 ? undefined : messages / length;
+}
+
+/**
+ * The judgement for the result of a checker. `results.json` gets the numbers of the result as `checker`.
+ * @param texts the headline for each verdict. That of `illegal` is followed by the types of the anomalies
+ */
+export function judgementOf(
+  { problems, notes, ...result }: CheckResult,
+  texts: { readonly [verdict in CheckResult['verdict']]: string },
+): Judgement {
+  const { verdict, counts } = result;
+  const found = Object.entries(counts).map(([type, count]) =>
+    count === 1 ? type : `${formatNumber(count)} × ${type}`,
+  );
+  const headlines: { readonly [name in typeof verdict]: Headline } = {
+    ok: { kind: 'good', mark: 'VALID', text: texts.ok },
+    illegal: { kind: 'bad', mark: 'NOT VALID', text: `${texts.illegal} (${found.join(', ')})` },
+    unknown: { kind: 'fair', mark: 'UNKNOWN', text: texts.unknown },
+  };
+  return {
+    valid: verdict === 'unknown' ? verdict : verdict === 'ok',
+    headlines: [headlines[verdict]],
+    anomalies: problems.map(({ type, text }) => ({ type, text })),
+    contradictions: problems,
+    notes: notes.map((note) => `allowed, as in Maelstrom: ${note}`),
+    figures: [],
+    details: { checker: result },
+  };
+}

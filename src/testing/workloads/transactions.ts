@@ -1,0 +1,95 @@
+import { counted } from '../../util/html/numbers.ts';
+import {
+  type ConsistencyModel,
+  checkTransactions,
+  type HistoryEvent,
+  type MicroOperation,
+} from '../histories/index.ts';
+import { isMicroOperation } from '../histories/transactions/transaction.ts';
+import { KeyPool } from './key-pool.ts';
+import { judgementOf, MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy } from './maelstrom.ts';
+import { anything, type FieldRule, list } from './replies.ts';
+import { draw, type Judgement, type Settings, type Workload } from './workload.ts';
+
+/** Maelstrom's `txn-list-append`. */
+export const txnListAppend = transactions('txn-list-append', 'read lists and append to them', 'append', list);
+/** Maelstrom's `txn-rw-register`. */
+export const txnRwRegister = transactions('txn-rw-register', 'read and write registers', 'w', anything);
+
+/** The same requests for nodes that answer in a partition, and so cannot be serializable. */
+export const txnReadCommitted: Workload = {
+  ...transactions(
+    'txn-read-committed',
+    'every node commits alone; as txn-rw-register, but read committed',
+    'w',
+    anything,
+    'read-committed',
+  ),
+  needs: 'one',
+};
+
+/**
+ * @param readRule what a read may return
+ * @param model what must hold unless the settings name models
+ */
+function transactions(
+  name: string,
+  about: string,
+  write: 'append' | 'w',
+  readRule: FieldRule,
+  model: ConsistencyModel = 'strict-serializable',
+): Workload {
+  const mix = { r: 50, [write]: 50 };
+  const isStep = (step: unknown): boolean =>
+    isMicroOperation(step) && (step[0] === write || (step[0] === 'r' && readRule(step[2]) === undefined));
+  const txn: FieldRule = (value) =>
+    Array.isArray(value) && value.every(isStep)
+      ? undefined
+      : `a list of ["r", key, ${write === 'w' ? 'value' : 'list'}] and ["${write}", key, value]`;
+  const judgeStream = (history: Iterable<HistoryEvent>, settings: Settings | undefined) =>
+    judgeTransactions(history, settings?.consistencyModels ?? [model]);
+  return {
+    ...MAELSTROM_RULES,
+    name,
+    help: `transactions that ${about}`,
+    replies: { txn: [{ type: 'txn_ok', fields: { txn } }] },
+    needs: 'majority',
+    settings: ['consistencyModels', 'maxTxnLength', 'maxWritesPerKey'],
+    mix,
+    clients(options) {
+      const { dice, settings } = options;
+      const keys = new KeyPool(options);
+      const step = (): MicroOperation =>
+        draw(options.mix ?? mix, dice) === 'r' ? ['r', keys.read(), null] : [write, ...keys.write()];
+      return {
+        next(client) {
+          const value = Array.from({ length: 1 + dice.below(settings?.maxTxnLength ?? 4) }, step);
+          return {
+            node: nodeOf(client, options),
+            operation: { f: 'txn', value },
+            request: { type: 'txn', txn: value },
+          };
+        },
+        ended: (_client, _call, reply) => outcomeBy(reply, false, (body) => body.txn),
+        finalCalls: () => [],
+      };
+    },
+    judge: (history, context) => ({
+      ...judgeStream(history, context.settings),
+      messagesPerOperation: messagesPerOperation(history, context),
+    }),
+    judgeStream,
+  };
+}
+
+function judgeTransactions(
+  history: Iterable<HistoryEvent>,
+  consistencyModels: readonly ConsistencyModel[],
+): Judgement {
+  const result = checkTransactions(history, { consistencyModels });
+  return judgementOf(result, {
+    ok: `${counted(result.committed, 'transaction')}, and no anomaly that ${consistencyModels.join(' or ')} forbids`,
+    illegal: `the transactions violate ${consistencyModels.join(' or ')}`,
+    unknown: 'no transaction committed',
+  });
+}

@@ -1,0 +1,32 @@
+import { counted } from '../../util/html/numbers.ts';
+import { checkUniqueIds } from '../histories/index.ts';
+import { judgementOf, MAELSTROM_RULES, nodeOf, outcomeBy } from './maelstrom.ts';
+import { anything } from './replies.ts';
+import type { Workload } from './workload.ts';
+
+/** Maelstrom's `unique-ids`. */
+export const uniqueIds: Workload = {
+  ...MAELSTROM_RULES,
+  name: 'unique-ids',
+  help: 'nodes generate ids; no id may occur twice',
+  replies: { generate: [{ type: 'generate_ok', fields: { id: anything } }] },
+  needs: 'one',
+  mix: { generate: 1 },
+  clients: (options) => ({
+    next: (client) => ({
+      node: nodeOf(client, options),
+      operation: { f: 'generate' },
+      request: { type: 'generate' },
+    }),
+    ended: (_client, _call, reply) => outcomeBy(reply, false, ({ id }) => id),
+    finalCalls: () => [],
+  }),
+  judge(history) {
+    const result = checkUniqueIds(history);
+    return judgementOf(result, {
+      ok: `${counted(result.ids, 'id')}, all different`,
+      illegal: 'the ids are not unique',
+      unknown: 'no id was generated',
+    });
+  },
+};

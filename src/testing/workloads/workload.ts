@@ -1,0 +1,185 @@
+import type { Dice } from '../../util/prng.ts';
+import type { Circumstances, ConsistencyModel, Contradiction, HistoryEvent } from '../histories/index.ts';
+import type { ReplyBody, ReplyShapes } from './replies.ts';
+import type { Topology } from './topologies.ts';
+
+/**
+ * A workload: what clients request, what the replies mean, and how the history is checked. Each has its own file. Tests
+ * of real processes and the simulator use them; `machines/operations.ts` lists those that our own nodes serve.
+ */
+export type Workload = {
+  readonly name: string;
+  /** The mode, for stores with several. Nodes get it as `--mode`. */
+  readonly mode?: string;
+  /** One line for the help. */
+  readonly help: string;
+  /** The allowed forms of replies, by the type of the request. */
+  readonly replies: ReplyShapes;
+  /** How many nodes must run and be connected so that clients are served: a majority, or one. */
+  readonly needs: 'majority' | 'one';
+  /** At the end, a test waits until all nodes give the same answers to the final calls. */
+  readonly nodesMustAgree?: boolean;
+  /** The nodes are eventually consistent: they get time without faults and requests before the final calls. */
+  readonly settles?: boolean;
+  /** The checker relies on at least this much of that time. */
+  readonly leastSettleMs?: number;
+  /** How long a client of real processes waits for a reply (default: 1 s, or ten times the latency). */
+  readonly timeoutMs?: number;
+  /** Maelstrom's rule for real processes: a run is invalid if no operation of some kind succeeds. */
+  readonly eachKindMustSucceed?: boolean;
+  /** Maelstrom has this workload. A malformed reply is then no failure by itself; its operation just does not succeed. */
+  readonly isMaelstroms?: boolean;
+  /** The settings that have an effect on this workload. */
+  readonly settings?: readonly (keyof Settings)[];
+  /** A request that a node gets after each `init`, before those of clients. */
+  setup?(nodes: readonly string[], settings?: Settings): Request;
+  /** The kinds of operations and how often clients choose each, as weights. */
+  readonly mix: Mix;
+  /** The clients of one run. */
+  clients(options: ClientsOptions): Clients;
+  /** Checks a whole history. */
+  judge(history: readonly HistoryEvent[], context: JudgeContext): Judgement;
+  /** The same for a history that is read once, if the checker need not keep it. */
+  judgeStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Judgement;
+};
+
+/** Maelstrom's options for single workloads. An absent one has Maelstrom's default. */
+export type Settings = {
+  readonly topology?: Topology | undefined;
+  readonly maxTxnLength?: number | undefined;
+  readonly maxWritesPerKey?: number | undefined;
+  readonly consistencyModels?: readonly ConsistencyModel[] | undefined;
+};
+
+/** A requested operation, with the fields of the invocation in the history. */
+export type Operation = Pick<
+  HistoryEvent,
+  'f' | 'key' | 'value' | 'createIfNotExists' | 'session' | 'token' | 'saw'
+>;
+
+/** The outcome of an operation, with the fields of the completion in the history. */
+export type Outcome = Pick<
+  HistoryEvent,
+  'error' | 'value' | 'shownIndex' | 'servedBy' | 'waitedMs' | 'ts'
+> & { readonly type: 'ok' | 'fail' | 'info' };
+
+/** A message body without `msg_id`. */
+export type Request = { readonly type: string; readonly [field: string]: unknown };
+/** The body of a reply, or why there is no valid one. */
+export type Reply = ReplyBody | 'no answer' | 'malformed reply';
+
+/** One operation: the node that gets it, its record for the history, and the request. */
+export type Call = { readonly node: string; readonly operation: Operation; readonly request: Request };
+
+/** The clients of one run, numbered from 0. Each performs one operation at a time. */
+export type Clients = {
+  /** The next operation of this client. */
+  next(client: number): Call;
+  /** Whether the next operation of this client completes its last one, and so does not count towards the rate. */
+  continues?(client: number): boolean;
+  /** The outcome of a call, according to its reply. The client remembers what it needs for its next calls. */
+  ended(client: number, call: Call, reply: Reply): Outcome;
+  /** A plain read or write of an additional client, always of the same key. Absent if there is no such operation. */
+  single?(kind: 'read' | 'write', node: string): Call;
+  /**
+   * The calls that this node must answer at the end, when all faults have ended and every node runs. A call may depend
+   * on the reply to the one before it, so take each only after that one was served.
+   */
+  finalCalls(node: string): Iterable<Call>;
+};
+
+/** The event of a history that completes a call. */
+export function completionOf(
+  process: number,
+  { node, operation }: Call,
+  outcome: Outcome,
+): Omit<HistoryEvent, 'index' | 'timeMs'> {
+  const { createIfNotExists: _, token: __, saw: ___, ...repeated } = operation;
+  return { process, ...repeated, node, ...outcome };
+}
+
+export type ClientsOptions = {
+  readonly dice: Dice;
+  /** The number of clients. */
+  readonly count: number;
+  /** The current members of the cluster. */
+  readonly nodes: () => readonly string[];
+  /** Weights that replace those of the workload. */
+  readonly mix?: Mix | undefined;
+  /** How many keys are in use at a time (default: the workload's own number). */
+  readonly keys?: number | undefined;
+  readonly settings?: Settings | undefined;
+};
+
+export type Mix = { readonly [kind: string]: number };
+
+export type JudgeContext = {
+  /** Whether the time limit of the checkers has passed. What is undecided then is unknown. */
+  readonly isCancelled: () => boolean;
+  /** Wrong clocks and cut links, which can explain lost writes. */
+  readonly circumstances: Circumstances;
+  readonly settings?: Settings | undefined;
+  /** The number of messages between nodes, and between nodes and services, in the whole run. */
+  readonly messages?: number;
+  /** The nodes are Actorum's own, so mistakes that Maelstrom accepts are anomalies, too. */
+  readonly isStrict?: boolean;
+};
+
+export type Validity = true | false | 'unknown';
+
+/** The verdict on a history. */
+export type Judgement = {
+  readonly valid: Validity;
+  /** One line each; the last one is the verdict. */
+  readonly headlines: readonly Headline[];
+  /** What is wrong: the first few problems of each type. */
+  readonly anomalies: readonly Anomaly[];
+  /** The same problems for pictures: the operations that contradict each other. */
+  readonly contradictions: readonly Contradiction[];
+  /** Additional remarks, also if nothing is wrong. */
+  readonly notes?: readonly string[];
+  /** Additional figures of this workload, each with a name and a text. */
+  readonly figures: readonly Figure[];
+  /** Replaces the usual figure, which counts only the time of the load and the served operations. */
+  readonly messagesPerOperation?: number | undefined;
+  /** All results of the checkers, for `results.json`. */
+  readonly details: { readonly [name: string]: unknown };
+};
+
+/** A line such as `LINEARIZABLE: 1,200 operations; …`. */
+export type Headline = {
+  readonly kind: 'good' | 'fair' | 'bad';
+  readonly mark: string;
+  /** Without a full stop. */
+  readonly text: string;
+};
+
+export type Anomaly = {
+  /** Such as `not-linearizable`, `lost-write` or `crash`. */
+  readonly type: string;
+  /** A description, which may have several lines. */
+  readonly text: string;
+  readonly node?: string;
+  readonly key?: unknown;
+  /** Milliseconds since the run began. */
+  readonly timeMs?: number;
+};
+
+/** If the name begins with spaces, the figure is a part of the one above it. */
+export type Figure = readonly [name: string, text: string];
+
+/** The worst of several verdicts. */
+export function worstOf(all: readonly Validity[]): Validity {
+  return all.includes(false) ? false : all.includes('unknown') ? 'unknown' : true;
+}
+
+/** Draws a kind of operation by the weights of a mix. */
+export function draw(mix: Mix, dice: Dice): string {
+  const kinds = Object.entries(mix);
+  let place = dice.fraction() * kinds.reduce((sum, [, weight]) => sum + weight, 0);
+  for (const [kind, weight] of kinds) {
+    place -= weight;
+    if (place < 0) return kind;
+  }
+  throw new RangeError('every weight of the mix is 0');
+}

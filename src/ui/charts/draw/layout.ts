@@ -1,0 +1,202 @@
+import type { ELK, ElkNode } from 'elkjs/lib/elk-api.js';
+import { type ChartModel, type StateModel, withInner } from '../../../runtime/introspection/model.ts';
+import { type Arrow, arrowsOf } from './arrows.ts';
+import { type Content, writer } from './content.ts';
+import { moved, type Point, type Rect, type Size, straightened } from './geometry.ts';
+import { type Direction, graphOf } from './graph.ts';
+
+/** The positions of all elements of a drawing. */
+export type Scene = Size & {
+  readonly arrows: readonly Arrow[];
+  /** The boxes of states and the marks inside them, by id. */
+  readonly rects: ReadonlyMap<string, Rect>;
+  /** The lines of arrows from start to end, and those to initial states, by id. */
+  readonly lines: ReadonlyMap<string, readonly Point[]>;
+  /** The positions of labels, by the id of the arrow's first line. */
+  readonly labels: ReadonlyMap<string, Point>;
+  readonly contents: ReadonlyMap<string, Content>;
+};
+
+/** The widths of texts in pixels: in a box without inner states, in one with inner states, and on an arrow. */
+type Room = { readonly box: number; readonly frame: number; readonly label: number };
+
+type Plan = {
+  /** The greatest widths in pixels: of the whole drawing, and of a part that may have arrows beside it. */
+  readonly pageWidth: number;
+  readonly partWidth: number;
+  /** The alternatives that are tried for every part of a chart. */
+  readonly ways: readonly (readonly [Direction, Room])[];
+};
+
+const WHOLE_CHART: Plan = {
+  pageWidth: 985,
+  partWidth: 985,
+  ways: [
+    ['DOWN', { box: 280, frame: 560, label: 140 }],
+    ['RIGHT', { box: 220, frame: 560, label: 150 }],
+    ['RIGHT', { box: 180, frame: 560, label: 130 }],
+  ],
+};
+
+/** The size of an overview, which fits into a README on GitHub at full size. */
+const OVERVIEW: Plan = {
+  pageWidth: 806,
+  partWidth: 706,
+  ways: [
+    ['DOWN', { box: 150, frame: 560, label: 150 }],
+    ['RIGHT', { box: 120, frame: 560, label: 150 }],
+    ['RIGHT', { box: 120, frame: 560, label: 90 }],
+  ],
+};
+
+let library: Promise<ELK> | undefined;
+
+/** Loads the layout library. It is large, and only needed for drawings. */
+function load(): Promise<ELK> {
+  library ??= import('elkjs/lib/elk.bundled.js').then(({ default: { default: Elk } }) => new Elk());
+  return library;
+}
+
+/**
+ * Lays out a chart. If no arrow crosses the border of a state, its inner states are laid out separately, with the
+ * alternative that has the least height within the page width. For the outer state it is then a box of fixed size.
+ */
+export async function layout(chart: ChartModel): Promise<Scene> {
+  return layoutPart(await load(), chart, chart.root);
+}
+
+function planOf({ isOverview }: ChartModel): Plan {
+  return isOverview ? OVERVIEW : WHOLE_CHART;
+}
+
+/** The greatest width of a part, in pixels. */
+function widestOf(chart: ChartModel, top: StateModel): number {
+  const { pageWidth, partWidth } = planOf(chart);
+  return top === chart.root ? pageWidth : partWidth;
+}
+
+async function layoutPart(elk: ELK, chart: ChartModel, top: StateModel): Promise<Scene> {
+  const inner: [StateModel, Scene][] = [];
+  for (const state of outermost(top.children, (child) => isSealed(chart, child))) {
+    inner.push([state, await layoutPart(elk, chart, state)]);
+  }
+  const scenes = [];
+  const done = new Map(inner.map(([{ id }, scene]) => [id, scene]));
+  const { ways } = planOf(chart);
+  const widest = widestOf(chart, top);
+  const cost = ({ width, height }: Size) => height + 4 * Math.max(0, width - widest);
+  for (const way of ways) scenes.push(await layoutInOneWay(elk, chart, top, done, way));
+  return scenes.reduce((best, scene) => (cost(scene) < cost(best) ? scene : best));
+}
+
+/**
+ * Only the layout shows the width of boxes with inner states. If their text then fits into other columns, the layout
+ * is made once more.
+ */
+async function layoutInOneWay(
+  elk: ELK,
+  chart: ChartModel,
+  top: StateModel,
+  done: ReadonlyMap<string, Scene>,
+  [direction, room]: Plan['ways'][number],
+): Promise<Scene> {
+  const write = writer(chart);
+  const all = arrowsOf(chart, (transitions) => write.label(transitions, room.label));
+  const arrows = all.filter((arrow) => belongs(arrow, top, done));
+  const rowWidth = widestOf(chart, top);
+  const contentsWith = (widths: ReadonlyMap<string, number>) =>
+    new Map(
+      withInner(top).map((state) => {
+        const isFrame = state.children.length > 0;
+        return [state.id, write.box(state, isFrame ? (widths.get(state.id) ?? room.frame) : room.box)];
+      }),
+    );
+  const run = async (contents: ReadonlyMap<string, Content>, widths: ReadonlyMap<string, number>) => {
+    const textOf = (state: StateModel) => contents.get(state.id) as Content;
+    const leastWidth = (state: StateModel) => widths.get(state.id) ?? textOf(state).width;
+    const graph = await elk.layout(
+      graphOf({ isOverview: chart.isOverview, top, arrows, done, textOf, leastWidth, rowWidth }, direction),
+    );
+    return sceneOf(graph, arrows, contents, done);
+  };
+  const contents = contentsWith(new Map());
+  const first = await run(contents, new Map());
+  const widths = new Map([...first.rects].map(([id, { width }]) => [id, width]));
+  const wider = contentsWith(widths);
+  const isSettled = [...wider].every(([id, { width, height }]) => {
+    const before = contents.get(id);
+    return width === before?.width && height === before.height;
+  });
+  return isSettled ? first : run(wider, widths);
+}
+
+/** Reads the result of the library, and inserts the parts that were laid out before. */
+function sceneOf(
+  graph: ElkNode,
+  arrows: readonly Arrow[],
+  texts: ReadonlyMap<string, Content>,
+  done: ReadonlyMap<string, Scene>,
+): Scene {
+  const rects = new Map<string, Rect>(rectsOf(graph.children ?? []));
+  const lines = new Map<string, readonly Point[]>();
+  const labels = new Map<string, Point>();
+  const contents = new Map(texts);
+  const back = new Set(
+    arrows.flatMap((arrow) => arrow.lines.filter(({ isBack }) => isBack).map(({ id }) => id)),
+  );
+  for (const { id, sections = [], labels: [label] = [] } of graph.edges ?? []) {
+    const points = sections.flatMap(({ startPoint, bendPoints = [], endPoint }) => [
+      startPoint,
+      ...bendPoints,
+      endPoint,
+    ]);
+    const line = straightened(points);
+    lines.set(id, back.has(id) ? line.toReversed() : line);
+    if (label !== undefined) labels.set(id, { x: label.x ?? 0, y: label.y ?? 0 });
+  }
+  const inner: Arrow[] = [];
+  for (const [id, scene] of done) {
+    const by = rects.get(id) as Rect;
+    for (const [key, rect] of scene.rects) rects.set(key, moved(rect, by));
+    for (const [key, line] of scene.lines)
+      lines.set(
+        key,
+        line.map((point) => moved(point, by)),
+      );
+    for (const [key, point] of scene.labels) labels.set(key, moved(point, by));
+    for (const [key, content] of scene.contents) contents.set(key, content);
+    inner.push(...scene.arrows);
+  }
+  const { width = 0, height = 0 } = graph;
+  return { width, height, arrows: [...arrows, ...inner], rects, lines, labels, contents };
+}
+
+function rectsOf(nodes: readonly ElkNode[]): [string, Rect][] {
+  return nodes.flatMap(({ id, x = 0, y = 0, width = 0, height = 0, children = [] }) => [
+    [id, { x, y, width, height }] as [string, Rect],
+    ...rectsOf(children),
+  ]);
+}
+
+/** The states that satisfy the condition, without those inside another one that does. */
+function outermost(states: readonly StateModel[], passes: (state: StateModel) => boolean): StateModel[] {
+  return states.flatMap((state) => (passes(state) ? [state] : outermost(state.children, passes)));
+}
+
+/** Whether a state has inner states, and no arrow crosses its border. */
+function isSealed(chart: ChartModel, state: StateModel): boolean {
+  if (state.children.length === 0) return false;
+  const isInside = (id: string) => id.startsWith(`${state.id}.`);
+  return withInner(chart.root).every((source) =>
+    source.transitions.every(({ targetIds }) =>
+      targetIds.every((id) => isInside(id) === isInside(source.id) || (source === state && isInside(id))),
+    ),
+  );
+}
+
+/** Whether an arrow is inside `top`, but not inside a state that is laid out already. */
+function belongs({ from, lines }: Arrow, top: StateModel, done: ReadonlyMap<string, Scene>): boolean {
+  const isIn = (id: string, outer: string) => id.startsWith(`${outer}.`) || id.startsWith(`${outer}#`);
+  const isWithin = (outer: string) => isIn(from, outer) && lines.every(({ to }) => isIn(to, outer));
+  return (top.path === '' || isWithin(top.id)) && ![...done.keys()].some(isWithin);
+}

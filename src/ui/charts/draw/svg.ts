@@ -1,0 +1,228 @@
+import {
+  type ChartModel,
+  type StateModel,
+  type TransitionModel,
+  withInner,
+} from '../../../runtime/introspection/model.ts';
+import { escaped } from '../../../util/html/markup.ts';
+import type { Arrow } from './arrows.ts';
+import { anyOf, dotOf } from './arrows.ts';
+import { type Content, VOICES } from './content.ts';
+import { moved, overlap, type Point, type Rect, spanned } from './geometry.ts';
+import type { Scene } from './layout.ts';
+import { STYLE } from './style.ts';
+import { LINE_HEIGHT, type Line, measure, type Span } from './text.ts';
+
+/**
+ * Writes a drawing as SVG. Numbers are rounded to a tenth of a pixel, so that the same chart always gives the same
+ * bytes.
+ */
+
+const MARGIN = 12;
+/** The height of the line below the drawing that explains the labels. */
+const LEGEND_HEIGHT = 14;
+const BEND = 7;
+const TIP = 8;
+
+/** Explains the kinds of text in a chart: `event [guard] / update of the context, ›effect`. */
+function legendOf({ isOverview, guards, actions }: ChartModel): Span[] {
+  if (isOverview || guards.length + actions.length === 0) return [];
+  const guard: Span[] = [
+    { voice: 'mark', text: ' ' },
+    { voice: 'guard', text: '[guard]' },
+  ];
+  const done: Span[] = [
+    { voice: 'update', text: 'update of the context' },
+    { voice: 'effect', text: '›effect' },
+    { voice: 'words', text: 'action' },
+  ];
+  const voices = new Set(actions.map(({ kind }) => VOICES[kind]));
+  const shown = done.filter(({ voice }) => voices.has(voice));
+  return [
+    { voice: 'event', text: 'event' },
+    ...(guards.length === 0 ? [] : guard),
+    ...shown.flatMap((span, place): Span[] => [{ voice: 'mark', text: place === 0 ? ' / ' : ', ' }, span]),
+  ];
+}
+
+/** Writes the SVG of a chart. Its title is the description for screen readers. */
+export function svgOf(chart: ChartModel, scene: Scene): string {
+  const { root, title, isOverview } = chart;
+  const spans = legendOf(chart);
+  const below = spans.length === 0 ? 0 : LEGEND_HEIGHT;
+  // `xml:space` is for programs that do not support the style `white-space`.
+  const [width, height] = [n(scene.width + 2 * MARGIN), n(scene.height + 2 * MARGIN + below)];
+  const legend = { spans, indent: 0, width: measure(spans) };
+  const all = withInner(root);
+  const [frames, boxes] = [all.filter(hasInner), all.filter((state) => !hasInner(state))];
+  const framed = isOverview ? frames.filter((state) => state !== root) : frames;
+  return [
+    `<svg xmlns="http://www.w3.org/2000/svg" class="chart" role="img" xml:space="preserve" width="${width}" height="${height}" viewBox="${-MARGIN} ${-MARGIN} ${width} ${height}">`,
+    `<title>${root.key === '' ? 'A statechart' : `The statechart ${escaped(title)}`}</title>`,
+    `<style>\n${STYLE}\n</style>`,
+    `<rect class="card" x="${-MARGIN}" y="${-MARGIN}" width="${width}" height="${height}" rx="10"/>`,
+    // Arrows to inner states are drawn above the frame of a state, and below its text.
+    ...framed.map((state) => stateOf(scene, state, [])),
+    ...frames.map((state) => beginningOf(scene, state)),
+    ...scene.arrows.map((arrow) => arrowOf(scene, arrow)),
+    ...framed.map(
+      (state) =>
+        `<g class="${depthOf(state)}" data-text="${escaped(state.id)}">\n${textOf(scene, state)}\n</g>`,
+    ),
+    ...boxes.map((state) => stateOf(scene, state, [textOf(scene, state)])),
+    ...(below === 0 ? [] : [lineOf(legend, scene.width, scene.height + LEGEND_HEIGHT, 'end')]),
+    '</svg>',
+    '',
+  ].join('\n');
+}
+
+function hasInner({ children }: StateModel): boolean {
+  return children.length > 0;
+}
+
+/** Alternates the background of nested frames, so that they can be distinguished. */
+function depthOf({ path }: StateModel): string {
+  return path !== '' && path.split('.').length % 2 === 1 ? 'odd' : 'even';
+}
+
+function stateOf({ rects }: Scene, state: StateModel, inner: readonly string[]): string {
+  const at = rects.get(state.id) as Rect;
+  const kinds = ['state', hasInner(state) ? depthOf(state) : 'leaf', ...(state.isRegion ? ['region'] : [])];
+  const border = [`<rect class="box" ${rectOf(at)} rx="${state.type === 'history' ? n(at.width / 2) : 8}"/>`];
+  if (state.type === 'final') {
+    const ring = { x: at.x + 3, y: at.y + 3, width: at.width - 6, height: at.height - 6 };
+    border.push(`<rect class="ring" ${rectOf(ring)} rx="6"/>`);
+  }
+  return [
+    `<g class="${kinds.join(' ')}" data-state="${escaped(state.id)}">`,
+    ...border,
+    ...inner,
+    '</g>',
+  ].join('\n');
+}
+
+/** The text of a state. If an arrow crosses it, a rectangle behind the text keeps it readable. */
+function textOf({ rects, contents, lines }: Scene, { id, children }: StateModel): string {
+  const at = rects.get(id) as Rect;
+  const content = contents.get(id) as Content;
+  const plates = content.placed
+    .map(({ block, ...place }) => {
+      const { x, y } = moved(place, at);
+      return { x: x - 3, y: y - 1, width: block.width + 6, height: block.height + 2 };
+    })
+    .filter((plate) => children.length > 0 && isCrossed(plate, lines))
+    .map((plate) => `<rect class="plate" ${rectOf(plate)}/>`);
+  const rules = content.rules.map((rule) => {
+    const y = n(at.y + rule);
+    return `<line class="rule" x1="${n(at.x)}" y1="${y}" x2="${n(at.x + at.width)}" y2="${y}"/>`;
+  });
+  return [...plates, ...rules, ...contentOf(content, at, id)].join('\n');
+}
+
+function isCrossed(plate: Rect, lines: Scene['lines']): boolean {
+  return [...lines.values()].some((line) =>
+    line.slice(1).some((to, place) => overlap(plate, spanned(line[place] as Point, to))),
+  );
+}
+
+/** The dot that points to the initial state, and the box "any state". */
+function beginningOf({ rects, lines }: Scene, state: StateModel): string {
+  const parts: string[] = [];
+  const dot = rects.get(dotOf(state));
+  const [start, next] = lines.get(dotOf(state)) ?? [];
+  if (dot !== undefined && start !== undefined && next !== undefined) {
+    // The library does not start the arrow at the centre of the dot, so the dot is moved to the arrow.
+    const direction = directionOf(start, next);
+    const radius = dot.width / 2;
+    const [x, y] = [n(start.x - direction.x * radius), n(start.y - direction.y * radius)];
+    parts.push(`<circle class="dot" cx="${x}" cy="${y}" r="${n(radius)}"/>`);
+    parts.push(wayOf(lines.get(dotOf(state)) ?? []));
+  }
+  const any = rects.get(anyOf(state));
+  if (any !== undefined) {
+    const [x, y] = [n(any.x + any.width / 2), n(any.y + any.height / 2 + 4)];
+    parts.push(`<rect class="any" ${rectOf(any)} rx="12"/>`);
+    parts.push(`<text x="${x}" y="${y}" text-anchor="middle">any state</text>`);
+  }
+  return `<g class="beginning" data-inside="${escaped(state.id)}">\n${parts.join('\n')}\n</g>`;
+}
+
+function arrowOf(scene: Scene, { source, lines, transitions, label }: Arrow): string {
+  const at = scene.labels.get(lines[0]?.id ?? '') as Point;
+  const targets = lines.map(({ to }) => to).join(' ');
+  return [
+    `<g class="arrow" data-from="${escaped(source.id)}" data-to="${escaped(targets)}" data-event="${eventsOf(transitions)}">`,
+    ...lines.map(({ id }) => wayOf(scene.lines.get(id) ?? [])),
+    `<rect class="label" ${rectOf({ ...at, width: label.width, height: label.height })} rx="5"/>`,
+    ...contentOf(label, at, source.id),
+    '</g>',
+  ].join('\n');
+}
+
+function contentOf({ placed }: Content, at: Point, source: string): string[] {
+  return placed.map(({ x, y, block, transitions }) => {
+    const lines = block.lines.map((line, place) =>
+      lineOf(line, at.x + x + line.indent, at.y + y + (place + 0.78) * LINE_HEIGHT),
+    );
+    if (transitions.length === 0) return lines.join('');
+    return `<g class="transition" data-from="${escaped(source)}" data-event="${eventsOf(transitions)}">${lines.join('')}</g>`;
+  });
+}
+
+/** @param anchor `end` right-aligns the line, so that it never extends beyond `x`, even in a wider font */
+function lineOf({ spans, width }: Line, x: number, y: number, anchor: 'start' | 'end' = 'start'): string {
+  const pieces = spans.map(({ voice, text }: Span) => `<tspan class="${voice}">${escaped(text)}</tspan>`);
+  const end = anchor === 'end' ? ' text-anchor="end"' : '';
+  return `<text x="${n(x)}" y="${n(y)}"${end} textLength="${n(width)}" lengthAdjust="spacingAndGlyphs">${pieces.join('')}</text>`;
+}
+
+/** A line with round corners, and the tip of an arrow at its end. */
+function wayOf(points: readonly Point[]): string {
+  const [start, ...rest] = points;
+  const end = rest.at(-1);
+  if (start === undefined || end === undefined) return '';
+  const before = points.at(-2) as Point;
+  const direction = directionOf(before, end);
+  const parts = [`M${n(start.x)} ${n(start.y)}`];
+  for (const [place, here] of points.entries()) {
+    const from = points[place - 1];
+    const to = points[place + 1];
+    if (from === undefined) continue;
+    if (to === undefined) {
+      parts.push(`L${n(here.x - direction.x * TIP * 0.8)} ${n(here.y - direction.y * TIP * 0.8)}`);
+      continue;
+    }
+    const [into, out] = [toward(here, from), toward(here, to)];
+    parts.push(`L${n(into.x)} ${n(into.y)}Q${n(here.x)} ${n(here.y)} ${n(out.x)} ${n(out.y)}`);
+  }
+  const back = { x: end.x - direction.x * TIP, y: end.y - direction.y * TIP };
+  const side = { x: direction.y * 4, y: direction.x * 4 };
+  const tip = `M${n(end.x)} ${n(end.y)}L${n(back.x + side.x)} ${n(back.y + side.y)}L${n(back.x - side.x)} ${n(back.y - side.y)}Z`;
+  return `<path class="way" d="${parts.join('')}"/><path class="tip" d="${tip}"/>`;
+}
+
+/** The direction of a horizontal or vertical line. Ignores rounding errors. */
+function directionOf(from: Point, to: Point): Point {
+  const [x, y] = [to.x - from.x, to.y - from.y];
+  return Math.abs(x) > Math.abs(y) ? { x: Math.sign(x), y: 0 } : { x: 0, y: Math.sign(y) };
+}
+
+/** The point at the distance of the corner's radius from `from` towards `to`, at most halfway. */
+function toward(from: Point, to: Point): Point {
+  const length = Math.hypot(to.x - from.x, to.y - from.y);
+  const share = length === 0 ? 0 : Math.min(BEND, length / 2) / length;
+  return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
+}
+
+function eventsOf(transitions: readonly TransitionModel[]): string {
+  const types = transitions.map(({ event }) => (event ?? 'always').replace(/\s/g, '_'));
+  return escaped([...new Set(types)].join(' '));
+}
+
+function rectOf({ x, y, width, height }: Rect): string {
+  return `x="${n(x)}" y="${n(y)}" width="${n(width)}" height="${n(height)}"`;
+}
+
+function n(value: number): string {
+  return String(Math.round(value * 10) / 10);
+}

@@ -1,0 +1,175 @@
+import { monotonicMs, monotonicOriginMs, pause } from '../../host/clock.ts';
+import type { HttpAddress } from '../../host/http-address.ts';
+import { openRequest, requestJson } from '../../host/request-json.ts';
+import { RunTrace } from '../../testing/processes/run-trace.ts';
+import {
+  type ReceiveRecord,
+  type SendRecord,
+  TRACE_FORMAT,
+  TRACE_VERSION,
+  type TraceHeader,
+  type TraceSink,
+} from '../../trace/format.ts';
+
+/** Follows the nodes of a running cluster (`GET /trace`), and merges what they do into one trace. */
+
+const RETRY_MS = 1000;
+
+export type Followed = {
+  /** The header of the common trace. */
+  readonly header: TraceHeader;
+  /** Passes on the records of all nodes, until the signal is aborted. */
+  follow(sink: TraceSink, signal: AbortSignal): Promise<void>;
+};
+
+/** @throws Error when no node answers at any of the addresses */
+export async function findNodes(addresses: readonly HttpAddress[]): Promise<Followed> {
+  const answers = await Promise.all(
+    addresses.map(async (address) => {
+      const answer = await requestJson(`${address.url}/health`, address).catch((error: Error) => error);
+      if (answer instanceof Error) return answer;
+      const { node } = (answer.body ?? {}) as { readonly node?: string };
+      return node ?? new Error(`no healthy node answers at ${address.url} (status ${answer.status})`);
+    }),
+  );
+  const [problem] = answers;
+  if (problem instanceof Error && answers.every((answer) => answer instanceof Error)) throw problem;
+  // A node that is down has no name yet.
+  const names = answers.map((answer, i) =>
+    answer instanceof Error ? new URL((addresses[i] as HttpAddress).url).host : answer,
+  );
+  return {
+    header: {
+      format: TRACE_FORMAT,
+      version: TRACE_VERSION,
+      program: 'actorum inspect',
+      ran: 'serve',
+      command: `actorum inspect ${addresses.map(({ url }) => url).join(' ')}`,
+      seed: 0,
+      nodes: names.toSorted(),
+      time: 'real',
+      startedAtMs: monotonicOriginMs() + monotonicMs(),
+      charts: [],
+    },
+    async follow(sink, signal) {
+      const startMs = monotonicMs();
+      const host = { sink: joinMessages(sink, names), originMs: monotonicOriginMs() };
+      const trace = new RunTrace(host, startMs, () => monotonicMs() - startMs);
+      await Promise.all(
+        addresses.map((address, place) => followNode(trace, address, names[place] as string, signal)),
+      );
+    },
+  };
+}
+
+/** Reads the trace of one node, again and again when the connection ends. */
+async function followNode(
+  trace: RunTrace,
+  address: HttpAddress,
+  node: string,
+  signal: AbortSignal,
+): Promise<void> {
+  let isDown = false;
+  while (!signal.aborted) {
+    const askedMs = monotonicMs();
+    const answer = await openRequest(`${address.url}/trace`, address).catch(() => null);
+    if (answer?.statusCode === 200) {
+      if (isDown) trace.fault('restart', [node], `${node} answers again`, []);
+      isDown = false;
+      const stop = () => answer.destroy();
+      signal.addEventListener('abort', stop);
+      trace.started(node);
+      const span = { from: monotonicOriginMs() + askedMs, to: monotonicOriginMs() + monotonicMs() };
+      try {
+        let isFirst = true;
+        for await (const line of linesOf(answer)) {
+          trace.takeLine(node, isFirst ? inOurTime(line, span) : line);
+          isFirst = false;
+        }
+      } catch {
+        // The connection was cut.
+      }
+      signal.removeEventListener('abort', stop);
+    } else answer?.destroy();
+    if (signal.aborted) return;
+    if (!isDown) trace.fault('crash', [node], `${node} does not answer`, []);
+    isDown = true;
+    await pause(RETRY_MS);
+  }
+}
+
+async function* linesOf(chunks: AsyncIterable<Buffer>): AsyncGenerator<string, void> {
+  const decoder = new TextDecoder();
+  let rest = '';
+  for await (const chunk of chunks) {
+    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
+    rest = lines.pop() ?? '';
+    yield* lines;
+  }
+}
+
+/**
+ * The header of a node's trace, with its start by the clock of this machine. The node has started it within this span.
+ * If its own clock says so, too, the two agree.
+ */
+function inOurTime(line: string, { from, to }: { readonly from: number; readonly to: number }): string {
+  const header = JSON.parse(line) as TraceHeader;
+  const { startedAtMs = 0 } = header;
+  const isPlausible = startedAtMs >= from - 1 && startedAtMs <= to + 1;
+  return JSON.stringify({ ...header, startedAtMs: isPlausible ? startedAtMs : (from + to) / 2 });
+}
+
+/** How many sent messages are remembered until they arrive. */
+const MAX_SENT = 10_000;
+/** With clocks that differ, a message may seem to arrive before it was sent, by up to this time. */
+const SKEW_MS = 50;
+
+/**
+ * Both nodes record a message, each with an id of its own. This finds the two records of the same message, and gives
+ * them one id.
+ * @param nodes the nodes whose records are here
+ */
+export function joinMessages(sink: TraceSink, nodes: readonly string[]): TraceSink {
+  let lastId = 0;
+  /** The ids of messages under way, by sender, receiver and body. */
+  const sent = new Map<string, number>();
+  /** Messages that have arrived, and whose `send` is not here yet. */
+  const early: { readonly key: string; readonly record: ReceiveRecord }[] = [];
+  const keyOf = ({ from, to, body }: SendRecord | ReceiveRecord) => JSON.stringify([from, to, body]);
+
+  function nextId(): number {
+    lastId += 1;
+    return lastId;
+  }
+
+  return (record) => {
+    while (early[0] !== undefined && early[0].record.t < record.t - SKEW_MS) {
+      const { record: lone } = early.shift() as (typeof early)[number];
+      sink({ ...lone, t: record.t, id: nextId() });
+    }
+    if (record.kind === 'send') {
+      const id = nextId();
+      const taken = sink({ ...record, id });
+      const key = keyOf(record);
+      const place = early.findIndex((one) => one.key === key);
+      if (place >= 0) {
+        early.splice(place, 1);
+        return sink({ kind: 'receive', t: record.t, id });
+      }
+      sent.set(key, id);
+      const [oldest] = sent.keys();
+      if (sent.size > MAX_SENT && oldest !== undefined) sent.delete(oldest);
+      return taken;
+    }
+    if (record.kind !== 'receive') return sink(record);
+    const key = keyOf(record);
+    const id = sent.get(key);
+    if (id !== undefined) {
+      sent.delete(key);
+      return sink({ kind: 'receive', t: record.t, id });
+    }
+    if (!nodes.includes(record.from ?? '')) return sink({ ...record, id: nextId() });
+    early.push({ key, record });
+    return true;
+  };
+}

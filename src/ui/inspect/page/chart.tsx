@@ -1,0 +1,147 @@
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { type ActorView, activeIds, type World } from '../../../trace/world.ts';
+import { drawingOf, isBeingDrawn } from './charts.ts';
+import { useSize } from './frames.tsx';
+import type { SetView } from './view.ts';
+import { stateText } from './words.ts';
+
+/** The smallest scale at which a drawing is made to fit, and the step of the buttons. */
+const LEAST_SCALE = 0.5;
+const ZOOM = 1.3;
+/** The space around a drawing, in pixels. */
+const PADDING = 10;
+
+type ChartProps = {
+  readonly world: World;
+  readonly node: string;
+  readonly name: string;
+  readonly actor: ActorView | undefined;
+  readonly setView: SetView;
+};
+
+/** The chart of an actor. The active states and the transition of the latest event are highlighted. */
+export function Chart({ world, node, name, actor, setView }: ChartProps) {
+  const [zoom, setZoom] = useState(1);
+  const { ref: scroller, size } = useSize<HTMLDivElement>();
+  const drawing = actor === undefined ? null : drawingOf(actor.chart, world.charts[actor.chart]);
+  const [, wide = 1, high = 1] = (/width="([\d.]+)" height="([\d.]+)"/.exec(drawing?.svg ?? '') ?? []).map(
+    Number,
+  );
+  const scale =
+    zoom * Math.max(LEAST_SCALE, Math.min(1, (size.width - 2 * PADDING) / wide, size.height / high));
+  const active = actor === undefined ? [] : activeIds(actor.chart, actor.state);
+  const deepest = active.at(-1) ?? '';
+  useLayoutEffect(() => {
+    if (scroller.current !== null && actor !== undefined) light(scroller.current, actor, active);
+  });
+  useLayoutEffect(() => {
+    const element = scroller.current?.querySelector(`[data-state="${CSS.escape(deepest)}"]`);
+    if (scroller.current && element) reveal(scroller.current, element);
+  }, [deepest, drawing, scale]);
+  const actors = actorsIn(world);
+  const chosen = actors.findIndex((other) => other.node === node && other.name === name);
+  return (
+    <section class="panel">
+      <header class="row">
+        <h2>Chart</h2>
+        <select
+          aria-label="actor"
+          value={String(chosen)}
+          onChange={(event) => {
+            const { node, name } = actors[Number(event.currentTarget.value)] ?? {};
+            setView({ node: node ?? null, actor: name ?? null });
+          }}
+        >
+          {chosen < 0 ? <option value="-1">{`${node} ${name}`}</option> : null}
+          {actors.map((other, place) => (
+            <option key={`${other.node} ${other.name}`} value={String(place)}>
+              {`${other.node} ${other.name}`}
+            </option>
+          ))}
+        </select>
+        <span class="quiet">{actor === undefined ? '' : stateText(actor.chart, actor.state)}</span>
+        <span class="grow" />
+        <button type="button" title="smaller" onClick={() => setZoom(zoom / ZOOM)}>
+          −
+        </button>
+        <button type="button" title="larger" onClick={() => setZoom(zoom * ZOOM)}>
+          +
+        </button>
+      </header>
+      <div class="drawing scroller" ref={scroller} style={{ '--zoom': String(scale) }}>
+        {drawing === null ? (
+          <p class="empty">{absenceText(world, actor)}</p>
+        ) : (
+          // The drawing is safe to embed: it was made from the chart, with all texts escaped.
+          <div key={drawing.svg} dangerouslySetInnerHTML={{ __html: drawing.svg }} />
+        )}
+      </div>
+    </section>
+  );
+}
+
+function absenceText({ charts }: World, actor: ActorView | undefined): string {
+  if (actor === undefined) return 'This actor is not there at this moment.';
+  return isBeingDrawn(charts[actor.chart]) ? 'Drawing the chart …' : 'This actor has no chart.';
+}
+
+/** Every actor. Those of a node are sorted by their names. */
+function actorsIn({ nodes }: World): { readonly node: string; readonly name: string }[] {
+  return [...nodes].flatMap(([node, { actors }]) =>
+    [...actors.keys()].sort().map((name) => ({ node, name })),
+  );
+}
+
+/** Highlights the active states in a drawing, and the transition that has led to them. */
+export function light(
+  within: HTMLElement,
+  { event, from, chart }: Pick<ActorView, 'event' | 'from' | 'chart'>,
+  active: readonly string[],
+): void {
+  // The chart's root state is always active, so it is not highlighted.
+  const lit = active.slice(1);
+  for (const element of within.querySelectorAll('[data-state], [data-text]')) {
+    const state = element.getAttribute('data-state') ?? element.getAttribute('data-text') ?? '';
+    element.classList.toggle('active', lit.includes(state));
+  }
+  const taken = wayTaken(within, event, activeIds(chart, from), active);
+  for (const element of within.querySelectorAll('[data-from]')) {
+    element.classList.toggle('taken', element === taken);
+  }
+}
+
+/**
+ * The transition that the latest event has probably taken. Searches from the innermost state outwards, as XState
+ * does.
+ */
+function wayTaken(
+  within: HTMLElement,
+  event: string,
+  before: readonly string[],
+  after: readonly string[],
+): Element | null {
+  for (const type of [event.replaceAll(' ', '_'), 'always']) {
+    for (const state of [...before].reverse()) {
+      const way = `[data-from="${CSS.escape(state)}"][data-event~="${CSS.escape(type)}"]`;
+      const ways = [...within.querySelectorAll(way)];
+      // The targets are separated by spaces, which the names of states may contain, too.
+      const isTaken = (to: string) => after.some((id) => ` ${to} `.includes(` ${id} `));
+      const found =
+        ways.find((arrow) => isTaken(arrow.getAttribute('data-to') ?? '')) ??
+        ways.find((arrow) => !arrow.hasAttribute('data-to'));
+      if (found !== undefined) return found;
+    }
+  }
+  return null;
+}
+
+/** Scrolls only if the element is not visible. */
+function reveal(scroller: HTMLElement, element: Element): void {
+  const [frame, box] = [scroller.getBoundingClientRect(), element.getBoundingClientRect()];
+  if (box.top < frame.top || box.bottom > frame.bottom) {
+    scroller.scrollTop += box.top + box.height / 2 - frame.top - frame.height / 2;
+  }
+  if (box.left < frame.left || box.right > frame.right) {
+    scroller.scrollLeft += box.left + box.width / 2 - frame.left - frame.width / 2;
+  }
+}

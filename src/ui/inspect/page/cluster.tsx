@@ -1,0 +1,62 @@
+import type { NodeView, World } from '../../../trace/world.ts';
+import type { Flight } from './arrows.ts';
+import { useSize } from './frames.tsx';
+import { standingsOf } from './node-status.ts';
+import { familyOf } from './picture.ts';
+import { Client, Link, Member, Message, MOST_BOXES, MOST_LABELS, ringOf } from './ring.tsx';
+
+type ClusterProps = {
+  readonly world: World;
+  readonly nodes: readonly string[];
+  /** The messages that are being delivered. */
+  readonly flights: readonly Flight[];
+  readonly chosen: string | null;
+  readonly choose: (node: string) => void;
+};
+
+/** The cluster at one moment: the nodes in a ring, cut links, and messages that are being delivered. */
+export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps) {
+  const { ref, size } = useSize<HTMLDivElement>();
+  const ring = ringOf(nodes, size);
+  const showsText = flights.filter(({ arrow }) => arrow.text !== '').length <= MOST_LABELS;
+  return (
+    <div class="ring" ref={ref}>
+      <svg class="cluster" width={size.width} height={size.height} aria-label="the cluster">
+        {ring.pairs.map(([a, b]) => (
+          <Link key={`${a} ${b}`} {...{ ring, world, a, b }} />
+        ))}
+        <Client ring={ring} text="clients" />
+        {standingsOf(world, nodes).map((standing) => (
+          <Member
+            key={standing.name}
+            ring={ring}
+            standing={standing}
+            boxes={boxesOf(world.nodes.get(standing.name))}
+            isChosen={standing.name === chosen}
+            choose={() => choose(standing.name)}
+          />
+        ))}
+        {flights.map(({ arrow: { id, from, to, type, text, receivedMs }, progress, isLost }) => (
+          <Message
+            // Copies of a message have the same id.
+            key={receivedMs.length > 1 ? `${id} ${progress}` : id}
+            family={familyOf(type)}
+            {...{ ring, from, to, progress, text, showsText, isLost }}
+          />
+        ))}
+      </svg>
+    </div>
+  );
+}
+
+/** The end of a log. A trace does not have all entries, so each box shows the last digits of its index. */
+function boxesOf(node: NodeView | undefined) {
+  const { log, commitIndex } = node?.actors.get('raft')?.context ?? {};
+  const last = (log as { readonly length?: number } | undefined)?.length ?? 0;
+  return Array.from({ length: Math.min(last, MOST_BOXES) }, (_, back) => last - back)
+    .reverse()
+    .map((index) => ({
+      text: index < 100 ? `#${index}` : `…${String(index).slice(-2)}`,
+      isCommitted: index <= Number(commitIndex),
+    }));
+}

@@ -1,0 +1,62 @@
+import type { TraceRecord } from '../../../trace/format.ts';
+import { describe, findRecords, MAX_SEARCHED } from './records.ts';
+import type { Filter, Props } from './view.ts';
+import { tint } from './words.ts';
+
+const CHOICES = { steps: 'steps', messages: 'messages', faults: 'faults', all: 'routine' } as const;
+/** The actors of one process have no faults, and a step for each message. */
+const CHOICES_FOR_ACTORS = { all: 'messages' } as const;
+
+/** The records up to the current moment, the latest first. A click on one of them shows its moment. */
+export function Events({ recording, player, view, setView }: Props) {
+  const { filter } = view;
+  const { found, searchedAll } = findRecords(recording, player.moment, filter);
+  const set = (patch: Partial<Filter>) => setView({ filter: { ...filter, ...patch } });
+  const choices = Object.entries(recording.isOfActors ? CHOICES_FOR_ACTORS : CHOICES);
+  return (
+    <section class="panel events-panel">
+      <header class="row">
+        <h2>Events</h2>
+        <input
+          class="grow"
+          type="search"
+          placeholder="filter: n2 vote …"
+          value={filter.text}
+          onInput={(event) => set({ text: event.currentTarget.value })}
+        />
+        {(choices as [keyof typeof CHOICES, string][]).map(([name, label]) => (
+          <label key={name}>
+            <input type="checkbox" checked={filter[name]} onChange={() => set({ [name]: !filter[name] })} />{' '}
+            {label}
+          </label>
+        ))}
+      </header>
+      <ol class="scroller">
+        {found.map((at) => {
+          const record = recording.recordAt(at) as TraceRecord;
+          const [who, what, more, look] = describe(record, recording.picture);
+          const go = () => {
+            player.show(at);
+            if (record.kind === 'step') setView({ node: record.node, actor: record.actor });
+          };
+          return (
+            <li key={at} class={`${look} ${at === player.moment ? 'shown' : ''}`} style={tint(look)}>
+              <button type="button" onClick={go}>
+                <time>{(record.t / 1000).toFixed(3)}</time>
+                <b>{who}</b>
+                <span>{what}</span>
+                <i>{more}</i>
+              </button>
+            </li>
+          );
+        })}
+        {found.length === 0 ? (
+          <li class="empty">
+            nothing like that{' '}
+            {searchedAll ? 'before this moment' : `among the latest ${MAX_SEARCHED} records`}
+          </li>
+        ) : null}
+      </ol>
+    </section>
+  );
+}

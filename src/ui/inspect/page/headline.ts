@@ -1,0 +1,100 @@
+import type { World } from '../../../trace/world.ts';
+import { counted } from '../../../util/html/numbers.ts';
+import { isCut, type Standing, standingsOf } from './node-status.ts';
+
+/** `n1`, `n1 and n2`, `n1, n2 and n3`. */
+const LIST = new Intl.ListFormat('en-GB');
+
+/**
+ * The current moment in one sentence. Of a cluster: the leader, and the nodes that are down, paused or cut off. Of
+ * the actors of one process: the state of the chosen one.
+ */
+export function headlineOf(world: World, chosen?: string): string {
+  const standings = standingsOf(world, [...world.nodes.keys()]);
+  if (chosen !== undefined) {
+    const { text = 'not running' } = standings.find(({ name }) => name === chosen) ?? {};
+    const others = standings.filter(({ name }) => name !== chosen).length;
+    const is = /^[a-z ]+$/.test(text) ? 'is' : 'is in';
+    return `${chosen} ${is} ${text}${others === 0 ? '' : `, with ${counted(others, 'other actor')}`}.`;
+  }
+  const facts = [
+    opaqueNodesOf(world) ?? leadershipOf(standings),
+    troubleOf(standings, ({ role }) => role === 'down', 'down'),
+    troubleOf(standings, ({ role }) => role === 'paused', 'paused'),
+    troubleOf(standings, ({ role, isCutOff }) => isCutOff && role !== 'down', 'cut off from the others'),
+    partitionOf(world, standings),
+  ];
+  return `${facts.filter((fact) => fact !== null).join('; ')}.`;
+}
+
+/** The roles of other programs are not known. */
+function opaqueNodesOf({ nodes }: World): string | null {
+  const { length } = [...nodes.values()].filter(({ isOpaque, actors }) => isOpaque && actors.size === 0);
+  return length === 0 ? null : counted(length, 'node runs', 'nodes run');
+}
+
+function leadershipOf(standings: readonly Standing[]): string {
+  const withRole = (wanted: Standing['role']) => standings.filter(({ role }) => role === wanted);
+  const [leader, rival] = withRole('leader');
+  const [old] = withRole('old-leader');
+  if (leader !== undefined) {
+    if (rival !== undefined) return `${leader.name} and ${rival.name} both lead term ${leader.term}`;
+    const leads = `${leader.name} leads term ${leader.term}`;
+    return old === undefined ? leads : `${leads}, and ${old.name} does not know it yet`;
+  }
+  const candidates = withRole('candidate');
+  if (candidates.length > 0) {
+    const asks = candidates.length === 1 ? 'asks' : 'ask';
+    return `No leader: ${LIST.format(candidates.map(({ name }) => name))} ${asks} for votes`;
+  }
+  if (withRole('follower').length > 0) return 'No leader: the followers wait for one';
+  return withRole('other').length > 0 ? 'Every node takes writes' : 'No node runs yet';
+}
+
+function troubleOf(
+  standings: readonly Standing[],
+  has: (standing: Standing) => boolean,
+  text: string,
+): string | null {
+  const names = standings.filter(has).map(({ name }) => name);
+  return names.length === 0 ? null : `${LIST.format(names)} ${names.length === 1 ? 'is' : 'are'} ${text}`;
+}
+
+/** Describes a partition in which every node can still reach another one. */
+function partitionOf(world: World, standings: readonly Standing[]): string | null {
+  const alone = new Set(standings.filter(({ isCutOff }) => isCutOff).map(({ name }) => name));
+  const links = world.cut.filter(([from, to]) => !alone.has(from) && !alone.has(to));
+  const [first] = links;
+  if (first === undefined) return null;
+  const [from, to] = first;
+  if (links.length === 1) return `messages from ${from} to ${to} are lost`;
+  const isOnePair = links.every(([a, b]) => [from, to].includes(a) && [from, to].includes(b));
+  if (isOnePair) return `${from} and ${to} cannot reach each other`;
+  const groups = groupsOf(
+    world,
+    standings.map(({ name }) => name).filter((name) => !alone.has(name)),
+  );
+  const pairs = new Set(links.map((ends) => [...ends].sort().join()));
+  return groups.length === 1
+    ? `${pairs.size} links between nodes are cut`
+    : `the network is split: ${groups.map((names) => names.join(' ')).join(' | ')}`;
+}
+
+/** Groups of nodes that can reach each other, directly or through others, in at least one direction. */
+function groupsOf(world: World, names: readonly string[]): string[][] {
+  const groups: string[][] = [];
+  const left = new Set(names);
+  for (const name of names) {
+    if (!left.delete(name)) continue;
+    const group = [name];
+    for (const member of group) {
+      for (const other of left) {
+        if (isCut(world, member, other) && isCut(world, other, member)) continue;
+        left.delete(other);
+        group.push(other);
+      }
+    }
+    groups.push(group);
+  }
+  return groups;
+}

@@ -1,0 +1,269 @@
+import { bisector } from 'd3-array';
+import { SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
+import type { World } from '../../../trace/world.ts';
+import { messageText } from '../../../util/html/messages.ts';
+import { isDurable, type Role, roleOf, termOf } from './node-status.ts';
+import { eventText, stateText } from './words.ts';
+
+/** A message, as the pictures of a run need it. */
+export type Arrow = {
+  readonly id: number;
+  readonly from: string;
+  readonly to: string;
+  readonly type: string;
+  /** What it says, in a few words; empty for routine. */
+  readonly text: string;
+  /** An append without entries, or the response to any append. */
+  readonly isHeartbeat: boolean;
+  /** When it was sent; null when the trace contains only its arrival. */
+  readonly sentMs: number | null;
+  /** When it arrived, once for each copy. */
+  readonly receivedMs: number[];
+  lost: { readonly t: number; readonly why: string } | null;
+};
+
+/** The role of a node from `t` on. */
+export type Phase = {
+  readonly t: number;
+  readonly role: Role;
+  /** Its term, or the states of a single actor. */
+  readonly state: string;
+  /** The part of `state` that is new. */
+  readonly label: string;
+};
+
+export type Band = { readonly fromMs: number; toMs: number | null; readonly text: string };
+export type Mark = { readonly t: number; readonly node: string; readonly text: string };
+/** An election, a fault or a change of an actor's state, to which the player can jump. */
+export type News = { readonly t: number; readonly text: string; readonly isElection: boolean };
+
+/** The name of the column that all clients share. */
+export const CLIENTS = 'clients';
+/** The size of the sample from which typical values are computed. */
+const SAMPLE = 99;
+
+export class Picture {
+  readonly nodes: string[];
+  /** Whether each node is a single actor. */
+  readonly isOfActors: boolean;
+  /** In the order in which they were sent (or, if that is not known, arrived). */
+  arrows: Arrow[] = [];
+  /** All types of messages so far. */
+  readonly types = new Set<string>();
+  readonly phases = new Map<string, Phase[]>();
+  bands: Band[] = [];
+  marks: Mark[] = [];
+  /** In the order of their times. */
+  news: News[] = [];
+  /** The time of the first step of a durable actor; null if the run has none. */
+  firstDurableMs: number | null = null;
+  readonly #byId = new Map<number, Arrow>();
+
+  constructor(nodes: readonly string[], isOfActors = false) {
+    this.nodes = [...nodes];
+    this.isOfActors = isOfActors;
+  }
+
+  /**
+   * Adds a record.
+   * @param t the time at which the page shows it
+   * @param world the state of the cluster after it
+   */
+  add(record: TraceRecord, t: number, world: World): void {
+    switch (record.kind) {
+      case 'step':
+        if (isDurable(record.chart)) this.firstDurableMs ??= t;
+        return this.#see(record.node, t, world, record.event.type);
+      case 'send':
+        if (world.nodes.get(record.from)?.isOpaque) this.#see(record.from, t, world);
+        if (SERVICE_NAMES.includes(record.to)) this.#see(record.to, t, world);
+        return this.#addArrow(record, record.body, { sentMs: t, receivedMs: [] });
+      case 'receive': {
+        const known = this.#byId.get(record.id);
+        if (known !== undefined) known.receivedMs.push(t);
+        else if (record.from !== undefined && record.to !== undefined) {
+          const { id, from, to, body } = record;
+          // Within one process, a message arrives when it is sent.
+          this.#addArrow({ id, from, to }, body, { sentMs: this.isOfActors ? t : null, receivedMs: [t] });
+        }
+        return;
+      }
+      case 'lost': {
+        const arrow = this.#byId.get(record.id);
+        if (arrow !== undefined) arrow.lost = { t, why: record.why };
+        return;
+      }
+      case 'cluster':
+        for (const node of record.nodes) this.#see(node, t, world);
+        return;
+      case 'fault':
+        this.#addFault(record, t);
+        for (const node of record.fault === 'recovery' ? this.nodes : (record.nodes ?? [])) {
+          this.#see(node, t, world);
+        }
+    }
+  }
+
+  /** Begins after missing records, with the roles of the nodes in `world`. */
+  begin(world: World, t: number): void {
+    if (Object.keys(world.charts).some(isDurable)) this.firstDurableMs ??= t;
+    for (const node of world.nodes.keys()) this.#see(node, t, world);
+  }
+
+  /** The nodes to draw for a period: of single actors only those that live in it, and at most `most`. */
+  nodesIn(fromMs: number, toMs: number, most: number): readonly string[] {
+    if (!this.isOfActors) return this.nodes;
+    // The phases of the period, and the one before it.
+    const living = this.nodes.filter((node) =>
+      this.phases.get(node)?.some(({ t, role }, place, phases) => {
+        const until = phases[place + 1]?.t ?? Number.POSITIVE_INFINITY;
+        return role !== 'gone' && t <= toMs && until >= fromMs;
+      }),
+    );
+    if (living.length <= most) return living;
+    const busy = new Set(this.arrowsIn(fromMs, toMs).flatMap(({ from, to }) => [from, to]));
+    return living.filter((node, place) => place === 0 || busy.has(node)).slice(0, most);
+  }
+
+  forgetBefore(t: number): void {
+    const kept = this.arrows.findIndex((arrow) => beganMs(arrow) >= t);
+    for (const { id } of this.arrows.splice(0, kept < 0 ? this.arrows.length : kept)) this.#byId.delete(id);
+    for (const phases of this.phases.values()) {
+      const first = phases.findLastIndex((phase) => phase.t <= t);
+      if (first > 0) phases.splice(0, first);
+    }
+    for (const [node, phases] of this.phases) {
+      if (phases.length > 1 || phases[0]?.role !== 'gone') continue;
+      this.phases.delete(node);
+      this.nodes.splice(this.nodes.indexOf(node), 1);
+    }
+    this.bands = this.bands.filter(({ toMs }) => toMs === null || toMs >= t);
+    this.marks = this.marks.filter((mark) => mark.t >= t);
+    this.news = this.news.filter((news) => news.t >= t);
+  }
+
+  /** The message with this id, as long as it is kept. */
+  arrowOf(id: number): Arrow | undefined {
+    return this.#byId.get(id);
+  }
+
+  /** The arrows that were sent in a period. */
+  arrowsIn(fromMs: number, toMs = Number.POSITIVE_INFINITY): readonly Arrow[] {
+    const { left, right } = bisector(beganMs);
+    return this.arrows.slice(left(this.arrows, fromMs), right(this.arrows, toMs));
+  }
+
+  /** The median time that a message between nodes takes, in milliseconds. */
+  get typicalMs(): number {
+    const took = this.#sample()
+      .filter(({ from, to }) => this.nodes.includes(from) && this.nodes.includes(to))
+      .map(({ sentMs, receivedMs }) => (receivedMs[0] ?? Number.NaN) - (sentMs ?? Number.NaN))
+      .filter((ms) => ms >= 0)
+      .sort((a, b) => a - b);
+    return took[took.length >> 1] ?? 10;
+  }
+
+  /** The number of messages in each millisecond, without heartbeats. */
+  get eventfulPerMs(): number {
+    const [first, last] = [this.arrows[0], this.arrows.at(-1)];
+    if (first === undefined || last === undefined) return 0;
+    const sample = this.#sample();
+    const share = sample.filter(({ isHeartbeat }) => !isHeartbeat).length / sample.length;
+    return (share * this.arrows.length) / Math.max(1, beganMs(last) - beganMs(first));
+  }
+
+  #sample(): Arrow[] {
+    const every = Math.max(1, this.arrows.length / SAMPLE);
+    const count = Math.min(SAMPLE, this.arrows.length);
+    return Array.from({ length: count }, (_, place) => this.arrows[Math.floor(place * every)] as Arrow);
+  }
+
+  columnOf(name: string): string {
+    return this.nodes.includes(name) ? name : CLIENTS;
+  }
+
+  #addArrow(
+    { id, from, to }: Pick<Arrow, 'id' | 'from' | 'to'>,
+    body: Body,
+    times: Pick<Arrow, 'sentMs' | 'receivedMs'>,
+  ): void {
+    const type = body?.type ?? '';
+    this.arrows.push({
+      id,
+      from,
+      to,
+      type,
+      text: messageText(body ?? { type }),
+      isHeartbeat: isHeartbeat(body),
+      ...times,
+      lost: null,
+    });
+    this.types.add(type);
+    this.#byId.set(id, this.arrows.at(-1) as Arrow);
+  }
+
+  #addFault({ fault, nodes = [], text }: Extract<TraceRecord, { kind: 'fault' }>, t: number): void {
+    for (const node of nodes) this.marks.push({ t, node, text: fault });
+    this.news.push({ t, text, isElection: false });
+    if (fault === 'partition' || fault === 'heal' || fault === 'recovery') {
+      const open = this.bands.at(-1);
+      if (open !== undefined && open.toMs === null) open.toMs = t;
+      if (fault === 'partition') this.bands.push({ fromMs: t, toMs: null, text });
+    }
+  }
+
+  /** Begins a phase if the role or the state of a node has changed. */
+  #see(node: string, t: number, world: World, event = ''): void {
+    if (!this.nodes.includes(node)) this.nodes.push(node);
+    const view = world.nodes.get(node);
+    const phases = this.phases.get(node) ?? [];
+    const last = phases.at(-1);
+    const role = SERVICE_NAMES.includes(node) ? 'other' : view === undefined ? 'gone' : roleOf(view, true);
+    const single = view?.actors.get('');
+    const term = termOf(view);
+    const known = term === null ? last?.state : `term ${term}`;
+    const state = single === undefined ? (known ?? '') : stateText(single.chart, single.state);
+    if (last?.role === role && last.state === state) return;
+    const label = without(state, last?.state);
+    phases.push({ t, role, state, label });
+    this.phases.set(node, phases);
+    if (role === 'leader' && last?.role !== 'paused') {
+      this.news.push({ t, text: `${node} was elected leader of ${state}`, isElection: true });
+    } else if (single !== undefined && label !== '') {
+      const left = without(last?.state ?? '', state);
+      const text = `${node}: ${left === '' ? '' : `${left} → `}${label} (${eventText(event)})`;
+      this.news.push({ t, text, isElection: false });
+    }
+  }
+}
+
+/** The states that are not among others. */
+function without(states: string, others = ''): string {
+  const known = others.split(', ');
+  return states
+    .split(', ')
+    .filter((state) => !known.includes(state))
+    .join(', ');
+}
+
+/** The time at which a message was sent; if that is not known, when it arrived. */
+export function beganMs({ sentMs, receivedMs }: Arrow): number {
+  return sentMs ?? receivedMs[0] ?? 0;
+}
+
+type Body = { readonly type: string; readonly [field: string]: unknown } | undefined;
+
+export function isHeartbeat(body: Body): boolean {
+  if (body?.type === 'append.response') return true;
+  return body?.type === 'append.request' && Array.isArray(body.entries) && body.entries.length === 0;
+}
+
+/** The group of a type of message, which determines its colour. */
+export function familyOf(type: string): string {
+  if (type.startsWith('append.')) return 'append';
+  if (type.startsWith('vote.') || type.startsWith('prevote.') || type.startsWith('campaign.')) return 'vote';
+  if (type.startsWith('forward.')) return 'forward';
+  if (type.startsWith('gossip.')) return 'gossip';
+  if (type.startsWith('xstate.') && !type.startsWith('xstate.error.')) return 'forward';
+  return /error/.test(type) ? 'refusal' : 'client';
+}

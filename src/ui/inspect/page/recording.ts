@@ -1,0 +1,169 @@
+import { bisectRight } from 'd3-array';
+import type { TraceHeader, TraceRecord } from '../../../trace/format.ts';
+import { apply, copyOf, emptyWorld, type World } from '../../../trace/world.ts';
+import { Picture } from './picture.ts';
+
+/** The most records that the page keeps. When there are more, the oldest tenth is removed. */
+export const MAX_RECORDS = 150_000;
+/**
+ * After this many records, the whole state of the cluster is stored. So the state at any moment can be computed from
+ * at most this many records.
+ */
+const KEYFRAME_EVERY = 256;
+/** The time from one message to the next, in a run of actors within one process. */
+export const MESSAGE_MS = 200;
+
+/**
+ * The records of a run, and the state of the cluster at each of them. A moment is the number of records up to it,
+ * counted from the beginning of the run.
+ */
+export class Recording {
+  header: TraceHeader | null = null;
+  /** Increases with every change. */
+  version = 0;
+  /** The number of records before the first one that is kept. */
+  before = 0;
+  /** The number of records that this page has missed, because it was too slow. */
+  missed = 0;
+  /** Whether the run is still running, in real time. */
+  isLive = false;
+  /** Whether the run has ended, and all records have arrived. */
+  ended = false;
+  /** The errors in the records, one sentence each. */
+  problems: string[] = [];
+  records: TraceRecord[] = [];
+  /**
+   * The time at which the page shows each record. In a cluster, it is the time of the record. The actors of one process
+   * exchange several messages in a microsecond, and then wait for seconds. So each of their messages gets the same time.
+   */
+  #times: number[] = [];
+  picture = new Picture([]);
+  readonly #maxRecords: number;
+  #world: World = emptyWorld([]);
+  #keyframes: World[] = [];
+  #near: { moment: number; world: World } | null = null;
+
+  constructor(maxRecords = MAX_RECORDS) {
+    this.#maxRecords = maxRecords;
+  }
+
+  /** Whether this is a run of XState actors in one process, and not of a cluster. */
+  get isOfActors(): boolean {
+    return this.header?.ran === 'actors';
+  }
+
+  /** The latest moment. */
+  get end(): number {
+    return this.before + this.records.length;
+  }
+
+  /** The times of the first and the last record. */
+  get startMs(): number {
+    return this.#times[0] ?? 0;
+  }
+
+  get endMs(): number {
+    return this.#times.at(-1) ?? 0;
+  }
+
+  /** The latest state of the cluster. */
+  get world(): World {
+    return this.#world;
+  }
+
+  /** Starts a new run, and removes the records of the previous one. */
+  begin(header: TraceHeader): void {
+    this.header = header;
+    // Simulations end too fast to be followed.
+    this.isLive = header.isLive === true && header.time === 'real';
+    this.missed = 0;
+    this.ended = false;
+    this.problems = [];
+    this.picture = new Picture(header.nodes, this.isOfActors);
+    this.#restart(0, emptyWorld(header.nodes));
+  }
+
+  /** Continues after a gap, with the state of the cluster behind it. */
+  rebase(before: number, missed: number, world: World): void {
+    this.missed += missed;
+    this.picture = new Picture([...world.nodes.keys()], this.isOfActors);
+    this.picture.begin(world, this.isOfActors ? 0 : world.t);
+    this.#restart(before, world);
+  }
+
+  append(record: TraceRecord): void {
+    if (this.records.length % KEYFRAME_EVERY === 0) this.#keyframes.push(copyOf(this.#world));
+    const t = this.isOfActors ? this.endMs + (record.kind === 'receive' ? MESSAGE_MS : 0) : record.t;
+    this.records.push(record);
+    this.#times.push(t);
+    apply(this.#world, record);
+    this.picture.add(record, t, this.#world);
+    if (this.records.length > this.#maxRecords) this.#letGo();
+    this.version += 1;
+  }
+
+  problem(text: string): void {
+    this.problems.push(text);
+    this.version += 1;
+  }
+
+  finish(): void {
+    this.ended = true;
+    this.isLive = false;
+    this.version += 1;
+  }
+
+  /** The last record at a moment; undefined at the beginning. */
+  recordAt(moment: number): TraceRecord | undefined {
+    return this.records[moment - this.before - 1];
+  }
+
+  /** The time at which a moment is shown. */
+  timeAt(moment: number): number {
+    return this.#times[moment - this.before - 1] ?? this.startMs;
+  }
+
+  /** The state of the cluster at a moment. The caller must not change it. */
+  worldAt(moment: number): World {
+    const count = Math.min(Math.max(moment - this.before, 0), this.records.length);
+    if (count === this.records.length) return this.#world;
+    const frame = Math.floor(count / KEYFRAME_EVERY);
+    let from = frame * KEYFRAME_EVERY;
+    let world = this.#keyframes[frame] as World;
+    const near = this.#near;
+    if (near !== null && near.moment - this.before <= count && near.moment - this.before > from) {
+      from = near.moment - this.before;
+      world = near.world;
+    }
+    world = copyOf(world);
+    for (let place = from; place < count; place += 1) apply(world, this.records[place] as TraceRecord);
+    this.#near = { moment: this.before + count, world };
+    return world;
+  }
+
+  /** The latest moment that is not after a time. */
+  momentAt(t: number): number {
+    return this.before + bisectRight(this.#times, t);
+  }
+
+  #restart(before: number, world: World): void {
+    this.before = before;
+    this.records = [];
+    this.#times = [];
+    this.#keyframes = [];
+    this.#near = null;
+    this.#world = copyOf(world);
+    this.version += 1;
+  }
+
+  #letGo(): void {
+    const frames = Math.ceil(this.#maxRecords / 10 / KEYFRAME_EVERY);
+    const count = frames * KEYFRAME_EVERY;
+    this.records.splice(0, count);
+    this.#times.splice(0, count);
+    this.#keyframes.splice(0, frames);
+    this.before += count;
+    this.#near = null;
+    this.picture.forgetBefore(this.startMs);
+  }
+}

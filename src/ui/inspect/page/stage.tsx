@@ -1,0 +1,112 @@
+import { formatMs } from '../../../util/html/numbers.ts';
+import { flightsAt } from './arrows.ts';
+import { Chart } from './chart.tsx';
+import { Cluster } from './cluster.tsx';
+import { Controls } from './controls.tsx';
+import { Diagram, spanOf, zoomed } from './diagram.tsx';
+import { Throttled, useMoves } from './frames.tsx';
+import { headlineOf } from './headline.ts';
+import { familyOf, type Picture } from './picture.ts';
+import { Timeline } from './timeline.tsx';
+import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
+
+/** A message is visible for at least this share of the period in the diagram, so that the viewer can follow it. */
+const LEAST_SIGHT = 0.15;
+
+/**
+ * The first screen: the state of the cluster in a sentence and a picture, and the controls of the player. In place
+ * of a cluster, single actors have the chart of one of them.
+ */
+export function Stage(props: Props) {
+  const { recording, player, view, setView } = props;
+  useMoves(player);
+  const { picture } = recording;
+  const world = recording.worldAt(player.moment);
+  if (recording.header === null || (recording.isOfActors && recording.end === 0)) return <Welcome />;
+  return (
+    <section class="stage">
+      <div class="headline">
+        {recording.isOfActors ? null : (
+          <button
+            type="button"
+            aria-expanded={hasDetails(props)}
+            onClick={() => setView({ wantsDetails: !hasDetails(props) })}
+          >
+            {hasDetails(props) ? 'Hide details' : 'Show details'}
+          </button>
+        )}
+        <h2>{headlineOf(world, recording.isOfActors ? chosenActor(props, world).node : undefined)}</h2>
+        <p class="quiet">{latestNews(picture, player.ms)}</p>
+      </div>
+      <div class="pictures">
+        {recording.isOfActors ? null : (
+          <Cluster
+            world={world}
+            nodes={picture.nodes}
+            flights={flightsAt(picture, player.ms, LEAST_SIGHT * player.spanMs)}
+            chosen={view.node}
+            choose={(node) => setView({ node, actor: null, wantsDetails: true })}
+          />
+        )}
+        {hasUserCharts(recording) ? (
+          <Throttled player={player} class="ring">
+            {() => <Chart {...chosenActor(props, recording.worldAt(player.moment))} setView={setView} />}
+          </Throttled>
+        ) : null}
+        {hasDetails(props) ? <Diagram {...props} /> : null}
+      </div>
+      <Legend {...props} />
+      <div class="player">
+        <Controls {...props} />
+        <Timeline {...props} />
+      </div>
+    </section>
+  );
+}
+
+function latestNews({ news, isOfActors }: Picture, ms: number): string {
+  const latest = news.findLast(({ t }) => t <= ms);
+  if (latest === undefined) return '';
+  return isOfActors ? latest.text : `${((ms - latest.t) / 1000).toFixed(2)} s ago: ${latest.text}`;
+}
+
+function Welcome() {
+  return (
+    <div class="welcome">
+      <h1>Nothing runs yet</h1>
+      <p class="quiet">
+        Start a program whose actors are inspected. Or open a trace, a file that{' '}
+        <code>npx actorum sim --trace run.jsonl</code>, <code>test</code> or <code>node</code> has written.
+      </p>
+    </div>
+  );
+}
+
+/** The colours of messages, and the length of the period in the diagram. */
+function Legend(props: Props) {
+  const { picture } = props.recording;
+  const families = [...new Set([...picture.types].map(familyOf)), 'lost'];
+  const zoom = (text: string, title: string, factor: number) => (
+    <button type="button" title={title} onClick={() => props.setView(zoomed(props, factor))}>
+      {text}
+    </button>
+  );
+  return (
+    <div class="legend row quiet">
+      {(picture.isOfActors ? [] : families).map((name) => (
+        <span key={name}>
+          <i style={{ background: `var(--${name})` }} />
+          {name}
+        </span>
+      ))}
+      <span class="grow" />
+      {hasDetails(props) ? (
+        <>
+          {picture.isOfActors ? 'messages' : `the last ${formatMs(spanOf(props))}`}
+          {zoom('−', 'more time (−, or Ctrl and the wheel)', 2)}
+          {zoom('+', 'less time (+, or Ctrl and the wheel)', 0.5)}
+        </>
+      ) : null}
+    </div>
+  );
+}

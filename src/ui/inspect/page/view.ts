@@ -1,0 +1,62 @@
+import type { World } from '../../../trace/world.ts';
+import { latestDurableOf, leaderIn, mainActorOf } from './node-status.ts';
+import type { Player } from './player.ts';
+import type { Recording } from './recording.ts';
+
+/** The user's selection. The player has the current time. */
+export type View = {
+  /** The node whose actor is shown in detail; null for the leader. */
+  readonly node: string | null;
+  /** The actor that is shown in detail; null for the node's latest durable actor, or else its main actor. */
+  readonly actor: string | null;
+  /** A factor for the length of the period in the diagram. */
+  readonly zoom: number;
+  readonly filter: Filter;
+  /** Whether the user has asked for more than the picture of the cluster; null before a choice. */
+  readonly wantsDetails: boolean | null;
+};
+
+export type Filter = {
+  /** Words that a record must contain. */
+  readonly text: string;
+  readonly steps: boolean;
+  readonly messages: boolean;
+  readonly faults: boolean;
+  /** Also shows routine records: heartbeats and ends of turns. */
+  readonly all: boolean;
+};
+
+export const FIRST_VIEW: View = {
+  node: null,
+  actor: null,
+  zoom: 1,
+  wantsDetails: null,
+  filter: { text: '', steps: true, messages: true, faults: true, all: false },
+};
+
+export type SetView = (patch: Partial<View>) => void;
+
+export type Props = {
+  readonly recording: Recording;
+  readonly player: Player;
+  readonly view: View;
+  readonly setView: SetView;
+};
+
+/** Whether the run has charts of the user. Then the chart is on the first screen. */
+export function hasUserCharts({ isOfActors, picture }: Recording): boolean {
+  return isOfActors || picture.firstDurableMs !== null;
+}
+
+/** Whether the diagram, the charts and the events are shown. Single actors have no other picture. */
+export function hasDetails({ recording, view }: Props): boolean {
+  return recording.isOfActors || (view.wantsDetails ?? hasUserCharts(recording));
+}
+
+/** The actor that is shown in detail, with its node; undefined when it does not live at this moment. */
+export function chosenActor({ recording, view }: Pick<Props, 'recording' | 'view'>, world: World) {
+  const node = view.node ?? leaderIn(world) ?? recording.picture.nodes[0] ?? '';
+  const own = world.nodes.get(node);
+  const name = view.actor ?? latestDurableOf(own) ?? mainActorOf(own)?.[0] ?? '';
+  return { world, node, name, actor: own?.actors.get(name) };
+}

@@ -1,0 +1,31 @@
+import { durationText } from '../../../runtime/introspection/labels.ts';
+import type { StateValue } from '../../../trace/format.ts';
+import { activeIds } from '../../../trace/world.ts';
+
+/** The innermost active states: `leader.serving`, or `bold.on, italic.off` in parallel states. */
+export function stateText(chart: string, state: StateValue): string {
+  // Other actors than machines have no chart.
+  const ids = chart === '' ? [] : activeIds(chart, state).slice(1);
+  const inner = ids.filter((id) => !ids.some((other) => other.startsWith(`${id}.`)));
+  return inner.map((id) => id.slice(chart.length + 1)).join(', ');
+}
+
+/** An event's type for people. XState's own types contain the ids of actors and states. */
+export function eventText(type: string): string {
+  const [, kind = '', rest = ''] = /^xstate\.([a-z]+)\.?(.*)$/.exec(type) ?? [];
+  if (kind === '') return type;
+  if (kind === 'init') return 'start';
+  if (kind !== 'after') return /^(promise|observable)$/.test(kind) ? rest : kind;
+  const [delay = ''] = rest.split('.');
+  return `after ${Number.isNaN(Number(delay)) ? delay : durationText(Number(delay))}`;
+}
+
+/** The style of an element in the colour of a role or of a group of messages. */
+export function tint(name: string): { readonly [property: string]: string } {
+  return { '--c': `var(--${name}, var(--other))` };
+}
+
+/** The name of a sender or receiver. Events that come from no actor have none. */
+export function senderText(name: string): string {
+  return name === '' ? 'outside' : name;
+}

@@ -1,0 +1,119 @@
+import { readFileSync } from 'node:fs';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { freshLife } from '../../host/entropy.ts';
+import { packageRoot } from '../../host/package.ts';
+import type { Feed } from '../../trace/feed.ts';
+
+/** Serves the page and the events, only to browsers on this machine. */
+export type InspectServer = {
+  /** The address of the page: `http://127.0.0.1:PORT/`, followed by a secret if the page has events. */
+  readonly url: string;
+  /** Closes all connections. */
+  close(): Promise<void>;
+};
+
+const HOST = '127.0.0.1';
+
+export type ServerOptions = {
+  /** Absent for a page without events. */
+  readonly feed?: Feed;
+  /** Reads the page, which is self-contained HTML. */
+  readonly page: () => string;
+  /** 0 for any free port. */
+  readonly port: number;
+  /** Whether the process may end while the server runs. */
+  readonly isBackground?: boolean;
+  /** Prepares the server before it listens. */
+  readonly prepare?: (server: Server) => void;
+};
+
+const HEADERS = {
+  'cache-control': 'no-store',
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+  'x-content-type-options': 'nosniff',
+  'x-frame-options': 'DENY',
+} as const;
+
+/**
+ * Starts the server. It listens only on the loopback interface, and only answers requests whose `Host` is a loopback
+ * name. So a page of another site cannot read the events through DNS rebinding.
+ *
+ * @throws Error when the port is in use
+ */
+export async function startServer(options: ServerOptions): Promise<InspectServer> {
+  const { feed, page, port, prepare, isBackground } = options;
+  const home = feed === undefined ? '/' : `/${freshLife()}${freshLife()}/`;
+  // Loaded only when it is needed, so that nodes start faster.
+  const { createServer } = await import('node:http');
+  const server = createServer((request, response) => {
+    const refusal = refusalOf(request, portOf(server.address()));
+    const path = request.url ?? '';
+    if (refusal === null && path === home) {
+      answer(response, 200, 'text/html').end(page());
+    } else if (refusal === null && feed !== undefined && path === `${home}events`) {
+      const detach = feed.attach(answer(response, 200, 'application/jsonl'));
+      request.on('close', detach);
+      response.on('error', detach);
+    } else {
+      const lost = `there is no ${path}; the page has the address that was printed at the start`;
+      const [status, reason] = refusal ?? [404, lost];
+      answer(response, status, 'text/plain').end(`${reason}\n`);
+    }
+  });
+  if (isBackground) server.unref().on('connection', (socket) => socket.unref());
+  prepare?.(server);
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject);
+    server.listen(port, HOST, resolve);
+  });
+  return {
+    url: `http://${HOST}:${portOf(server.address())}${home}`,
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve());
+        server.closeAllConnections();
+      }),
+  };
+}
+
+/** The names under which a browser on this machine reaches the server. */
+export function hostsOf(port: number): readonly string[] {
+  return [`${HOST}:${port}`, `localhost:${port}`];
+}
+
+export function portOf(address: ReturnType<import('node:http').Server['address']>): number {
+  return typeof address === 'object' && address !== null ? address.port : 0;
+}
+
+/** The status and the reason for refusing a request; null if it is allowed. */
+function refusalOf({ method, headers }: IncomingMessage, port: number): [number, string] | null {
+  const names = hostsOf(port);
+  if (headers.host === undefined || !names.includes(headers.host)) {
+    return [403, `the host must be ${names.join(' or ')}`];
+  }
+  const { origin } = headers;
+  if (origin !== undefined && !names.includes(origin.replace(/^http:\/\//, ''))) {
+    return [403, 'requests from pages of other sites are refused'];
+  }
+  if (method !== 'GET') return [405, 'only GET'];
+  return null;
+}
+
+function answer(response: ServerResponse, status: number, type: string): ServerResponse {
+  const headers = { ...HEADERS, 'content-type': `${type}; charset=utf-8` };
+  return response.writeHead(status, headers);
+}
+
+/**
+ * Reads the page. It is a module with three texts (`inspect-page.d.ts`), so that browsers can import it, too.
+ * @param draws whether the page can draw charts that are not ours
+ */
+export function readPage(draws: boolean): string {
+  const file = join(packageRoot(fileURLToPath(import.meta.url)), 'dist/inspect-page.js');
+  const module = readFileSync(file, 'utf8');
+  const [start, drawing, end] = JSON.parse(module.slice(module.indexOf('['), module.lastIndexOf(']') + 1));
+  return start + (draws ? drawing : '') + end;
+}

@@ -1,0 +1,132 @@
+import { mean, sum } from 'd3-array';
+import { Dice } from '../../../util/prng.ts';
+import { after, type Script, type Step } from '../script.ts';
+import { type Story, tell } from '../story.ts';
+import type { Strategy } from '../strategies/strategy.ts';
+import {
+  type Curve,
+  type Experiment,
+  type LabOptions,
+  namesOf,
+  settingsFor,
+  type Verdict,
+} from './experiment.ts';
+import { skewLoss } from './schedules.ts';
+
+/** The number of writes in a chain. Each begins after the previous one was acknowledged. */
+const LINKS = 60;
+/** The number of chains for each point of a curve. */
+const CHAINS = 5;
+const PAIRS = CHAINS * LINKS;
+/** The errors of the clocks for one curve, as multiples of the assumed uncertainty. */
+const ERRORS = [0, 0.25, 0.5, 0.75, 1, 1.25, 1.5, 2, 3, 4];
+const UNCERTAINTIES_MS = [0, 1, 2, 5, 10, 20, 50, 100, 200];
+
+/** A chain of writes on random nodes, whose clocks are wrong by up to `errorMs` in either direction. */
+export function chainScript(nodes: number, errorMs: number, seed: number): Script {
+  const dice = new Dice(seed);
+  const names = namesOf(nodes);
+  const steps = Array.from({ length: LINKS }, (_, i): Step => {
+    const deed = { type: 'write', node: dice.pick(names), client: `c${i + 1}`, id: `w${i + 1}` } as const;
+    const ms = 1 + dice.below(10);
+    return { ...(i === 0 ? { atMs: 0 } : after(`w${i}`, ms)), ...deed };
+  });
+  const errors = names.map((_, i) => [errorMs, -errorMs][i] ?? dice.between(-errorMs, errorMs));
+  const skewMs = Object.fromEntries(names.map((name, i) => [name, Math.round(errors[i] ?? 0)]));
+  return { nodes: names, skewMs, latencyMs: 5, steps };
+}
+
+/** Counts writes whose timestamp is not higher than that of a write which was acknowledged before they began. */
+export function inversionsIn({ events }: Story): number {
+  let highest = Number.NEGATIVE_INFINITY;
+  let inversions = 0;
+  for (const { happening } of events) {
+    if (happening.type !== 'write' || happening.timestampMs === null) continue;
+    if (happening.timestampMs <= highest) inversions += 1;
+    highest = Math.max(highest, happening.timestampMs);
+  }
+  return inversions;
+}
+
+/** Runs chains of writes, and returns the number of inversions and the average time to the acknowledgement. */
+function runChains(strategy: Strategy, options: LabOptions, errorMs: number, uncertaintyMs: number) {
+  const settings = { ...settingsFor(options.skewMs), uncertaintyMs };
+  const stories = Array.from({ length: CHAINS }, (_, i) =>
+    tell(chainScript(options.nodes, errorMs, options.seed + i), strategy, settings),
+  );
+  const waits = stories.flatMap(({ writes }) =>
+    [...writes.values()].map(({ beganMs, ackedMs }) => ackedMs - beganMs),
+  );
+  return { inversions: sum(stories, inversionsIn), latencyMs: mean(waits) ?? 0 };
+}
+
+function verdictOn(strategy: Strategy, options: LabOptions): Verdict {
+  const { skewMs } = options;
+  const within = runChains(strategy, options, skewMs, skewMs);
+  const beyond = runChains(strategy, options, 3 * skewMs, skewMs);
+  const latency = `${within.latencyMs.toFixed(0)} ms`;
+  return {
+    strategy: strategy.name,
+    outcome: within.inversions > 0 ? 'lost' : 'kept',
+    expected: strategy.name === 'commit-wait' || skewMs === 0 ? ['kept'] : ['lost'],
+    summary: `${within.inversions} of ${PAIRS} writes out of order, ${latency} to wait`,
+    evidence: [
+      `clocks within ±${skewMs} ms: ${within.inversions} of ${PAIRS} writes have a timestamp below that of a write that was acknowledged before they began; acknowledged after ${latency} on average`,
+      `clocks wrong by up to ±${3 * skewMs} ms, three times what the nodes believe: ${beyond.inversions} of ${PAIRS}`,
+    ],
+  };
+}
+
+function curvesOf(strategy: Strategy, options: LabOptions): Curve[] {
+  const believed = options.skewMs;
+  const points = (xs: readonly number[], of: (x: number) => number) =>
+    xs.map((x) => ({ series: strategy.name, x, y: of(x) }));
+  return [
+    {
+      name: 'latency',
+      title: 'What it costs: time to the acknowledgement',
+      x: 'uncertainty ε, ms',
+      y: 'milliseconds',
+      points: points(UNCERTAINTIES_MS, (ms) => runChains(strategy, options, ms, ms).latencyMs),
+    },
+    {
+      name: 'inversions',
+      title: 'When it breaks: writes out of order',
+      x: `error of the clocks, in ε of ${believed} ms`,
+      y: `writes of ${PAIRS}`,
+      points: points(ERRORS, (error) => runChains(strategy, options, error * believed, believed).inversions),
+    },
+  ];
+}
+
+/** The same strategy with another assumed uncertainty. */
+function believing(strategy: Strategy, uncertaintyMs: number): Strategy {
+  return {
+    ...strategy,
+    name: `${strategy.name}, ε = ${uncertaintyMs} ms`,
+    createReplica: (setup) =>
+      strategy.createReplica({ ...setup, settings: { ...setup.settings, uncertaintyMs } }),
+  };
+}
+
+export const commitWait: Experiment = {
+  name: 'commit-wait',
+  title: 'Waiting until it is surely past',
+  question:
+    'A clock with a known error gives an interval instead of a time. A write gets the latest time in the interval, and is acknowledged when that time has surely passed. What does the wait buy, and when does it fail?',
+  lesson:
+    'A write that begins after an acknowledgement gets a higher timestamp, anywhere in the cluster, even if no message links the two. This is external consistency. It costs twice the uncertainty on every write. It holds while every clock is within its bound; beyond that, writes are out of order, and no error says so. One of two concurrent writes is still lost: waiting orders writes, and does not merge them.',
+  run(options) {
+    // The other strategies make no promise about the order in time.
+    const timed = options.strategies.filter(({ name }) => ['wall', 'hybrid', 'commit-wait'].includes(name));
+    const waiting = timed.filter(({ name }) => name === 'commit-wait');
+    const strategies = waiting.flatMap((strategy) =>
+      [options.skewMs, Math.floor(options.skewMs / 8)].map((ms) => believing(strategy, ms)),
+    );
+    return {
+      verdicts: timed.map((strategy) => verdictOn(strategy, options)),
+      stories: skewLoss.run({ ...options, strategies }).stories,
+      curves: waiting.flatMap((strategy) => curvesOf(strategy, options)),
+    };
+  },
+};

@@ -1,0 +1,141 @@
+import { sum } from 'd3-array';
+import { Dice } from '../../../util/prng.ts';
+import { gather, type Script, type Step } from '../script.ts';
+import { tell } from '../story.ts';
+import type { Strategy } from '../strategies/strategy.ts';
+import {
+  type Curve,
+  type Expected,
+  type Experiment,
+  namesOf,
+  settingsFor,
+  type Verdict,
+} from './experiment.ts';
+
+/** The numbers of nodes in the curves. */
+const SIZES = [3, 5, 10, 20, 35, 50, 100, 200] as const;
+/** The number of replicas of a key that is not on all nodes. */
+const FEW = 3;
+/** The most entries of a pruned vector. */
+const MAX_ENTRIES = 10;
+const LATENCY_MS = 5;
+/** The time between the beginnings of two writes. */
+const PACE_MS = 10;
+const WRITES_PER_CLIENT = 3;
+
+/**
+ * As many clients as nodes write one key several times, after a read in most cases. They use the nodes that have
+ * replicas of the key. The first of these forwards the changes: the others receive its state before a read, and send
+ * it theirs after a write. But writes are faster than messages, so some writes are concurrent. At the end all
+ * replicas exchange their states.
+ * @param replicas how many of the nodes have the key
+ */
+export function metadataScript(nodes: number, replicas: number, seed: number): Script {
+  const dice = new Dice(seed);
+  const holders = namesOf(replicas);
+  const [hub] = holders as [string, ...string[]];
+  const steps: Step[] = [];
+  const writes = WRITES_PER_CLIENT * nodes;
+  for (let i = 1; i <= writes; i += 1) {
+    const atMs = i * PACE_MS;
+    const node = dice.pick(holders);
+    const client = `c${dice.below(nodes) + 1}`;
+    const writtenMs = atMs + 2 * LATENCY_MS + dice.below(2 * PACE_MS);
+    if (node !== hub) steps.push({ type: 'send', atMs, from: hub, to: node });
+    if (dice.chance(0.9)) steps.push({ type: 'read', atMs: atMs + 2 * LATENCY_MS, node, client });
+    steps.push({ type: 'write', atMs: writtenMs, node, client, id: `w${i}` });
+    if (node !== hub) steps.push({ type: 'send', atMs: writtenMs + 2, from: node, to: hub });
+  }
+  const settledMs = (writes + 10) * PACE_MS;
+  return {
+    nodes: holders,
+    skewMs: {},
+    latencyMs: LATENCY_MS,
+    steps: [...steps, ...gather(holders, settledMs, LATENCY_MS)],
+  };
+}
+
+/** The metadata at the end of a run, and the mistakes of the strategy. */
+type Price = {
+  readonly strategy: string;
+  readonly nodes: number;
+  readonly entries: number;
+  readonly bytes: number;
+  readonly missed: number;
+  readonly false: number;
+};
+
+const REPLICATIONS = [
+  { name: 'all', title: 'all nodes hold the key', replicasOf: (nodes: number) => nodes },
+  { name: 'few', title: `${FEW} nodes hold the key`, replicasOf: () => FEW },
+] as const;
+
+const MEASURES = [
+  { name: 'entries', title: 'Entries a key', y: 'entries', logarithmic: true },
+  { name: 'bytes', title: 'Metadata a key', y: 'bytes', logarithmic: true },
+  { name: 'missed', title: 'Missed conflicts', y: 'writes lost' },
+  { name: 'false', title: 'False conflicts', y: 'replaced versions shown' },
+] as const;
+
+/** @param prices those of each replication */
+function curvesOf(prices: readonly (readonly Price[])[]): Curve[] {
+  return MEASURES.flatMap(({ name, title, ...axis }) =>
+    REPLICATIONS.map((replication, i) => ({
+      ...axis,
+      name: `${name}-${replication.name}`,
+      title: `${title}; ${replication.title}`,
+      x: 'nodes',
+      points: (prices[i] ?? []).map((price) => ({ series: price.strategy, x: price.nodes, y: price[name] })),
+    })),
+  );
+}
+
+function verdictOn({ name }: Strategy, prices: readonly (readonly Price[])[]): Verdict {
+  const own = prices.map((some) => some.filter(({ strategy }) => strategy === name));
+  const missed = sum(own.flat(), (price) => price.missed);
+  const wrong = sum(own.flat(), (price) => price.false);
+  const [all, few] = own.map((some) => Math.max(...some.map(({ bytes }) => bytes)));
+  return {
+    strategy: name,
+    outcome: missed > 0 ? 'dropped' : wrong > 0 ? 'confused' : 'kept',
+    expected: EXPECTED[name] ?? EXPECTED.others,
+    summary: `${missed} conflicts missed, ${wrong} false; up to ${all} bytes a key, ${few} on ${FEW} nodes`,
+    evidence: [],
+  };
+}
+
+const EXPECTED: Expected = {
+  'client-vectors': ['kept'],
+  dotted: ['kept'],
+  'server-vectors': ['confused'],
+  pruned: ['confused'],
+  others: ['dropped'],
+};
+
+export const metadata: Experiment = {
+  name: 'metadata',
+  title: 'What it costs to know',
+  question:
+    'Vectors tell concurrent writes from later ones. How long do they get when a cluster grows from 3 to 200 nodes, with as many clients as nodes? What happens when they are cut short?',
+  lesson:
+    'Vectors with an entry for each client grow with every client that ever wrote the key. With dots, they have an entry for each replica: on three nodes they stop growing, and stay exact. If every node holds the key, dots save nothing. Cutting vectors short does not limit them. A version that has lost entries no longer covers the versions that it replaced, so these come back as false siblings, which can cost more than the cut saved. A timestamp is tiny, but cannot tell a conflict from a correction.',
+  run(options) {
+    // The clocks are right here. Waiting for them would only change the schedule.
+    const settings = { ...settingsFor(options.skewMs), maxEntries: MAX_ENTRIES, uncertaintyMs: 0 };
+    const prices = REPLICATIONS.map(({ replicasOf }) =>
+      SIZES.flatMap((nodes) => {
+        const script = metadataScript(nodes, replicasOf(nodes), options.seed);
+        return options.strategies.map((strategy): Price => {
+          const { entries, bytes, judgement } = tell(script, strategy, settings);
+          const mistakes = { missed: judgement.lost.length, false: judgement.falseSiblings.length };
+          return { strategy: strategy.name, nodes, entries, bytes, ...mistakes };
+        });
+      }),
+    );
+    return {
+      stories: [],
+      verdicts: options.strategies.map((strategy) => verdictOn(strategy, prices)),
+      curves: curvesOf(prices),
+    };
+  },
+};

@@ -1,0 +1,59 @@
+import { EMPTY_VECTOR, join, type VersionVector } from '../../../../machines/clocks/version-vector.ts';
+import type { Json } from '../../../../machines/json.ts';
+import type { Owner } from '../../../../machines/register/owner.ts';
+import {
+  type SiblingsEvent,
+  siblingsRegisterMachine,
+} from '../../../../machines/register/siblings.machine.ts';
+import type { Versions } from '../../../../machines/register/versions.ts';
+import { createGate } from '../../../runtime/step.ts';
+import { printVector, type Strategy } from './strategy.ts';
+
+const gate = createGate(siblingsRegisterMachine);
+
+/** Uses the same register with version vectors as the conflict store. */
+export const dotted: Strategy = {
+  name: 'dotted',
+  title: 'Dotted version vectors',
+  idea: 'Each version has a dot, which identifies the write, and a vector of the writes that its author had read.',
+  colour: '#009e73',
+  keepsSiblings: true,
+  countsLives: true,
+  joinContexts: (a, b) =>
+    join((a as VersionVector | null) ?? EMPTY_VECTOR, (b as VersionVector | null) ?? EMPTY_VECTOR),
+  createReplica({ node, nodes, life }) {
+    let { snapshot } = gate.start(undefined);
+    let floor = 0;
+    const owner = (): Owner => ({ node, cluster: nodes, life: `${life}`, floor });
+    const take = (event: SiblingsEvent) => {
+      const step = gate.step(snapshot, event);
+      snapshot = step.snapshot;
+      for (const effect of step.effects) if (effect.type === 'number.spent') floor += 1;
+    };
+    const alive = () => snapshot.context.versions.flatMap(({ version }) => version ?? []);
+    return {
+      write({ id, client, deletes, context: carried }) {
+        const context = (carried as VersionVector | null) ?? EMPTY_VECTOR;
+        if (deletes) take({ type: 'version.delete', context, client, owner: owner() });
+        else take({ type: 'version.write', value: id, context, client, owner: owner() });
+        const vc = snapshot.context.vc ?? EMPTY_VECTOR;
+        return { stamp: printVector(vc), context: vc };
+      },
+      versions: () => alive().map(({ value, vc }) => ({ id: String(value), stamp: printVector(vc) })),
+      context: () => alive().reduce<VersionVector>((seen, { vc }) => join(seen, vc), EMPTY_VECTOR),
+      state: (): Json => snapshot.context.versions as unknown as Json,
+      receive(state) {
+        take({ type: 'versions.merged', versions: state as unknown as Versions, owner: owner() });
+        return null;
+      },
+      metadata() {
+        const vectors = alive().map(({ vc }) => vc);
+        const slots = snapshot.context.versions.map(({ actor, count }) => [actor, count] as const);
+        return {
+          entries: slots.length + vectors.reduce((sum, { length }) => sum + length, 0),
+          bytes: JSON.stringify([Object.fromEntries(slots), ...vectors.map(Object.fromEntries)]).length,
+        };
+      },
+    };
+  },
+};

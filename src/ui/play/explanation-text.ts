@@ -1,0 +1,54 @@
+import { replayCommand } from '../../testing/simulator/options.ts';
+import { counted } from '../../util/html/numbers.ts';
+import { type Explanation, FUTURES, type Rise } from './explain.ts';
+import { timeText } from './words.ts';
+
+/** The words of an explanation, for the page and for `actorum sim --explain`. */
+
+export const CURVE_TEXT = `From each moment, the run goes on ${FUTURES} times with other random choices. The curve shows how many of these futures still fail.`;
+
+/** What the curve shows; empty until it is complete. */
+export function findingsOf({
+  jump,
+  inevitable,
+  smallest,
+}: Explanation): { text: string; rise: Rise | null }[] {
+  if (jump === null || inevitable === null) {
+    return smallest === null ? [] : [{ text: 'Every future fails from the beginning.', rise: null }];
+  }
+  const whenOf = ({ notes, to }: Rise) => timeText(notes.at(-1)?.atMs ?? to.atMs);
+  const text = `Look at ${whenOf(jump)}: failures jump from ${jump.from.failed} to ${jump.to.failed} of ${FUTURES}.`;
+  const later = { text: `From ${whenOf(inevitable)} on, all ${FUTURES} fail.`, rise: inevitable };
+  return [{ text, rise: jump }, ...(jump === inevitable ? [] : [later])];
+}
+
+/** A heading, and then a line for each fault of the smallest run. */
+export function faultsText({ faults, faultsBefore }: NonNullable<Explanation['smallest']>): string[] {
+  if (faults.length === 0) return ['It fails without any fault.'];
+  return [
+    faults.length < faultsBefore
+      ? `It still fails with ${faults.length} of its ${counted(faultsBefore, 'fault')}:`
+      : 'No run with fewer faults was found that fails:',
+    ...faults.map(({ fromMs, fault, text }) => `${timeText(fromMs)}  ${fault} ${text}`.trimEnd()),
+  ];
+}
+
+/** A complete explanation for a terminal. */
+export function explanationLines(found: Explanation): string[] {
+  const { curve, jump, smallest } = found;
+  const lines = ['', 'When did it become inevitable?', CURVE_TEXT];
+  for (const [at, point] of curve.entries()) {
+    const { atMs, failed } = point;
+    if (failed === curve[at - 1]?.failed && failed === curve[at + 1]?.failed) continue;
+    const bar = `${'█'.repeat(failed).padEnd(FUTURES, '·')} ${String(failed).padStart(2)}`;
+    lines.push(`${timeText(atMs).padStart(10)}  ${bar}${point === jump?.to ? '  <- the jump' : ''}`);
+  }
+  for (const { text, rise } of findingsOf(found)) {
+    lines.push('', text);
+    for (const note of rise?.around ?? []) {
+      lines.push(`${rise?.notes.includes(note) ? '>' : ' '}${timeText(note.atMs).padStart(9)}  ${note.text}`);
+    }
+  }
+  if (smallest === null) return lines;
+  return [...lines, '', faultsText(smallest).join('\n   '), `smallest: ${replayCommand(smallest.options)}`];
+}

@@ -1,0 +1,205 @@
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import type { SimulatedHost } from '../../../testing/simulator/host.ts';
+import type { StateValue } from '../../../trace/format.ts';
+import { activeIds } from '../../../trace/world.ts';
+import { inWords } from '../../../util/usage.ts';
+import { light } from '../../inspect/page/chart.tsx';
+import { entriesOf, valuesOf } from '../holdings.ts';
+import type { Note, Seen } from '../session.ts';
+import { timeText } from '../words.ts';
+import type { Props } from './view.ts';
+
+/** docs/charts/raft-overview.svg, from the build. */
+declare const RAFT_OVERVIEW: string;
+
+/** The number of entries in a row of logs. */
+const COLUMNS = 10;
+
+/** One node in detail: its state in words, its chart and its log. */
+export function Inside(props: Props & { readonly host: SimulatedHost }) {
+  const { host } = props;
+  const { session } = props.game;
+  const seen = host.raft === null ? undefined : session.seen.get(host.name);
+  return (
+    <>
+      <section class="card inside">
+        <div class="row">
+          <h3 class="grow">Inside {host.name}</h3>
+          <button
+            type="button"
+            aria-label={`Close ${host.name}`}
+            onClick={() => props.setView({ chosen: null })}
+          >
+            Close
+          </button>
+        </div>
+        <p class="facts">{[...votesOf(host), ...timersOf(host, seen, session.nowMs)].join(' ')}</p>
+        {seen?.change.note ? (
+          <>
+            <h3>Why it is in this state</h3>
+            <Notes {...props} notes={[seen.change.note]} marked={[seen.change.note]} />
+          </>
+        ) : null}
+        {seen === undefined ? null : <Overview seen={seen} state={host.raft?.value as StateValue} />}
+        {seen?.latest ? (
+          <>
+            <h3>Its latest step</h3>
+            <Notes {...props} notes={[seen.latest()]} />
+          </>
+        ) : null}
+      </section>
+      <Logs {...props} hosts={[host]} />
+    </>
+  );
+}
+
+function votesOf({ name, raft, witness, isRunning }: SimulatedHost): string[] {
+  const nameOf = (node: string) => (node === name ? 'itself' : node);
+  const { durable } = witness;
+  if (raft === null) {
+    if (isRunning)
+      return ['It needs no leader: it answers its clients by itself, and tells the others later.'];
+    const vote = durable.votedFor === null ? 'no vote' : `a vote for ${nameOf(durable.votedFor)}`;
+    return [
+      'It is not running.',
+      ...(durable.term === 0 ? [] : [`Its disk has term ${durable.term} and ${vote}.`]),
+    ];
+  }
+  const { term, votedFor, votes } = raft.context;
+  const isDurable = durable.term === term && durable.votedFor === votedFor;
+  const supporters = Object.keys(votes).filter((node) => votes[node] && node !== name);
+  return [
+    `In term ${term} it has ${votedFor === null ? 'not voted' : `voted for ${nameOf(votedFor)}`}.`,
+    ...(isDurable ? [] : ['That is not on its disk.']),
+    ...(raft.matches('candidate')
+      ? [`So far it has a yes from ${inWords(supporters, 'and') || 'no other node'}.`]
+      : []),
+  ];
+}
+
+function timersOf({ raft }: SimulatedHost, seen: Seen | undefined, nowMs: number): string[] {
+  const leader = raft?.context.leader;
+  const deeds: { readonly [timer: string]: string } = {
+    election: leader
+      ? `Without a heartbeat, it stops trusting ${leader}`
+      : 'Without a leader, it asks for votes',
+    heartbeat: 'It sends heartbeats',
+    quorum: 'It checks its majority',
+    transfer: 'It gives up handing over',
+  };
+  return [...(seen?.timers ?? [])]
+    .filter(([timer, { dueMs }]) => timer in deeds && dueMs > nowMs)
+    .map(([timer, { dueMs }]) => `${deeds[timer]} in ${Math.ceil(dueMs - nowMs)} ms.`);
+}
+
+function Overview({ seen: { change }, state }: { readonly seen: Seen; readonly state: StateValue }) {
+  const ref = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    const from = (change.before as { readonly value: StateValue } | null)?.value ?? state;
+    if (ref.current)
+      light(ref.current, { chart: 'raft', event: change.event.type, from }, activeIds('raft', state));
+  });
+  return <div class="drawing" ref={ref} dangerouslySetInnerHTML={{ __html: RAFT_OVERVIEW }} />;
+}
+
+/** The ends of the logs below each other, or the values of the conflict store. */
+export function Logs({ game, hosts }: Props & { readonly hosts: readonly SimulatedHost[] }) {
+  if (hosts.some(({ node }) => node?.storeReplica)) return <Values hosts={hosts} />;
+  const logs = hosts.map((host) => entriesOf(host, COLUMNS, game.session.seen.get(host.name)));
+  if (logs.flat().length === 0 && !hosts.some(({ raft }) => raft)) return null;
+  const first = Math.max(COLUMNS, ...logs.flat().map(({ index }) => index)) - COLUMNS + 1;
+  const indices = Array.from({ length: COLUMNS }, (_, at) => first + at);
+  return (
+    <section class="card">
+      <h3>{hosts.length === 1 ? 'Its log' : 'The log of each node'}</h3>
+      <table class="logs">
+        <tr>
+          <td />
+          {indices.map((index) => (
+            <th key={index} scope="col">
+              #{index}
+            </th>
+          ))}
+        </tr>
+        {hosts.map(({ name, isDown }, row) => (
+          <tr key={name} class={isDown ? 'off' : ''}>
+            <th scope="row">{name}</th>
+            {indices.map((index) => {
+              const entry = logs[row]?.find((one) => one.index === index);
+              const state = entry?.isCommitted ? 'committed' : 'stored';
+              return (
+                <td
+                  key={index}
+                  class={`slot ${entry ? state : ''}`}
+                  title={entry && `${state}, from term ${entry.term}`}
+                >
+                  {entry?.text}
+                </td>
+              );
+            })}
+          </tr>
+        ))}
+      </table>
+      <p class="row quiet key">
+        <span>
+          <i class="slot stored" /> stored
+        </span>
+        <span>
+          <i class="slot committed" /> committed: safe
+        </span>
+        <span>★ a new leader</span>
+      </p>
+    </section>
+  );
+}
+
+function Values({ hosts }: { readonly hosts: readonly SimulatedHost[] }) {
+  return (
+    <section class="card">
+      <h3>{hosts.length === 1 ? 'Its value' : 'The value at each node'}</h3>
+      {hosts.map((host) => (
+        <p key={host.name} class="row">
+          <b>{host.name}</b>
+          {valuesOf(host).map(({ text, stamp }) => (
+            <span key={text} class="quiet">
+              <b class="slot committed">{text}</b> {stamp}
+            </span>
+          ))}
+        </p>
+      ))}
+    </section>
+  );
+}
+
+/** Sentences with their times. A time leads to its moment, and a transition to its code. */
+export function Notes({
+  game,
+  setView,
+  notes,
+  marked = [],
+}: Props & { readonly notes: readonly Note[]; readonly marked?: readonly Note[] }) {
+  const showCode = (note: Note) => {
+    game.pause();
+    setView({ dialog: note });
+  };
+  if (notes.length === 0) return <p class="quiet">Nothing yet.</p>;
+  return (
+    <ol class="notes">
+      {notes.map((note, place) => (
+        <li key={place} class={`${note.kind} ${marked.includes(note) ? 'marked' : ''}`}>
+          <button type="button" class="quiet" title="go to this moment" onClick={() => game.seek(note.atMs)}>
+            {timeText(note.atMs)}
+          </button>
+          <span>
+            {note.text}{' '}
+            {note.rule ? (
+              <button type="button" class="code" onClick={() => showCode(note)}>
+                code
+              </button>
+            ) : null}
+          </span>
+        </li>
+      ))}
+    </ol>
+  );
+}

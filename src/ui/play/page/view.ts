@@ -1,0 +1,42 @@
+import { linkOf } from '../../../testing/simulator/given.ts';
+import type { SimulatedHost } from '../../../testing/simulator/host.ts';
+import { type ActorView, emptyWorld, type World } from '../../../trace/world.ts';
+import type { Game } from '../game.ts';
+import type { Note, Session } from '../session.ts';
+
+/** What the player has selected. */
+export type View = {
+  /** The name of a node, or the number of a message. */
+  readonly chosen: string | number | null;
+  /** The open dialog: the link of the session, or the code of a transition. */
+  readonly dialog: 'share' | Note | null;
+};
+
+export type Props = {
+  readonly game: Game;
+  readonly view: View;
+  readonly setView: (patch: Partial<View>) => void;
+};
+
+export function chosenHost({ game, view }: Props): SimulatedHost | undefined {
+  return game.session.hosts.find(({ name }) => name === view.chosen);
+}
+
+/** The link that opens this session at its present moment. */
+export function addressOf({ options, nowMs }: Session): string {
+  return `${location.href.split('#')[0]}#${linkOf(options)}&t=${Math.ceil(nowMs * 1000) / 1000}`;
+}
+
+/** The session in the form that the parts of the live view take. */
+export function worldOf({ hosts, run, nowMs: t }: Session): World {
+  const world = { ...emptyWorld([]), t, cut: run.network.cutLinks };
+  for (const { name, raft, node, isDown, isRunning, failure } of hosts) {
+    const actors = new Map<string, ActorView>();
+    const up = !isDown && failure === null;
+    const [chart, state] = raft === null ? ['io', 'serving'] : ['raft', raft.value as ActorView['state']];
+    const context = { term: raft?.context.term ?? null };
+    if (node !== null) actors.set(chart, { chart, state, from: state, context, event: '', t });
+    world.nodes.set(name, { up, reason: null, paused: up && node !== null && !isRunning, actors });
+  }
+  return world;
+}

@@ -1,0 +1,206 @@
+import type { AnyStateMachine } from 'xstate';
+import {
+  type ActorChange,
+  type ActorRow,
+  type OutboxMessage,
+  outcomeOf,
+} from '../../machines/durable/changes.ts';
+import type { ActorOperation, ActorView, Once, Outcome } from '../../machines/operations.ts';
+import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { Owner } from '../../src/actors/owner.ts';
+import { NO_SANDBOX, type Sandbox } from '../../src/actors/ports.ts';
+import { partsOf } from '../../src/actors/record.ts';
+import { show } from '../../src/actors/step.ts';
+import type { ActorStore, Loaded } from '../../src/actors/store.ts';
+import { STILL } from '../../src/testing/scenario/world.ts';
+import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
+
+/** An answer as HTTP would give it. */
+export type Answer = Partial<ActorView> & {
+  index: number;
+  emitted?: unknown[];
+  code?: number;
+  text?: string;
+};
+
+/**
+ * An owner in virtual time, on a store that answers late and keeps its data as JSON. It is a second implementation of the
+ * store interface. The wall clock moves only with `advance`. Promises and actions of the machines really run.
+ */
+export class MemoryOwner {
+  readonly rows = new Map<string, readonly [index: number, row: ActorRow]>();
+  readonly outbox = new Map<string, OutboxMessage>();
+  readonly committed: ActorChange[] = [];
+  readonly notices: string[] = [];
+  wallMs = 1_700_000_000_000;
+  /** While this is true, commits wait. */
+  isStalled = false;
+  types!: ActorTypes;
+  #owner: Owner | null = null;
+  readonly #schedule = new Schedule();
+  readonly #requests = new Map<string, NonNullable<Loaded['first']>>();
+  readonly #sandbox: Sandbox;
+  #epoch = 0;
+  #number = 0;
+
+  constructor(machines: readonly AnyStateMachine[], sandbox = NO_SANDBOX) {
+    this.#sandbox = sandbox;
+    this.#own(machines);
+  }
+
+  /** Replaces the owner, as after a crash, by one with these machines; by default with the same. */
+  async failover(...machines: AnyStateMachine[]): Promise<void> {
+    this.#own(machines);
+    await this.settle();
+  }
+
+  /** The same after a planned stop. */
+  async restart(...machines: AnyStateMachine[]): Promise<void> {
+    this.#owner?.release();
+    await this.settle();
+    await this.failover(...machines);
+  }
+
+  /** Lets the owner do all that it can. @param ms the time for its own timers; the wall clock stands still */
+  async settle(ms = 600): Promise<void> {
+    for (let rounds = 0; ; rounds += 1) {
+      const before = this.committed.length;
+      const untilMs = this.#schedule.nowMs + (rounds === 0 ? ms : 600);
+      while (this.#schedule.runNext(untilMs));
+      await new Promise(setImmediate);
+      if (rounds > 0 && this.committed.length === before) return;
+    }
+  }
+
+  async advance(ms: number): Promise<void> {
+    this.wallMs += ms;
+    await this.settle();
+  }
+
+  /** Begins a request. The list gets its answer. */
+  begin(name: string, op: object, once?: Once): Answer[] {
+    const [actor, id] = partsOf(name);
+    const answers: Answer[] = [];
+    this.#number += 1;
+    const key = once ?? { series: 'test', number: this.#number, floor: 0 };
+    this.#owner?.request({ actor, id, ...op } as ActorOperation, key, (outcome, index) =>
+      answers.push(answerOf(outcome, index)),
+    );
+    return answers;
+  }
+
+  async ask(name: string, op: object, once?: Once): Promise<Answer> {
+    const answers = this.begin(name, op, once);
+    await this.settle();
+    return answers[0] as Answer;
+  }
+
+  send(name: string, event: object, once?: Once): Promise<Answer> {
+    return this.ask(name, { type: 'send', event: this.types.codec.encode(event, String) }, once);
+  }
+
+  create(name: string, input?: unknown): Promise<Answer> {
+    return this.ask(name, {
+      type: 'create',
+      ...(input === undefined ? {} : { input: this.types.codec.encode(input, String) }),
+    });
+  }
+
+  /** What a read shows; null for an actor that does not exist. */
+  look(name: string): ActorView | null {
+    const row = this.rows.get(name)?.[1];
+    return row === undefined ? null : JSON.parse(show(this.types, name, row, STILL).view);
+  }
+
+  #own(machines: readonly AnyStateMachine[]): void {
+    const closing = this.#owner?.close();
+    while (closing?.hasWork) closing.work();
+    if (machines.length > 0)
+      this.types = new ActorTypes(machines.map((machine) => ({ name: machine.id, machine })));
+    const epoch = ++this.#epoch;
+    const timers = simulatedTimers(this.#schedule, (run) => (epoch === this.#epoch ? run() : undefined));
+    let isAwake = false;
+    const work = () => {
+      isAwake = false;
+      owner.work();
+    };
+    const owner = new Owner(this.#storeOf(epoch), {
+      types: this.types,
+      sandbox: this.#sandbox,
+      timers,
+      wallMs: () => this.wallMs,
+      wake() {
+        if (!isAwake) timers.set('work', 1, work);
+        isAwake = true;
+      },
+      notify: ({ text }) => this.notices.push(text),
+      observer: () => null,
+    });
+    this.#owner = owner;
+  }
+
+  #storeOf(epoch: number): ActorStore {
+    const later = (run: () => void) =>
+      this.#schedule.after(1, () => (epoch === this.#epoch ? run() : undefined));
+    const reported = new Map<string, ActorRow>();
+    const waiting: (readonly [ActorChange, (index: number) => void])[] = [];
+    const flush = () => {
+      if (this.isStalled) return void this.#schedule.after(100, () => later(flush));
+      for (const [change, done] of waiting.splice(0)) done(this.#apply(JSON.parse(JSON.stringify(change))));
+    };
+    return {
+      epoch: `e${epoch}`,
+      load: (name, once, done) => {
+        const [index = 0, row = null] = this.rows.get(name) ?? [];
+        const first = this.#requests.get(`${once?.number} ${once?.series}`) ?? null;
+        later(() => done({ row, index, first }));
+      },
+      commit(changes, done) {
+        waiting.push(...changes.map((change) => [change, done] as const));
+        later(flush);
+      },
+      scan: (done) => {
+        const names = [...this.rows].flatMap(([name, [, row]]) => (row[3] ? [name] : []));
+        const messages = [...this.outbox.values()];
+        later(() => done(names, messages));
+      },
+      dueTimers: (nowMs, limit, done) => {
+        const open = [...this.rows].filter(
+          ([name, [, row]]) => row[2] !== null && reported.get(name) !== row,
+        );
+        const due = open.filter(([, [, row]]) => (row[2] as number) <= nowMs).slice(0, limit);
+        for (const [name, [, row]] of due) reported.set(name, row);
+        const times = open.filter((one) => !due.includes(one)).map(([, [, row]]) => row[2] as number);
+        later(() =>
+          done(
+            due.map(([name]) => name),
+            times.length === 0 ? null : Math.min(...times),
+          ),
+        );
+      },
+    };
+  }
+
+  #apply(change: ActorChange): number {
+    const { name, row, emitted, sent = [], taken = [], request } = change;
+    const index = this.committed.push(change);
+    if (row === null) this.rows.delete(name);
+    else if (row !== undefined)
+      this.rows.set(name, [emitted === undefined ? (this.rows.get(name)?.[0] ?? 0) : index, row]);
+    for (const message of sent) this.outbox.set(message.id, message);
+    for (const id of taken) this.outbox.delete(id);
+    if (request !== undefined)
+      this.#requests.set(`${request.once.number} ${request.once.series}`, {
+        index,
+        outcome: outcomeOf(change),
+        hash: request.hash,
+      });
+    return index;
+  }
+}
+
+function answerOf(outcome: Outcome, index: number): Answer {
+  if (outcome.type === 'send_ok')
+    return { index, ...JSON.parse(outcome.view), emitted: JSON.parse(outcome.emitted) };
+  return outcome.type === 'error' ? { index, code: outcome.code, text: outcome.text } : { index };
+}

@@ -1,0 +1,217 @@
+import { describe, expect, it } from 'vitest';
+import { type AnyStateMachine, assign, fromPromise, setup } from 'xstate';
+import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { isLater } from '../../src/actors/migration.ts';
+import { MemoryOwner } from './memory-owner.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: the machines of these tests have no types.
+type Args = any;
+const machineOf = (config: object, actors: object = {}) =>
+  setup({ actors: actors as never }).createMachine({
+    id: 't',
+    ...config,
+  } as never) as unknown as AnyStateMachine;
+
+const on = {
+  ADD: { actions: assign({ amount: ({ context, event }: Args) => context.amount + event.amount }) },
+};
+const wallet = (version?: string, migrate?: unknown) =>
+  machineOf({ version, context: { amount: 0 }, on, meta: { migrate } });
+const toCents = ({ value, context }: Args) => ({
+  value,
+  context: { ...context, amount: context.amount * 100 },
+});
+const withTip = ({ value, context }: Args) => ({ value, context: { ...context, tip: 0 } });
+const [v1, v2, v3] = [wallet('1'), wallet('2', toCents), wallet('3', withTip)];
+
+async function ownerWith(machine: AnyStateMachine, event: object = { type: 'ADD', amount: 5 }) {
+  const owner = new MemoryOwner([machine]);
+  await owner.send('t/a', event);
+  return owner;
+}
+
+/** The actor stays untouched and shows the reason, and works again under the first code. */
+async function expectUnreadable(owner: MemoryOwner, code: AnyStateMachine[], reason: string) {
+  const [before, view, first] = [owner.rows.get('t/a'), owner.look('t/a'), owner.types.get('t')?.machine];
+  await owner.failover(...code);
+  await owner.advance(0);
+  expect(owner.look('t/a')).toEqual({ ...view, status: 'error', output: expect.stringContaining(reason) });
+  expect(await owner.send('t/a', { type: 'ADD', amount: 1 })).toMatchObject({
+    code: 14,
+    text: expect.stringContaining(reason),
+  });
+  expect([owner.rows.get('t/a'), owner.notices]).toEqual([before, [expect.stringContaining(reason)]]);
+  await owner.failover(first as AnyStateMachine);
+  expect(owner.look('t/a')).toEqual(view);
+}
+
+describe('migrations', () => {
+  it.each([
+    ['all versions', [v3, v1, v2]],
+    ['the versions after the stored one', [v2, v3]],
+    ['one version with all of them', [wallet('3', { 1: toCents, 2: withTip })]],
+    ['versions that are no numbers', [wallet('1'), wallet('2026-05', toCents), wallet('2026-12', withTip)]],
+  ])('run as a chain for an idle actor, from %s', async (_, code) => {
+    const owner = await ownerWith(v1);
+    await owner.failover(...code);
+    expect(owner.look('t/a')).toMatchObject({ status: 'active', context: { amount: 500, tip: 0 } });
+    await owner.send('t/a', { type: 'ADD', amount: 1 });
+    await owner.failover();
+    expect(owner.look('t/a')?.context).toEqual({ amount: 501, tip: 0 });
+  });
+
+  it.each([
+    [undefined, '2'],
+    ['9', '10'],
+    ['1.2.7', '1.3.0'],
+    ['v1', 'v2'],
+  ])('need no earlier machine from version %s to %s', async (from, to) => {
+    const owner = await ownerWith(wallet(from));
+    await owner.failover(wallet(to, toCents));
+    expect(owner.look('t/a')?.context).toEqual({ amount: 500 });
+  });
+
+  it.each([
+    ['a missing version', [v3], 'it has version 1, and the migration from there to version 3 is missing'],
+    ['a gap between two versions', [v1, v3], 'the migration from there to version 3 is missing'],
+    [
+      'an earlier version',
+      [wallet()],
+      'it has version 1, and this code has no version: deploy the later code',
+    ],
+    ['a migration that throws', [wallet('2', () => JSON.parse(''))], 'Unexpected end of JSON input'],
+    ['a migration without a result', [wallet('2', () => {})], 'must return { value, context }'],
+  ])('leave an actor untouched under %s', async (_, code, reason) => {
+    await expectUnreadable(await ownerWith(v1), code, reason);
+  });
+
+  it('run for a child machine, too', async () => {
+    const parent = (child: AnyStateMachine) =>
+      machineOf(
+        {
+          invoke: { id: 'c', src: 'child' },
+          on: {
+            ADD: {
+              actions: [
+                ({ self, event }: Args) => self.getSnapshot().children.c.send(event),
+                assign(({ self }: Args) => self.getSnapshot().children.c.getSnapshot().context),
+              ],
+            },
+          },
+        },
+        { child },
+      );
+    const owner = await ownerWith(parent(v1));
+    await owner.failover(parent(v2));
+    expect((await owner.send('t/a', { type: 'ADD', amount: 1 })).context).toEqual({ amount: 501 });
+  });
+
+  it('are checked at the start', () => {
+    const typesOf = (...all: AnyStateMachine[]) =>
+      new ActorTypes(all.map((machine) => ({ name: 't', machine })));
+    expect(() => typesOf(wallet('2', { 3: toCents }))).toThrow(
+      'meta.migrate of t does not fit its version 2',
+    );
+    for (const [version, migrate, missing] of [
+      ['3', { 1: toCents }, 2],
+      ['4', { 1: toCents, 3: withTip }, 2],
+      ['3', { '': toCents }, 2],
+    ] as const)
+      expect(() => typesOf(wallet(version, migrate))).toThrow(`lacks the migration from version ${missing}`);
+    expect(typesOf(wallet('20261224', { 20260501: toCents })).names).toEqual(['t']);
+    expect(() => typesOf(machineOf({ version: '2', meta: { migrations: { 1: toCents } } }))).toThrow(
+      't has meta.migrations, which would never run',
+    );
+    expect(() => typesOf(v1, wallet('1'))).toThrow('there are two machines "t"');
+  });
+
+  it('order versions by their numbers', () => {
+    const ordered = ['', '1', '2', 'v9', '10', '10.1', '10.1.2'];
+    for (const [i, version] of ordered.entries())
+      expect(ordered.filter((other) => isLater(version, other))).toEqual(ordered.slice(0, i));
+  });
+});
+
+describe('a deploy', () => {
+  const keys: string[] = [];
+  const hang = fromPromise(({ self }) => new Promise(() => keys.push(self.id)));
+  const end = fromPromise(async ({ self }) => keys.push(self.id));
+  /** A machine whose second state has this name and this config. With a version, it moves actors there. */
+  const waiting = (name: string, state: object, version?: string, work: unknown = hang) =>
+    machineOf(
+      {
+        version,
+        meta: { migrate: ({ context }: Args) => ({ value: name, context }) },
+        initial: 'idle',
+        states: { idle: { on: { GO: name } }, [name]: state, done: {} },
+      },
+      { work },
+    );
+  const GO = { type: 'GO' };
+
+  it('of a changed guard changes nothing that was acknowledged', async () => {
+    const limited = (limit: number) =>
+      machineOf({
+        context: { amount: 0 },
+        on: { ADD: { ...on.ADD, guard: ({ event }: Args) => event.amount <= limit } },
+      });
+    const owner = await ownerWith(limited(1000), { type: 'ADD', amount: 900 });
+    await owner.failover(limited(500));
+    expect(owner.look('t/a')).toMatchObject({ status: 'active', context: { amount: 900 } });
+  });
+
+  it.each([
+    ['its delay', waiting('a', { after: { 5: 'done' } })],
+    ['the name of its state', waiting('b', { after: { 100: 'done' } }, '1')],
+  ])('keeps the time of a timer when %s changes', async (_, next) => {
+    const owner = await ownerWith(waiting('a', { after: { 100: 'done' } }), GO);
+    await owner.failover(next);
+    await owner.advance(99);
+    expect(owner.look('t/a')?.value).not.toBe('done');
+    await owner.advance(1);
+    expect(owner.look('t/a')?.value).toBe('done');
+  });
+
+  it('keeps the key of an open promise when its state is renamed', async () => {
+    const state = { invoke: { src: 'work', onDone: 'done' } };
+    const owner = await ownerWith(waiting('a', state), GO);
+    await owner.failover(waiting('b', state, '1', end));
+    expect([owner.look('t/a')?.value, keys.length, new Set(keys.splice(0)).size]).toEqual(['done', 2, 1]);
+  });
+
+  it('starts the timers and invocations of a state that a migration enters', async () => {
+    const owner = await ownerWith(waiting('a', { invoke: { src: hang } }), GO);
+    await owner.failover(waiting('b', { invoke: { src: 'work' }, after: { 10: 'done' } }, '1'));
+    await owner.advance(10);
+    expect([owner.look('t/a')?.value, new Set(keys.splice(0)).size]).toEqual(['done', 2]);
+  });
+
+  it.each([
+    ['a renamed state', waiting('b', {}), 'it is in the state "a", which the machine t lacks'],
+    ['a removed invoke', waiting('a', {}), 'it waits for "0.t.a", and its state has no invoke with that id'],
+    ['an invoke that may be the same', waiting('b', { invoke: { src: end } }, '1'), 'no invoke with that id'],
+  ])('leaves an actor untouched under %s', async (_, next, reason) => {
+    await expectUnreadable(await ownerWith(waiting('a', { invoke: { src: hang } }), GO), [next], reason);
+    expect([keys.length, new Set(keys.splice(0)).size]).toEqual([2, 1]);
+  });
+
+  it('leaves a timer that is due to code that can read its actor', async () => {
+    const first = waiting('a', { after: { 100: 'done' } });
+    const owner = await ownerWith(first, GO);
+    await owner.failover(waiting('b', {}));
+    await owner.advance(100);
+    await owner.failover(first);
+    expect(owner.look('t/a')?.value).toBe('done');
+  });
+
+  it('leaves an actor untouched whose class is no longer registered', async () => {
+    class Money {}
+    const holding = (classes: object) =>
+      machineOf({ meta: { classes }, context: { money: new Money(), amount: 0 }, on });
+    await expectUnreadable(
+      await ownerWith(holding({ Money })),
+      [holding({})],
+      'an instance of Money, which meta.classes lacks',
+    );
+  });
+});

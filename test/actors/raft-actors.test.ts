@@ -1,0 +1,89 @@
+import { expect, it } from 'vitest';
+import { assign, createMachine } from 'xstate';
+import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
+import { RaftCluster } from './raft-cluster.ts';
+
+/** A counter that adds `by`, and notes each node that runs its action. */
+const counter = (by: number, note: () => void = () => {}) =>
+  createMachine({
+    context: { n: 0 },
+    on: { ADD: { actions: [note, assign({ n: ({ context }) => context.n + by })] } },
+  });
+const ADD = { type: 'send', actor: 't', id: 'a', event: '{"type":"ADD"}' } as const;
+const all = (n: number) => [1, 2, 3].map(() => ({ status: 'active', context: { n } }));
+
+async function started(machineAt: ConstructorParameters<typeof RaftCluster>[0]): Promise<RaftCluster> {
+  const cluster = new RaftCluster(machineAt);
+  await cluster.run();
+  return cluster;
+}
+
+it('only the leader runs the machine, so other code on other nodes and a restart change nothing', async () => {
+  const ran: string[] = [];
+  const cluster = await started((node) => counter(Number(node[1]), () => ran.push(node)));
+  const { leader } = cluster;
+  await cluster.send(
+    'a',
+    'ADD',
+    undefined,
+    cluster.hosts.find((host) => host !== leader),
+  );
+  await cluster.restart();
+  expect([ran, cluster.stored('a')]).toMatchObject([[leader.name], all(Number(leader.name[1]))]);
+});
+
+it('a leader that is cut off answers nothing, and its steps are gone', async () => {
+  const cluster = await started(() => counter(1));
+  const once = { series: 'k', number: 0, floor: 0 };
+  await cluster.send('a', 'ADD', once);
+  const old = cluster.leader;
+  cluster.isolated = old;
+  const ops = [
+    ADD,
+    { ...ADD, event: '{"type":"OTHER"}' },
+    { ...ADD, once },
+    { type: 'look', actor: 't', id: 'a' } as const,
+  ];
+  const answers = ops.map((op) => cluster.begin(op, old));
+  await cluster.run();
+  expect(answers.flat().map(({ outcome }) => outcome)).toMatchObject([
+    { code: 0 },
+    { code: 0 },
+    { code: 0 },
+    { code: 11 },
+  ]);
+  await cluster.send('a', 'ADD');
+  cluster.isolated = null;
+  await cluster.run();
+  expect(cluster.stored('a')).toMatchObject(all(2));
+});
+
+it('an event without an idempotency key is applied once while the leadership moves', async () => {
+  const cluster = await started(() => counter(1));
+  const answers = [];
+  for (let i = 0; i < 300; i += 1) {
+    answers.push(cluster.begin(ADD, cluster.hosts[i % 3]));
+    if (i % 20 === 0) cluster.leader?.transferLeadership(`n${1 + (i % 3)}`);
+    await cluster.run(1);
+  }
+  await cluster.run();
+  expect(answers.flat().filter(({ outcome }) => outcome.type === 'send_ok')).toHaveLength(300);
+  expect(cluster.stored('a')).toMatchObject(all(300));
+});
+
+it('the same idempotency key for two actors is two requests', async () => {
+  const cluster = await started(() => counter(1));
+  for (const id of ['a', 'b', 'a']) await cluster.send(id, 'ADD', { series: 'k', number: 0, floor: 0 });
+  expect([cluster.stored('a'), cluster.stored('b')]).toMatchObject([all(1), all(1)]);
+});
+
+it('a follower reports the skew of its clock, once, and a pause is no skew', async () => {
+  const cluster = await started(() => counter(1));
+  const [paused, wrong] = cluster.hosts.filter((host) => !host.leads) as [SimulatedHost, SimulatedHost];
+  wrong.clockOffsetMs = -5000;
+  paused.pause();
+  await cluster.run(5000);
+  paused.resume();
+  await cluster.run(5000);
+  expect(cluster.notices).toEqual([expect.stringContaining("is 5.0 s ahead of this node's")]);
+});

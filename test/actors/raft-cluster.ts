@@ -1,0 +1,85 @@
+import type { AnyStateMachine } from 'xstate';
+import type { ClientOperation, Once } from '../../machines/operations.ts';
+import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { ClusterNode } from '../../src/server/node.ts';
+import type { Answer } from '../../src/server/served-node.ts';
+import { simulatedCore } from '../../src/testing/simulator/actor-run.ts';
+import { SimulatedHost } from '../../src/testing/simulator/host.ts';
+import { Schedule } from '../../src/testing/simulator/schedule.ts';
+import { Dice } from '../../src/util/prng.ts';
+
+const NAMES = ['n1', 'n2', 'n3'];
+
+/** Three nodes of `actorum serve` in virtual time that run a machine with its real promises and actions. Its type is `t`. */
+export class RaftCluster {
+  readonly hosts: readonly SimulatedHost[];
+  /** The log lines of all nodes. */
+  readonly notices: string[] = [];
+  /** The node that gets and sends no messages. */
+  isolated: SimulatedHost | null = null;
+  readonly #schedule = new Schedule();
+
+  constructor(machineAt: (node: string) => AnyStateMachine) {
+    this.hosts = NAMES.map(
+      (name, seed) =>
+        new SimulatedHost(name, NAMES, {
+          schedule: this.#schedule,
+          dice: new Dice(seed),
+          workload: 'ryw-kv',
+          rywWaitMs: 100,
+          syncMs: () => 2,
+          createCore: simulatedCore(() => new ActorTypes([{ name: 't', machine: machineAt(name) }])),
+          watcher: {
+            onStart: ({ node }) => void node?.notices.subscribe(({ text }) => this.notices.push(text)),
+          },
+          send: (src, dest, body) => {
+            if (this.isolated?.name === src || this.isolated?.name === dest) return;
+            const to = this.hosts.find((host) => host.name === dest);
+            this.#schedule.after(1, () => to?.deliver(JSON.stringify({ src, dest, body })));
+          },
+        }),
+    );
+    for (const host of this.hosts) host.start();
+  }
+
+  get leader(): SimulatedHost {
+    return this.hosts.find((host) => host.leads && host !== this.isolated) as SimulatedHost;
+  }
+
+  /** Lets virtual time pass. Promises go on in between. */
+  async run(ms = 3000): Promise<void> {
+    const untilMs = this.#schedule.nowMs + ms;
+    while (this.#schedule.runNext(untilMs)) await new Promise(setImmediate);
+  }
+
+  /** Begins a request. The list gets its answer. */
+  begin(op: ClientOperation, { node }: SimulatedHost = this.leader): Answer[] {
+    const answers: Answer[] = [];
+    if (node?.core instanceof ClusterNode) node.core.ask(op, 100, (answer) => answers.push(answer));
+    return answers;
+  }
+
+  async send(id: string, type: string, once?: Once, via?: SimulatedHost): Promise<Answer | undefined> {
+    const answers = this.begin(
+      { type: 'send', actor: 't', id, event: JSON.stringify({ type }), ...(once && { once }) },
+      via,
+    );
+    await this.run(1000);
+    return answers[0];
+  }
+
+  /** The view of an actor that each node has stored. */
+  stored(id: string): unknown[] {
+    const rowOf = ({ node }: SimulatedHost) =>
+      node?.raftReplica?.registers.entries().get(`actor/t/${id}`)?.[1];
+    return this.hosts.map((host) => JSON.parse((rowOf(host) as string[] | undefined)?.[0] ?? 'null'));
+  }
+
+  async restart(): Promise<void> {
+    for (const host of this.hosts) {
+      host.crash();
+      host.start();
+    }
+    await this.run();
+  }
+}

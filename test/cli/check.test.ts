@@ -1,0 +1,141 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { checkCommand } from '../../src/cli/check.ts';
+import { inspectCommand } from '../../src/cli/inspect.ts';
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const PAGE = readFileSync(join(ROOT, 'docs/check.md'), 'utf8');
+const block = (language: string) =>
+  new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms').exec(PAGE)?.[1] as string;
+/** The traffic lights of docs/check.md, which have a bug, and what the page says about them. */
+const [LIGHTS, PRINTED] = [block('ts'), block('text')];
+
+// A project in which the package is installed.
+let folder = '';
+const file = (name: string, text?: string) => {
+  const path = join(folder, name);
+  if (text !== undefined) writeFileSync(path, text);
+  return path;
+};
+beforeAll(() => {
+  folder = mkdtempSync(join(tmpdir(), 'check-'));
+  for (const name of ['package.json', 'dist', 'node_modules'])
+    symlinkSync(join(ROOT, name), join(folder, name));
+  file('lights.ts', LIGHTS);
+});
+afterAll(() => rmSync(folder, { recursive: true }));
+
+async function run(...args: string[]): Promise<{ readonly code: number; readonly text: string }> {
+  let text = '';
+  const written = vi.spyOn(process.stdout, 'write').mockImplementation((piece) => {
+    text += String(piece);
+    return true;
+  });
+  try {
+    return { code: await checkCommand(args), text };
+  } finally {
+    written.mockRestore();
+  }
+}
+
+describe('actorum check', () => {
+  it('prints the trace that docs/check.md shows, and exits with 1', async () => {
+    const { code, text } = await run(file('lights.ts'));
+    expect(text).toContain(PRINTED.replace('lights.ts:', `${file('lights.ts')}:`));
+    expect(code).toBe(1);
+  });
+
+  it.each(['two-phase-commit', 'lock', 'traffic-lights'])('finds no bug in the example %s', async (name) => {
+    const { code, text } = await run(join(ROOT, `examples/${name}.ts`));
+    expect(text).toContain('all properties hold');
+    expect(code).toBe(0);
+  });
+
+  it('exits with 2 when it was cut off, and says what is covered', async () => {
+    const { code, text } = await run('requests', '--max-states', '500');
+    expect(text).toMatch(/no violation so far, .* cut off.*Every run of up to \d+ steps is covered/s);
+    expect(code).toBe(2);
+  });
+
+  it('prints JSON with a trace that other programs can read', async () => {
+    const { text } = await run(file('lights.ts'), '--json');
+    expect(JSON.parse(text)).toEqual({
+      verdict: 'violated',
+      states: expect.any(Number),
+      depth: expect.any(Number),
+      complete: false,
+      property: 'cars never meet',
+      trace: expect.arrayContaining([{ actor: 'south', event: { type: 'YOUR_TURN', from: 'north' } }]),
+    });
+    const holds = await run('gossip', '--writes', '1', '--json');
+    expect(JSON.parse(holds.text)).toMatchObject({
+      verdict: 'holds',
+      complete: true,
+      property: null,
+      trace: [],
+    });
+  });
+
+  it('writes a trace for the live view', async () => {
+    await run(file('lights.ts'), '--trace', file('lights.jsonl'));
+    const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    expect(await inspectCommand([file('lights.jsonl'), '--out', file('lights.html')])).toBe(0);
+    written.mockRestore();
+    expect(readFileSync(file('lights.html'), 'utf8')).toContain('YOUR_TURN');
+  });
+
+  it('writes tests that fail until the system is mended', async () => {
+    // A check of single states, one of whole runs, and one that holds in no state.
+    const withClaim = (kind: string) =>
+      LIGHTS.replace('always,', `${kind},`).replace(
+        /always\(.*\)\]/,
+        `${kind}('both are red', () => false)]`,
+      );
+    const claims = { always: LIGHTS, eventually: withClaim('eventually'), sometimes: withClaim('sometimes') };
+    for (const [kind, text] of Object.entries(claims)) {
+      await run(file(`${kind}.ts`, text), '--test', file(`${kind}.test.ts`));
+    }
+    const vitest = () => {
+      const program = join(ROOT, 'node_modules/vitest/vitest.mjs');
+      const { stdout } = spawnSync(process.execPath, [program, 'run', '--root', folder, '--reporter=json'], {
+        encoding: 'utf8',
+        cwd: folder,
+      });
+      const { numPassedTests, numFailedTests } = JSON.parse(stdout.slice(stdout.indexOf('{')));
+      return [numPassedTests, numFailedTests];
+    };
+    expect(vitest()).toEqual([0, 3]);
+    for (const kind of Object.keys(claims)) {
+      file(`${kind}.ts`, LIGHTS.replace('  properties:', '  duplicates: false,\n  properties:'));
+    }
+    expect(vitest()).toEqual([3, 0]);
+  });
+
+  it.each<[string[], RegExp]>([
+    [[], /takes one name or file, not 0/],
+    [['raft', 'gossip'], /takes one name or file, not 2/],
+    [['raftt'], /no protocol "raftt"/],
+    [['gossip', '--crashes', '1'], /gossip has no --crashes/],
+    [['gossip', '--nodes', '0'], /--nodes is "0"/],
+    [['gossip', '--seconds', 'ten'], /--seconds is "ten"/],
+    [['nothing.ts'], /no file "nothing.ts"/],
+    [[join(ROOT, 'examples/lock.ts'), '--nodes', '3'], /--nodes is a limit of a protocol/],
+    [[join(ROOT, 'machines/json.ts')], /exports no machine/],
+  ])('%j: says what is wrong', async (args, message) => {
+    const error = await run(...args).catch((reason: unknown) => reason);
+    expect(error).toMatchObject({
+      name: 'UsageError',
+      message: expect.stringMatching(message),
+      hint: expect.stringMatching(/./),
+    });
+  });
+
+  it('explains a mistake in a module in one line', async () => {
+    const typo = file('typo.ts', LIGHTS.replace("north: ['south']", "north: ['suoth']"));
+    await expect(run(typo)).rejects.toThrow(/typo.ts: "connect" names "suoth", which is not an actor/);
+  });
+});

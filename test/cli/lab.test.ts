@@ -1,0 +1,175 @@
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { LAB_HELP, labCommand } from '../../src/cli/lab.ts';
+import { UsageError } from '../../src/host/command-line.ts';
+import { EXPERIMENTS } from '../../src/ui/lab/experiments/index.ts';
+import { runLab, surprises } from '../../src/ui/lab/lab.ts';
+import { STRATEGIES } from '../../src/ui/lab/strategies/index.ts';
+
+const DIST = fileURLToPath(new URL('../../dist', import.meta.url));
+const QUICK = ['skew-loss', '--strategy', 'wall,dotted'];
+
+let folder = '';
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'lab-'));
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  rmSync(folder, { recursive: true });
+});
+
+/** Runs the command and returns its stdout. Its stderr must be empty. */
+async function run(...args: string[]): Promise<string> {
+  let text = '';
+  vi.spyOn(process.stdout, 'write').mockImplementation((piece) => {
+    text += String(piece);
+    return true;
+  });
+  const complaints = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const code = await labCommand(args);
+  expect(complaints).not.toHaveBeenCalled();
+  expect(code).toBe(0);
+  vi.restoreAllMocks();
+  return text;
+}
+
+describe('actorum lab', () => {
+  it('says in plain language which write is lost, and how to see it', async () => {
+    const text = await run(...QUICK);
+    expect(text).toMatch(/^A fast clock beats a later write \(skew-loss\)\n\nAlice writes at a node/);
+    expect(text).toMatch(/\n {2}Wall clock, last writer wins +Bob's later write is lost\n/);
+    expect(text).toMatch(/\n {2}Dotted version vectors +both writes are kept side by side\n/);
+    expect(text).toContain('belongs to the fastest clock, not to the latest write.');
+    expect(text).toContain(`npx actorum lab ${QUICK.join(' ')} --out lab.html`);
+    expect(text).not.toContain('Lamport');
+  });
+
+  it('prints for skew-loss the dropped write with its acknowledgement, and the concurrent siblings', async () => {
+    const text = await run('skew-loss');
+    expect(text).toMatch(
+      /last writer wins .*\n +dropped write: w2 by bob at n\d, at \d+ ms .*\n +its acknowledgement: write_ok to bob/,
+    );
+    expect(text).toMatch(
+      /an entry a client .*\n +concurrent: both siblings are returned: w1 \{alice:1\}, w2 \{bob:1\}\n/,
+    );
+  });
+
+  it('prints the evidence of other experiments only with --details', async () => {
+    expect(await run('causal-skew')).not.toContain('dropped write');
+    expect(await run('causal-skew', '--details')).toContain('dropped write');
+  });
+
+  it('runs only the named experiments, and prints only JSON with --json', async () => {
+    const data = JSON.parse(
+      await run('tombstone', 'skew-loss', '--json', '--seed', '7', '--skew-ms', '90', '--nodes', '4'),
+    );
+    expect(data).toMatchObject({
+      format: 'actorum-lab',
+      version: 1,
+      options: { seed: 7, skewMs: 90, nodes: 4 },
+    });
+    expect(data.experiments.map(({ name }: { name: string }) => name)).toEqual(['skew-loss', 'tombstone']);
+    expect(data.experiments[0].stories[0].script.nodes).toEqual(['n1', 'n2', 'n3', 'n4']);
+  });
+
+  it('writes the same bytes for the same options, and others for another seed', async () => {
+    const file = join(folder, 'not', 'there', 'yet.html');
+    const write = async (seed: string) => {
+      expect(await run(...QUICK, '--seed', seed, '--out', file)).toContain(`report: ${file}\n`);
+      return readFileSync(file, 'utf8');
+    };
+    const first = await write('3');
+    expect(await write('3')).toBe(first);
+    expect(await write('4')).not.toBe(first);
+  });
+
+  it('lists every option, experiment and strategy in its help', async () => {
+    expect(await run('--help')).toBe(LAB_HELP);
+    for (const { name } of [...EXPERIMENTS, ...STRATEGIES]) expect(LAB_HELP).toContain(`  ${name} `);
+    for (const option of [
+      'strategy',
+      'skew-ms',
+      'nodes',
+      'seed',
+      'details',
+      'json',
+      'out',
+      'figures',
+      'help',
+    ]) {
+      expect(LAB_HELP).toContain(`--${option}`);
+    }
+  });
+
+  it.each([
+    [
+      ['skew'],
+      'there is no experiment "skew"',
+      `the experiments are ${EXPERIMENTS.map(({ name }) => name).join(', ')}`,
+    ],
+    [['--strategy', 'wall,dots'], '--strategy is "dots"', /^it takes wall, .* or commit-wait$/],
+    [['--nodes', '1'], '--nodes is "1"', 'it takes a whole number from 2 to 20'],
+    [['--skew-ms', '-5'], /--skew-ms/, /./],
+    [['--seed', 'x'], '--seed is "x"', 'it takes a whole number from 0 to 4294967295'],
+    [['--colour'], 'there is no option --colour', 'try: npx actorum lab --help'],
+  ])('explains a usage error: %s', async (args, message, hint) => {
+    const error = await labCommand(args).catch((thrown: unknown) => thrown);
+    expect(error).toBeInstanceOf(UsageError);
+    expect((error as UsageError).message).toMatch(message);
+    expect((error as UsageError).hint).toMatch(hint);
+  });
+
+  it.each(['--out', '--figures'])('explains a path that cannot be written: %s', async (option) => {
+    const file = join(folder, 'file');
+    writeFileSync(file, '');
+    vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    await expect(labCommand([...QUICK, option, join(file, 'x')])).rejects.toThrow(
+      new RegExp(`^${option} is ".*", which cannot be written: `),
+    );
+  });
+
+  it('fails with one line for each verdict that contradicts the theory', () => {
+    const results = runLab({ strategies: STRATEGIES, skewMs: 500, nodes: 3, seed: 1 }, ['skew-loss']);
+    const found = results.found.map(({ experiment, finding }) => ({
+      experiment,
+      finding: {
+        ...finding,
+        verdicts: finding.verdicts.map((verdict) => ({ ...verdict, expected: ['kept' as const] })),
+      },
+    }));
+    expect(surprises(results)).toEqual([]);
+    expect(surprises({ ...results, found })[0]).toBe('skew-loss: wall is "lost" (w2 lost), expected kept');
+    expect(surprises({ ...results, found })).toHaveLength(STRATEGIES.length);
+  });
+});
+
+describe('the bundle of the lab', () => {
+  it('says what is missing if only the executable was copied', () => {
+    copyFileSync(join(DIST, 'actorum.js'), join(folder, 'actorum.js'));
+    writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
+    const ran = spawnSync(process.execPath, [join(folder, 'actorum.js'), 'lab', 'skew-loss'], {
+      encoding: 'utf8',
+      cwd: folder,
+    });
+    expect(ran.status).toBe(2);
+    expect(ran.stderr).toMatch(
+      /^actorum: .* is not installed, and this command needs it; run actorum from its whole package .*\n$/,
+    );
+    expect(ran.stderr).toContain('lab.js');
+  });
+
+  it('is a separate file beside the executable', () => {
+    expect(readFileSync(join(DIST, 'actorum.js'), 'utf8')).not.toContain(EXPERIMENTS[0]?.title);
+  });
+
+  it('is loaded by the executable, which reports its usage errors', () => {
+    const run = (...args: string[]) =>
+      spawnSync(process.execPath, [join(DIST, 'actorum.js'), 'lab', ...args], { encoding: 'utf8' });
+    expect(run(...QUICK)).toMatchObject({ status: 0, stderr: '' });
+    expect(run('skew')).toMatchObject({ status: 2, stdout: '' });
+  });
+});

@@ -1,0 +1,175 @@
+import { mkdtempSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { SIM_HELP, simCommand } from '../../src/cli/sim.ts';
+import { UsageError } from '../../src/host/command-line.ts';
+
+afterEach(() => vi.restoreAllMocks());
+
+async function run(...args: string[]): Promise<{ code: number; printed: string }> {
+  let printed = '';
+  vi.spyOn(process.stdout, 'write').mockImplementation((text) => {
+    printed += String(text);
+    return true;
+  });
+  const code = await simCommand(args);
+  vi.restoreAllMocks();
+  return { code, printed };
+}
+
+describe('actorum sim', () => {
+  it('prints what the seed chose, the hash of the trace, and the verdict last', async () => {
+    const { code, printed } = await run('--seed', '7', '--seconds', '2');
+    expect(code).toBe(0);
+    expect(printed).toMatch(/^seed 7: \S+, \d nodes?, .*, 2 virtual seconds, faults /);
+    expect(printed).toMatch(/^ {2}trace .* hash [0-9a-f]{16}$/m);
+    expect(printed).toMatch(/\nLINEARIZABLE: \d+ operations, .*\.\n$/);
+  });
+
+  it('replays exactly by the command that it names', async () => {
+    const first = JSON.parse((await run('--seed', '9', '--seconds', '2', '--json')).printed);
+    const args = (first.replay as string)
+      .split(' ')
+      .slice(3)
+      .filter((arg) => arg !== '--verbose');
+    const again = JSON.parse((await run(...args, '--json')).printed);
+    expect(again.traceHash).toBe(first.traceHash);
+    expect(first.valid).toBe(true);
+  });
+
+  it('replays one crash between two operations of a disk', async () => {
+    const args = [
+      '--seed',
+      '7',
+      '--seconds',
+      '1',
+      '--nodes',
+      '3',
+      '--nemesis',
+      'none',
+      '--crash-at',
+      'n2:4:all:300',
+      '--json',
+    ];
+    const first = JSON.parse((await run(...args)).printed);
+    expect(first.options.crashAt).toEqual({ node: 'n2', commit: 4, kept: 'all', downMs: 300 });
+    expect(first.stats.faults.kill).toBeGreaterThan(0);
+    const again = (first.replay as string).split(' ').slice(3, -1);
+    expect(JSON.parse((await run(...again, '--json')).printed).traceHash).toBe(first.traceHash);
+  });
+
+  it('takes what is given and draws the rest', async () => {
+    const { printed } = await run(
+      '--seed',
+      '7',
+      '--nodes',
+      '4',
+      '--nemesis',
+      'loss:0.5',
+      '--seconds',
+      '1',
+      '--json',
+    );
+    const { options } = JSON.parse(printed);
+    expect(options.nodes).toBe(4);
+    expect(options.nemesis).toEqual([{ fault: 'loss', parameter: 0.5, perSecond: null }]);
+  });
+
+  it('replays a run with sessions, and says what became of them', async () => {
+    const args = [
+      '--workload',
+      'ryw-kv',
+      '--seed',
+      '5',
+      '--ops',
+      '60',
+      '--seconds',
+      '4',
+      '--nodes',
+      '3',
+      '--nemesis',
+      'none',
+    ];
+    const { code, printed } = await run(...args);
+    expect(code).toBe(0);
+    expect(printed).toMatch(/^SESSIONS KEPT: every guarantee that could be checked held in \d+ sessions/m);
+    expect(printed).toMatch(/^ {2}indices +the indices in \d+ replies/m);
+    const first = JSON.parse((await run(...args, '--json')).printed);
+    expect(first).toMatchObject({ sessions: { verdict: 'ok' }, indices: { verdict: 'ok' } });
+    const replay = (first.replay as string).split(' ').slice(3, -1);
+    const again = JSON.parse((await run(...replay, '--json')).printed);
+    expect(again.traceHash).toBe(first.traceHash);
+  });
+
+  it('runs many seeds and says which', async () => {
+    const { code, printed } = await run('--seed', '100', '--runs', '3', '--jobs', '1', '--seconds', '1');
+    expect(code).toBe(0);
+    expect(printed).toMatch(
+      /^OK: every property held in 3 runs \(seeds 100 to 102\), [\d.]+ virtual seconds\.$/m,
+    );
+  });
+
+  it.each([
+    [['--nodes', '0'], /--nodes is "0"/],
+    [['--nodes', 'three'], /--nodes is "three"/],
+    [['--nodes', '2.5'], /--nodes is "2.5"/],
+    [['--nemesis', 'loss:1.5'], /--nemesis loss: is "1.5"/],
+    [['--seed', '-1'], /--seed/],
+    [['--min-delay-ms', '9', '--max-delay-ms', '3'], /above --max-delay-ms 3/],
+    [['--workload', 'lww'], /--workload is "lww"/],
+    [['--ryw-wait-ms', '900'], /--ryw-wait-ms is "900"/],
+    [['--crash-at', 'n2:0:all'], /--crash-at is "n2:0:all"/],
+    [
+      ['--nodes', '3', '--nemesis', 'none', '--crash-at', 'n9:1:all'],
+      /--crash-at names the node "n9", and this run has n1, n2, n3/,
+    ],
+    [['--checkpoint-entries', '0'], /--checkpoint-entries is "0"/],
+    [['--jobs', '0'], /--jobs is "0"/],
+    [['--jobs', '1.5'], /--jobs is "1.5"/],
+    [['--jobs', 'all'], /--jobs is "all"/],
+    [['--runs', '2', '--jobs', '2', '--inspect'], /--inspect shows one run, and --runs is 2/],
+    [['--mode', 'lww'], /--mode has no effect without --workload/],
+    [['--worker'], /--worker/],
+    [['--speed'], /--speed/],
+    [['extra'], /extra/],
+  ])('refuses %j', async (args, message) => {
+    const refused = run(...args);
+    await expect(refused).rejects.toThrow(UsageError);
+    await expect(refused).rejects.toThrow(message);
+  });
+
+  it('reports one run, or of several the last, as a page, and says where it is', async () => {
+    const file = join(mkdtempSync(join(tmpdir(), 'sim-')), 'deep', 'page.html');
+    const many = ['--seed', '100', '--runs', '2', '--jobs', '1', '--seconds', '1'];
+    const one = await run(...many, '--report', file);
+    expect(one.printed).toContain(`report: ${file}\n`);
+    expect(readFileSync(file, 'utf8')).toContain('--seed 101 ');
+    const store = ['--workload', 'lww-kv', '--seed', '5', '--seconds', '1', '--json', '--report', file];
+    const { printed } = await run(...store);
+    expect(JSON.parse(printed).valid).toBe(true);
+    expect(readFileSync(file, 'utf8')).toContain('lww-kv, simulated');
+    await expect(run('--report', join(file, 'x.html'))).rejects.toThrow(/--report is .*cannot be written/);
+  });
+
+  it('lists every option in its help', async () => {
+    const { printed } = await run('--help');
+    expect(printed).toBe(SIM_HELP);
+    expect(printed.split('\n').length).toBeLessThan(55);
+    expect((await run('--help-all')).printed).toMatch(/^ {4}bit-flip +a bit/m);
+    for (const option of [
+      '--workload',
+      '--ryw-wait-ms',
+      '--seed',
+      '--runs',
+      '--jobs',
+      '--nemesis',
+      '--sync-ms',
+      '--report',
+      '--json',
+      '--verbose',
+    ]) {
+      expect(printed).toContain(option);
+    }
+  });
+});

@@ -1,0 +1,52 @@
+import { afterAll, describe, expect, it } from 'vitest';
+import { catalogue } from '../../../machines/index.ts';
+import { coverageTable, type Row } from '../../../src/testing/paths/index.ts';
+import { MORE } from '../../support/more.ts';
+import { MODELS, WITHOUT_MODEL } from './index.ts';
+import { idleReasons, mutantsTable, verdicts } from './mutants.ts';
+
+/** Long enough for a busy machine. */
+const TIMEOUT_MS = 180_000 * MORE;
+/** The number of mutants per chart that are tested. `MORE=100 npx vitest run test/machines/models` tests all of them. */
+const MOST_MUTANTS = 40 * MORE;
+
+const rows: Row[] = [];
+afterAll(() => void process.stdout.write(`${coverageTable(rows)}\n`));
+
+it('every chart of the catalogue has a model, or a reason for having none', () => {
+  const known = [...MODELS.map(({ chart }) => chart), ...Object.keys(WITHOUT_MODEL)].sort();
+  const help =
+    'write test/machines/models/<chart>.model.ts and add it to test/machines/models/index.ts: docs/testing.md explains how';
+  expect(known, help).toEqual(catalogue.map(({ machine }) => machine.id).sort());
+});
+
+describe.each(MODELS)('the chart $chart', (model) => {
+  it('has the expected number of states in each model', () => {
+    // The exact number shows when a change of the model removes states.
+    const { found, expected } = model.states();
+    expect(found).toEqual(expected);
+  });
+
+  it(
+    'follows its reference on every path and on long random walks, which cover the whole chart',
+    () => {
+      const row = model.cover();
+      rows.push(row);
+      expect(row.faults).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'has no mutant that the tests miss (in a sample)',
+    () => {
+      expect(idleReasons([model])).toEqual([]);
+      // Some charts have a thousand mutants, and each may be tested on every path.
+      const every = Math.max(MORE > 1 ? 1 : 11, Math.ceil(model.mutants().length / MOST_MUTANTS));
+      const sample = verdicts([model], { every });
+      const atFault = sample.filter(({ fault }) => fault !== null);
+      expect(atFault, mutantsTable(sample)).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+});

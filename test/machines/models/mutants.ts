@@ -1,0 +1,85 @@
+import { MUTANT_KINDS } from '../../../src/testing/paths/index.ts';
+import type { ChartTests, Verdict } from './subject.ts';
+
+/** A verdict on a mutant, compared with the list of known exceptions. */
+export type Judged = Verdict & {
+  /**
+   * Why the tests need not detect the mutant: it behaves like the chart, or equally well. Null for all
+   * others.
+   */
+  readonly reason: string | null;
+  /**
+   * The mutant was not detected, or it was detected although it is listed as an exception. Null if neither is
+   * the case.
+   */
+  readonly fault: 'NOT NOTICED' | 'NOTICED, BUT LISTED' | null;
+};
+
+/**
+ * Tests the mutants of each chart on all paths and random walks of its model. Each step is compared with the
+ * reference.
+ *
+ * @param every tests only every so many-th mutant, for a sample
+ * @param before is called before each mutant, to report progress
+ */
+export function verdicts(
+  models: readonly ChartTests[],
+  {
+    every = 1,
+    before = () => {},
+  }: { every?: number; before?: (chart: string, i: number, of: number) => void } = {},
+): Judged[] {
+  return models.flatMap((model) => {
+    const mutants = model.mutants().filter((_, i) => i % every === 0);
+    return mutants.map((mutant, i) => {
+      before(model.chart, i, mutants.length);
+      const verdict = mutant.judge();
+      const reason = model.spared[mutant.name] ?? null;
+      const isNoticed = verdict.objection !== null;
+      const fault =
+        isNoticed === (reason === null) ? null : isNoticed ? 'NOTICED, BUT LISTED' : 'NOT NOTICED';
+      return { ...verdict, reason, fault };
+    });
+  });
+}
+
+/** Returns the exceptions that name a mutant which no longer exists. */
+export function idleReasons(models: readonly ChartTests[]): string[] {
+  return models.flatMap((model) => {
+    const names = new Set(model.mutants().map(({ name }) => name));
+    return Object.keys(model.spared)
+      .filter((name) => !names.has(name))
+      .map((name) => `${model.chart}: there is no mutant "${name}"`);
+  });
+}
+
+/**
+ * Formats one line per chart with the number of detected mutants of each kind, followed by all mutants that
+ * were not detected.
+ */
+export function mutantsTable(judged: readonly Judged[]): string {
+  const charts = [...new Set(judged.map(({ chart }) => chart))];
+  const lines = charts.map((chart) => {
+    const own = judged.filter((one) => one.chart === chart);
+    const kinds = MUTANT_KINDS.map((kind) => noticed(own.filter((one) => one.kind === kind)));
+    const spared = own.filter(({ objection, reason }) => objection === null && reason !== null).length;
+    const missed = own.filter(({ fault }) => fault !== null).length;
+    return `| ${[chart, ...kinds, noticed(own), spared, missed].join(' | ')} |`;
+  });
+  const rest = judged
+    .filter(({ objection, fault }) => objection === null || fault !== null)
+    .map(({ chart, mutant, reason, fault }) => {
+      const why = reason === null ? '' : ` (${reason})`;
+      return `  ${fault ?? 'spared'}  ${chart}: ${mutant}${why}`;
+    });
+  return [
+    `| noticed | ${MUTANT_KINDS.join(' | ')} | all | spared | wrong |`,
+    `|---|${'---:|'.repeat(MUTANT_KINDS.length + 3)}`,
+    ...lines,
+    ...rest,
+  ].join('\n');
+}
+
+function noticed(judged: readonly Judged[]): string {
+  return `${judged.filter(({ objection }) => objection !== null).length} of ${judged.length}`;
+}

@@ -1,0 +1,109 @@
+import assert from 'node:assert/strict';
+import type { RaftContext, RaftInput } from '../../../machines/raft/context.ts';
+import type { RaftEvent } from '../../../machines/raft/events.ts';
+import { membershipOf } from '../../../machines/raft/membership.ts';
+import type { Checkpoint } from '../../../machines/raft/types.ts';
+import { entriesBetween, entriesOf, isMatching, type Part, termOf } from './raft.parts.ts';
+import type { Seen } from './raft.rules.ts';
+
+/**
+ * Section 7 of the paper: when a node takes a checkpoint, that it contains exactly the applied entries, and
+ * that the log is truncated only after the checkpoint is durable, and not too far.
+ */
+export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen) => void {
+  const nothing: Checkpoint = { index: 0, term: 0, membership: membershipOf(voters) };
+  let durable = restored?.checkpoint ?? nothing;
+  let pending: Checkpoint | null = null;
+  let bytes = 0;
+
+  return function takesCheckpoints({ before, event, after, effects, from }) {
+    const { context } = after;
+    const earlierBytes = bytes;
+    let taken: Checkpoint | null = null;
+    for (const effect of effects) {
+      if (effect.type === 'apply') for (const entry of effect.entries) bytes += entry.bytes;
+      if (effect.type === 'checkpoint') taken = effect.checkpoint;
+      if (effect.type === 'state.restore') {
+        assert.equal(pending, null, 'a snapshot is not installed while a checkpoint is being written');
+        durable = effect.checkpoint;
+        bytes = 0;
+      }
+    }
+    const isTime = event.type === 'turn.ended' ? isLeader(from) : isAccepted(before.context, event);
+    // A leader takes it at the end of its turn, before it applies the entries that this turn commits.
+    const isTurn = event.type === 'turn.ended';
+    const then = isTurn ? before.context : context;
+    const isDue = isTime && pending === null && isWorthIt(then, durable, isTurn ? earlierBytes : bytes);
+    assert.deepEqual(taken, isDue ? checkpointOf(then, durable) : null);
+    if (taken !== null) {
+      pending = taken;
+      bytes = isTurn ? bytes - earlierBytes : 0;
+    }
+    const compactions = effects.filter(({ type }) => type === 'compact');
+    if (event.type === 'checkpoint.durable' && event.index === pending?.index) {
+      durable = pending;
+      pending = null;
+      const through = compactedThrough(before.context, durable.index);
+      const isAny = through > before.context.log.base.index;
+      const { base } = context.log;
+      assert.deepEqual(
+        base,
+        isAny ? { index: through, term: termOf(before.context, through) } : before.context.log.base,
+      );
+      assert.deepEqual(compactions, isAny ? [{ type: 'compact', through, term: base.term }] : []);
+      assert.deepEqual(
+        entriesOf(context),
+        entriesBetween(before.context, base.index + 1, context.log.length),
+      );
+    } else {
+      assert.deepEqual(compactions, []);
+      if (event.type !== 'snapshot.request') assert.equal(context.log.base, before.context.log.base);
+    }
+    assert.deepEqual(context.snapshots.checkpoint ?? nothing, durable);
+    assert.deepEqual(context.snapshots.checkpointing, pending);
+  };
+}
+
+const isLeader = (part: Part) => part.startsWith('leader');
+
+/** A follower learns the commit index from append requests that match its log. */
+function isAccepted(context: RaftContext, event: RaftEvent): boolean {
+  return event.type === 'append.request' && isMatching(context, event);
+}
+
+function isWorthIt({ settings, commitIndex }: RaftContext, { index }: Checkpoint, bytes: number): boolean {
+  const entries = commitIndex - index;
+  return entries > 0 && (entries >= settings.checkpointEntries || bytes >= settings.checkpointBytes);
+}
+
+/** The checkpoint at the commit index, with the latest membership up to there. */
+function checkpointOf(context: RaftContext, durable: Checkpoint): Checkpoint {
+  const { commitIndex: index } = context;
+  const change = entriesBetween(context, durable.index + 1, index).findLast(
+    ({ op }) => op?.type === 'members',
+  );
+  const membership = change?.op?.type === 'members' ? change.op.membership : durable.membership;
+  return { index, term: termOf(context, index) as number, membership };
+}
+
+/**
+ * The log keeps entries within the configured limits, and more if an active follower needs them, up to four
+ * times the checkpoint interval.
+ */
+function compactedThrough(context: RaftContext, index: number): number {
+  const { log, settings, progress } = context;
+  const fits = (from: number, entries: number, bytes: number) =>
+    index - from + 1 <= entries &&
+    entriesBetween(context, from, index).reduce((sum, entry) => sum + entry.bytes, 0) <= bytes;
+  const lacking = Object.values(progress)
+    .filter(({ active }) => active)
+    .map(({ match, snapshot }) => (snapshot === null ? match : snapshot.checkpoint.index) + 1);
+  const { trailingEntries, checkpointEntries, checkpointBytes } = settings;
+  let from = index + 1;
+  for (let first = index; first > log.base.index; first -= 1) {
+    const isTail = fits(first, trailingEntries, checkpointBytes);
+    const isLacking = lacking.includes(first) && fits(first, 4 * checkpointEntries, 4 * checkpointBytes);
+    if (isTail || isLacking) from = first;
+  }
+  return from - 1;
+}

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { canonical, type Json } from '../../../machines/json.ts';
+import type { RegisterEffect, RegisterEvent } from '../../../machines/register/linear.machine.ts';
+import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
+import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import { chartTests } from './subject.ts';
+
+type Machine = typeof linearRegisterMachine;
+
+const VALUES = [null, 1, { a: [2] }];
+
+function* operations(values: readonly Json[]): Iterable<RegisterEvent> {
+  yield { type: 'read', key: 'x' };
+  for (const ifIndex of [0, 1, 2]) yield { type: 'delete', key: 'x', ifIndex };
+  yield { type: 'delete', key: 'x' };
+  for (const value of values) {
+    yield { type: 'write', key: 'x', value };
+    for (const ifIndex of [0, 1, 2]) yield { type: 'write', key: 'x', value, ifIndex };
+    for (const createIfNotExists of [true, false]) {
+      yield { type: 'cas', key: 'x', from: value, to: 1, createIfNotExists };
+    }
+  }
+}
+
+function model(values: readonly Json[]): Model<Machine> {
+  const events = [...operations(values)];
+  return {
+    machine: linearRegisterMachine,
+    inputs: [undefined],
+    events: () => events,
+    serialize: ({ value, context }) => JSON.stringify([value, context.value]),
+  };
+}
+
+/** The expected outcome of an operation, from a plain `Map`. All operations have index 1. */
+export function operate(store: Map<string, Json>, event: RegisterEvent): RegisterEffect['outcome'] {
+  const found = store.get('x');
+  if (event.type === 'read') {
+    return found === undefined
+      ? { type: 'read_ok', value: null }
+      : { type: 'read_ok', value: found, written: 1 };
+  }
+  if (event.type === 'cas') {
+    const error = { type: 'error', text: '' } as const;
+    if (found === undefined && !event.createIfNotExists) return { ...error, code: 20 };
+    if (found !== undefined && canonical(found) !== canonical(event.from)) return { ...error, code: 22 };
+    store.set('x', event.to);
+    return { type: 'cas_ok' };
+  }
+  if (event.ifIndex !== undefined && event.ifIndex !== (found === undefined ? 0 : 1)) {
+    return { type: 'error', text: '', code: 22 };
+  }
+  if (event.type === 'delete') {
+    store.delete('x');
+    return { type: 'delete_ok' };
+  }
+  store.set('x', event.value);
+  return { type: 'write_ok' };
+}
+
+/** Every operation has exactly one answer, the same as that of the map. */
+const reference: Reference<Machine> = () => {
+  const store = new Map<string, Json>();
+  return ({ event, after, effects }) => {
+    const expected = operate(store, event);
+    const answers = effects.map(({ outcome }) =>
+      outcome.type === 'error' ? { ...outcome, text: '' } : outcome,
+    );
+    assert.deepEqual(answers, [expected]);
+    // The register must show that its key is absent, so that its memory can be freed.
+    assert.deepEqual(
+      [after.matches('present'), after.context.value],
+      [store.has('x'), store.get('x') ?? null],
+    );
+  };
+};
+
+export const registerModel = model(VALUES);
+
+export const registerTests = chartTests<Machine>({
+  machine: linearRegisterMachine,
+  // The register is absent, or present with one of the values.
+  worlds: [{ model: registerModel, states: 1 + VALUES.length }],
+  walks: [{ model: model([...VALUES, '1', 1.5, [], { b: { c: null } }]), seed: 1, count: 20, steps: 50 }],
+  reference,
+});

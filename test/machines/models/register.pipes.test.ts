@@ -1,0 +1,50 @@
+import { describe, expect, it } from 'vitest';
+import { linearRegisterMachine, type RegisterEvent } from '../../../machines/register/linear.machine.ts';
+import { pathsOf, stageOf } from '../../../src/testing/paths/index.ts';
+import { NodeProcess } from '../../end-to-end/node-process.ts';
+import { registerModel } from './register.model.ts';
+
+/** The request of a client for this operation, on a separate key. */
+function request(op: RegisterEvent, key: number, msgId: number): object {
+  const rest =
+    op.type === 'cas' ? { from: op.from, to: op.to, create_if_not_exists: op.createIfNotExists } : {};
+  return { type: op.type, key, msg_id: msgId, ...rest, ...(op.type === 'write' ? { value: op.value } : {}) };
+}
+
+/** The operations that Maelstrom knows. */
+const events = [...registerModel.events({} as never)].filter(
+  (event) => event.type !== 'delete' && !('ifIndex' in event),
+);
+
+describe('the registers of a real node', () => {
+  it('answer on every path as the chart does, with a separate key for each path', async () => {
+    const { paths } = pathsOf({ ...registerModel, events: () => events });
+    const node = new NodeProcess();
+    try {
+      node.init();
+      const requests: object[] = [];
+      const answers: object[] = [];
+      for (const [key, { input, events }] of paths.entries()) {
+        const life = stageOf(linearRegisterMachine).start(input);
+        for (const event of events) {
+          const msgId = 100 + requests.length;
+          requests.push(request(event, key, msgId));
+          const [answer] = life.step(event).effects;
+          const { written: _, ...body } = { written: 0, ...answer?.outcome };
+          answers.push({ ...body, in_reply_to: msgId, msg_id: 1 + answers.length });
+        }
+      }
+      node.send(...requests);
+      await node.end();
+      expect(
+        node
+          .messages()
+          .slice(1)
+          .map(({ body }) => body),
+      ).toEqual(answers);
+      expect(paths.length).toBeGreaterThan(20);
+    } finally {
+      node.child.kill('SIGKILL');
+    }
+  });
+});

@@ -1,0 +1,173 @@
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+import type { AnyMachineSnapshot, AnyStateMachine, EventFromLogic } from 'xstate';
+import {
+  Coverage,
+  coverageFaults,
+  type Model,
+  type MutantKind,
+  mutantsOf,
+  objectionTo,
+  type Path,
+  pathsOf,
+  type Reasons,
+  type Reference,
+  type Row,
+  stageOf,
+  takePath,
+  takeWalk,
+} from '../../../src/testing/paths/index.ts';
+
+type Walks<M extends AnyStateMachine> = {
+  readonly model: Model<M>;
+  readonly seed: number;
+  readonly count: number;
+  /** The maximum length of a walk. The actual length is random. */
+  readonly steps: number;
+};
+
+/** The model, reference and known exceptions for the tests of one chart. */
+export type Subject<M extends AnyStateMachine> = {
+  readonly machine: M;
+  /**
+   * Small models, which are tested on every path. The exact number of states shows when a model loses some.
+   */
+  readonly worlds: readonly { readonly model: Model<M>; readonly states: number }[];
+  /** Large models, which are tested on random walks. */
+  readonly walks: readonly Walks<M>[];
+  readonly reference: Reference<M>;
+  /** Paths that must fail: an assertion in the chart throws an error at the last event of each. */
+  readonly alarms?: readonly Path<M>[];
+  /** Parts of the chart that cannot be covered, each with the reason. */
+  readonly uncoverable?: Reasons;
+  /** Mutants that behave exactly like the chart, each with the reason. */
+  readonly equivalent?: Reasons;
+  /** Mutants that behave differently but equally well, each with the reason. */
+  readonly harmless?: Reasons;
+};
+
+/** The result of testing one mutant. */
+export type Verdict = {
+  readonly chart: string;
+  readonly mutant: string;
+  readonly kind: MutantKind;
+  /** The first line of the error that detected the mutant. Null if no test did. */
+  readonly objection: string | null;
+};
+
+/** The tests of one chart, independent of its type. */
+export type ChartTests = {
+  readonly chart: string;
+  readonly machine: AnyStateMachine;
+  /** The number of states of each small model, and the expected number. */
+  states(): { readonly found: readonly number[]; readonly expected: readonly number[] };
+  /**
+   * Runs every path and all random walks. @throws Error at the first wrong step, with the events before it
+   */
+  cover(): Row & { readonly faults: readonly string[] };
+  mutants(): readonly { readonly name: string; judge(): Verdict }[];
+  /** Why some mutants need not be detected. */
+  readonly spared: Reasons;
+};
+
+export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): ChartTests {
+  const { machine, worlds, walks, reference, alarms = [], uncoverable = {} } = subject;
+  const { equivalent = {}, harmless = {} } = subject;
+  const chart = machine.id;
+  const explored = once(() => worlds.map(({ model }) => pathsOf(model)));
+  const paths = once(() => explored().flatMap((world) => world.paths));
+  return {
+    chart,
+    machine,
+    spared: { ...equivalent, ...harmless },
+    states: () => ({
+      found: explored().map(({ states }) => states),
+      expected: worlds.map(({ states }) => states),
+    }),
+    cover: () => {
+      const coverage = new Coverage(machine);
+      for (const path of paths()) takePath(path, coverage, reference);
+      for (const { model, steps, seed, count } of walks) {
+        const property = fc.property(choices(steps), (numbers) => {
+          takeWalk(model, numbers, coverage, reference);
+        });
+        fc.assert(property, { seed, numRuns: count });
+      }
+      for (const alarm of alarms) assert.equal(silence(machine, alarm), null);
+      const report = coverage.report();
+      const faults = coverageFaults(report, uncoverable);
+      const walked = walks.reduce((sum, { count }) => sum + count, 0);
+      return { report, paths: paths().length, walks: walked, reasons: uncoverable, faults };
+    },
+    mutants: () => {
+      // Random walks detect most mutants soonest, so they run first.
+      const all = once(() => [...sampleWalks(subject), ...paths()]);
+      return mutantsOf(machine).map((mutant) => ({
+        name: mutant.name,
+        judge: () => {
+          const isKnown = Object.hasOwn(equivalent, mutant.name);
+          const objection =
+            objectionTo(mutant.machine, all(), reference) ??
+            (isKnown ? objectionTo(mutant.machine, all(), likenessTo(machine)) : null) ??
+            alarms.map((alarm) => silence(mutant.machine, alarm)).find((text) => text !== null);
+          const { name, kind } = mutant;
+          return { chart, mutant: name, kind, objection: objection?.split('\n')[0] ?? null };
+        },
+      }));
+    },
+  };
+}
+
+/** A reference that accepts only steps with the same state, context and effects as the chart. */
+function likenessTo<M extends AnyStateMachine>(machine: M): Reference<M> {
+  return (input) => {
+    const life = stageOf(machine).start(input);
+    return ({ event, after, effects }) => {
+      const own = life.step(event);
+      assert.deepEqual([plain(after), effects], [plain(own.after), own.effects]);
+    };
+  };
+}
+
+function plain(snapshot: AnyMachineSnapshot) {
+  const { value, context, status } = snapshot;
+  return { value, context, status };
+}
+
+/** Returns an error text if the last event of a path causes no error, although an assertion should fail. */
+function silence<M extends AnyStateMachine>(machine: M, { input, events }: Path<M>): string | null {
+  const life = stageOf(machine).start(input);
+  for (const event of events.slice(0, -1)) life.step(event);
+  try {
+    life.step(events.at(-1) as EventFromLogic<M>);
+  } catch {
+    return null;
+  }
+  return `no assertion breaks on ${JSON.stringify(events.at(-1))}`;
+}
+
+/** Returns the random walks of the original chart as paths, on which the mutants are tested, too. */
+function sampleWalks<M extends AnyStateMachine>({ walks, machine, reference }: Subject<M>): Path<M>[] {
+  const stage = stageOf(machine);
+  return walks.flatMap(({ model, steps, seed, count }) =>
+    fc
+      .sample(choices(steps), { seed, numRuns: count })
+      .map((numbers) => takeWalk(model, numbers, stage, reference)),
+  );
+}
+
+/**
+ * Random numbers that choose the steps of a walk. fast-check shortens a failing walk as far as it still
+ * fails.
+ */
+function choices(steps: number): fc.Arbitrary<number[]> {
+  return fc.array(fc.nat(), { minLength: 1, maxLength: steps + 1, size: 'max' });
+}
+
+function once<T>(make: () => T): () => T {
+  let made: { readonly value: T } | null = null;
+  return () => {
+    made ??= { value: make() };
+    return made.value;
+  };
+}

@@ -1,0 +1,183 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { canonical, type Json } from '../../../machines/json.ts';
+import {
+  ERROR,
+  type ForgetOperation,
+  type Operation,
+  type ReadOperation,
+} from '../../../machines/operations.ts';
+import type { Entry, Origin } from '../../../machines/raft/events.ts';
+import { Registers } from '../../../src/replica/raft/state-machine.ts';
+
+// A fixed seed gives the same cases in every run.
+fc.configureGlobal({ seed: 9 });
+
+const keys = fc.constantFrom<Json>('x', 1, '1', { a: 1, b: 2 }, { b: 2, a: 1 });
+const values = fc.constantFrom<Json>(null, 0, 1, '1', { a: [1] });
+/** Sometimes only if the key was last written at a certain index, and sometimes under a name. */
+const conditions = {
+  ifIndex: fc.integer({ min: 0, max: 4 }),
+  once: fc.record({
+    series: fc.constantFrom('a', 'b'),
+    number: fc.integer({ min: 0, max: 3 }),
+    floor: fc.integer({ min: 0, max: 2 }),
+  }),
+};
+type KeyOperation = Exclude<Operation, ReadOperation> | ForgetOperation;
+
+const operations: fc.Arbitrary<KeyOperation> = fc.oneof(
+  fc.record(
+    { type: fc.constant('write' as const), key: keys, value: values, ...conditions },
+    { requiredKeys: ['type', 'key', 'value'] },
+  ),
+  fc.record(
+    { type: fc.constant('delete' as const), key: keys, ...conditions },
+    { requiredKeys: ['type', 'key'] },
+  ),
+  fc.record({ type: fc.constant('forget' as const), through: fc.integer({ min: 0, max: 20 }) }),
+  fc.record({
+    type: fc.constant('cas' as const),
+    key: keys,
+    from: values,
+    to: values,
+    createIfNotExists: fc.boolean(),
+  }),
+);
+const origins: fc.Arbitrary<Origin> = fc.record({
+  node: fc.constantFrom('n1', 'n2'),
+  incarnation: fc.constant(1),
+  floor: fc.constant(1),
+});
+const entries: fc.Arbitrary<Entry[]> = fc.array(
+  fc.record({
+    term: fc.constant(1),
+    op: fc.option(operations),
+    origin: origins,
+    number: fc.integer({ min: 1, max: 6 }),
+    bytes: fc.constant(10),
+  }),
+  { maxLength: 30 },
+);
+
+type Named = { readonly index: number; readonly result: string; readonly request: string };
+
+/** The reference for the registers: plain maps, and a plain reading of the rules. */
+class Reference {
+  readonly store = new Map<string, readonly [written: number, value: Json]>();
+  readonly #series = new Map<string, { index: number; floor: number; readonly named: Map<number, Named> }>();
+
+  /** Returns the index and the outcome. */
+  operate(op: KeyOperation, index: number): string {
+    if (op.type === 'forget') {
+      for (const [name, series] of this.#series) if (series.index <= op.through) this.#series.delete(name);
+      return `${index} forget_ok`;
+    }
+    if (op.type === 'cas' || op.once === undefined) return this.#change(op, index);
+    const { once, ...rest } = op;
+    const series = this.#series.get(once.series) ?? { index, floor: 0, named: new Map<number, Named>() };
+    const request = canonical(rest as unknown as Json);
+    const earlier = series.named.get(once.number);
+    if (earlier !== undefined)
+      return earlier.request === request ? earlier.result : `${index} error ${ERROR.abort}`;
+    if (once.number < series.floor) return `${index} error ${ERROR.abort}`;
+    const result = this.#change(op, index);
+    this.#series.set(once.series, series);
+    series.index = index;
+    series.named.set(once.number, { index, result, request });
+    series.floor = Math.max(series.floor, once.floor);
+    for (const number of series.named.keys()) if (number < series.floor) series.named.delete(number);
+    return result;
+  }
+
+  #change(op: Exclude<KeyOperation, ForgetOperation>, index: number): string {
+    const key = `key/${canonical(op.key)}`;
+    const [written, value] = this.store.get(key) ?? [0, undefined];
+    if (op.type === 'cas') {
+      if (value === undefined && !op.createIfNotExists) return `${index} error ${ERROR.keyDoesNotExist}`;
+      if (value !== undefined && canonical(value) !== canonical(op.from)) {
+        return `${index} error ${ERROR.preconditionFailed}`;
+      }
+      this.store.set(key, [index, op.to]);
+      return `${index} cas_ok`;
+    }
+    if (op.ifIndex !== undefined && op.ifIndex !== written)
+      return `${index} error ${ERROR.preconditionFailed}`;
+    if (op.type === 'delete') this.store.delete(key);
+    else this.store.set(key, [index, op.value]);
+    return `${index} ${op.type}_ok`;
+  }
+}
+
+describe('the registers', () => {
+  it('behave like a map, and apply each request once, however often it is in the log', () => {
+    fc.assert(
+      fc.property(entries, (log) => {
+        const registers = new Registers();
+        const reference = new Reference();
+        const applied = new Set<string>();
+        const changed = new Map<string, Json | undefined>();
+        registers.onChange = ({ name, stored }) => changed.set(name, stored?.[1]);
+        for (const [i, entry] of log.entries()) {
+          const results = registers.apply(i + 1, [entry]);
+          const { op, origin, number } = entry;
+          const name = `${origin?.node} ${number}`;
+          if (op === null || op.type === 'members' || applied.has(name)) {
+            expect(results).toEqual([]);
+            continue;
+          }
+          applied.add(name);
+          const { outcome, index } = results[0] ?? expect.fail('an operation was not answered');
+          const said = outcome.type === 'error' ? `error ${outcome.code}` : outcome.type;
+          expect(`${index} ${said}`).toBe(reference.operate(op as KeyOperation, i + 1));
+          if (!('key' in op)) continue;
+          const stored = reference.store.get(`key/${canonical(op.key)}`);
+          const expected = stored === undefined ? { value: null } : { value: stored[1], written: stored[0] };
+          expect(registers.serve(op.key)).toEqual({ type: 'read_ok', ...expected });
+        }
+        expect(new Map(registers.entries())).toEqual(reference.store);
+        const left = [...changed].filter(([, value]) => value !== undefined);
+        expect(new Map(left)).toEqual(new Map([...reference.store].map(([key, [, value]]) => [key, value])));
+      }),
+    );
+  });
+
+  it('are the same after a checkpoint, however many were taken', () => {
+    fc.assert(
+      fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
+        const registers = new Registers();
+        let restored = new Registers();
+        const items = new Map<string, Json>();
+        for (const [i, entry] of log.entries()) {
+          const index = i + 1;
+          expect(restored.apply(index, [entry])).toEqual(registers.apply(index, [entry]));
+          if (index % size !== 0) continue;
+          for (const [key, value] of registers.takeChanges()) {
+            if (value === undefined) items.delete(key);
+            else items.set(key, JSON.parse(JSON.stringify(value)));
+          }
+          restored = new Registers();
+          // A disk returns the items in the order of their keys.
+          const sorted = [...items].sort(([a], [b]) => (a < b ? -1 : 1));
+          restored.restore({ index, term: 1, membership: registers.membership }, sorted);
+        }
+        expect(new Map(restored.entries())).toEqual(new Map(registers.entries()));
+      }),
+    );
+  });
+
+  it('have the same state when the same log is applied in different parts', () => {
+    fc.assert(
+      fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
+        const [whole, pieces] = [new Registers(), new Registers()];
+        const results = whole.apply(1, log);
+        const parts = [];
+        for (let from = 0; from < log.length; from += size) {
+          parts.push(...pieces.apply(from + 1, log.slice(from, from + size)));
+        }
+        expect(parts).toEqual(results);
+        expect(new Map(pieces.entries())).toEqual(new Map(whole.entries()));
+      }),
+    );
+  });
+});

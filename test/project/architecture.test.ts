@@ -1,0 +1,346 @@
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { describe, expect, it } from 'vitest';
+import { type AnyStateMachine, assign, createMachine, StateMachine, setup } from 'xstate';
+import { catalogue } from '../../machines/index.ts';
+import { type ChartFault, chartFaults } from './architecture/chart-rules.ts';
+import { circleViolations, KNOWN_CIRCLES } from './architecture/circles.ts';
+import { codeViolations, mirrorViolations } from './architecture/code-rules.ts';
+import { importViolations } from './architecture/imports.ts';
+import { importsOf, lineAt, readSources, type Source, sourceOf } from './architecture/sources.ts';
+import { report, type Violation } from './architecture/violation.ts';
+
+/** Checks the rules of docs/architecture.md that a program can check. */
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const sources = readSources(ROOT, ['machines', 'src']);
+
+describe('the source code', () => {
+  it('has only allowed imports in every folder', () => {
+    expect(report(importViolations(sources))).toBe('');
+  });
+
+  it('has no import circles, not even for types', () => {
+    expect(report(circleViolations(sources, KNOWN_CIRCLES))).toBe('');
+  });
+
+  it('follows the rules that can be checked with regular expressions', () => {
+    expect(report(codeViolations(sources))).toBe('');
+  });
+
+  it('has the tests of each folder under the same path in test/', () => {
+    const tests = readSources(ROOT, ['test']).map(({ file }) => file);
+    const files = sources.map(({ file }) => file);
+    expect(
+      report(
+        mirrorViolations(
+          tests.filter((file) => file.endsWith('.test.ts')),
+          files,
+        ),
+      ),
+    ).toBe('');
+  });
+
+  it('lists every chart in the catalogue', async () => {
+    const listed = new Set<unknown>(catalogue.map(({ machine }) => machine));
+    const missing: string[] = [];
+    for (const { file } of sources.filter((source) => source.file.endsWith('.machine.ts'))) {
+      const charts = await chartsOf(file);
+      expect(charts.length, `${file} exports a chart`).toBeGreaterThan(0);
+      missing.push(...charts.filter((chart) => !listed.has(chart)).map((chart) => `${file}: ${chart.id}`));
+    }
+    expect(missing, 'add them to the catalogue in machines/index.ts').toEqual([]);
+  });
+
+  it.each(catalogue.map((entry) => [entry.name, entry] as const))(
+    'has a chart that follows the rules for charts: %s',
+    async (_, entry) => {
+      const { name, machine } = entry;
+      const source = await homeOf(machine);
+      expect(machine.id).toBe(name);
+      expect(report(chartFaults(machine).map((fault) => locate(source, fault)))).toBe('');
+    },
+  );
+});
+
+describe('the rules', () => {
+  /** The violations in a snippet as `line rule`. */
+  function broken(file: string, ...lines: string[]): string[] {
+    const source = sourceOf(file, `${lines.join('\n')}\n`);
+    return [...importViolations([source]), ...codeViolations([source])].map(
+      ({ rule, line }) => `${line} ${rule}`,
+    );
+  }
+
+  it.each([
+    ['machines/raft/log.ts', "import { Subject } from 'rxjs';", '1 Allowed imports'],
+    [
+      'machines/raft/log.ts',
+      "import type { Cell } from '../../src/runtime/chart-actor.ts';",
+      '1 Allowed imports',
+    ],
+    ['machines/raft/log.ts', "import { readFileSync } from 'node:fs';", '1 Allowed imports'],
+    [
+      'src/testing/histories/search.ts',
+      "import type { Json } from '../../machines/json.ts';",
+      '1 Allowed imports',
+    ],
+    ['src/maelstrom/node.ts', "import { wallMs } from '../host/clock.ts';", '1 Allowed imports'],
+    [
+      'src/storage/files/lmdb-engine.ts',
+      "import type { Entry } from '../../machines/raft/events.ts';",
+      '1 Allowed imports',
+    ],
+    [
+      'src/protocol/codec.ts',
+      "import { raftMachine } from '../../machines/raft/raft.machine.ts';",
+      '1 Allowed imports',
+    ],
+    ['src/protocol/codec.ts', "export { raftMachine } from '../../machines/index.ts';", '1 Allowed imports'],
+    ['src/testing/simulator/network.ts', "import { wallMs } from '../host/clock.ts';", '1 Allowed imports'],
+    ['src/testing/processes/report.ts', "import { Node } from '../actors/node.ts';", '1 Allowed imports'],
+    ['src/charts/mermaid.ts', "import 'node:child_process';", '1 Allowed imports'],
+    ['src/charts/mermaid.ts', "const late = import('valibot');", '1 Allowed imports'],
+    ['src/charts/mermaid.ts', 'const late = import(name);', '1 Allowed imports'],
+    ['src/attic/box.ts', 'export const box = 1;', '1 Allowed imports'],
+    ['src/testing/histories/search.ts', "import {\n  a,\n} from '../host/clock.ts';", '1 Allowed imports'],
+    ['machines/raft/log.ts', 'const now = Date.now();', '1 Pure chart'],
+    ['machines/raft/log.ts', 'const now = performance.now();', '1 Pure chart'],
+    ['machines/raft/log.ts', 'const draw = Math.random();', '1 Pure chart'],
+    ['machines/raft/log.ts', 'export async function read() {}', '1 Pure chart'],
+    ['machines/raft/log.ts', 'const id = process.pid;', '1 Pure chart'],
+    ['machines/raft/log.ts', 'setTimeout(run, 5);', '1 Pure chart'],
+    ['src/runtime/chart-actor.ts', 'const next = machine.transition(snapshot, event, scope);', '1 One gate'],
+    ['src/testing/simulator/run.ts', "import { createActor } from 'xstate';", '1 One gate'],
+    ['src/runtime/chart-actor.ts', 'const at = Date.now();', '1 Clocks only in src/host'],
+    ['src/testing/simulator/run.ts', 'const timer = setTimeout(run, 5);', '1 Clocks only in src/host'],
+    ['src/harness/nemesis.ts', 'const draw = Math.random();', '1 Randomness only in src/host'],
+    ['src/cli/node.ts', 'const seed = randomBytes(4);', '1 Randomness only in src/host'],
+    ['src/maelstrom/node.ts', "process.stdout.write('hello');", '1 Stdout only for the protocol'],
+    ['src/testing/simulator/run.ts', "console.log('hello');", '1 Stdout only for the protocol'],
+    ['src/host/log.ts', 'function log(value: any) {}', '1 Checked types'],
+    ['src/host/log.ts', 'const list = value as readonly any[];', '1 Checked types'],
+    ['src/host/log.ts', 'const a = 1;\n// @ts-expect-error', '2 Nothing unfinished'],
+    ['src/host/log.ts', '\n/* TODO: more */', '2 Nothing unfinished'],
+  ])('find in %s: %s', (file, snippet, violation) => {
+    expect(broken(file, ...snippet.split('\n'))).toEqual([violation]);
+  });
+
+  it.each([
+    ['machines/raft/log.ts', '// Only other code uses Date.now(), Math.random() and await.'],
+    ['machines/raft/log.ts', "const text = 'no Date, no Promise';"],
+    ['machines/raft/log.ts', "import { setup } from 'xstate';"],
+    ['src/protocol/codec.ts', "import type { raftMachine } from '../../machines/raft/raft.machine.ts';"],
+    ['src/protocol/codec.ts', "import { type A, type B } from '../../machines/index.ts';"],
+    ['src/runtime/step.ts', 'const next = machine.transition(snapshot, event, scope);'],
+    ['src/host/clock.ts', "import { performance } from 'node:perf_hooks';"],
+    ['src/harness/client.ts', 'const timer = setTimeout(run, 5);'],
+    ['src/cli/charts.ts', "import { UsageError } from '../cli/usage.ts';"],
+    ['src/host/log.ts', 'const first = await Promise.any(all);'],
+  ])('accept in %s: %s', (file, snippet) => {
+    expect(broken(file, snippet)).toEqual([]);
+  });
+
+  it('report the file, the line, the rule and what to do', () => {
+    const source = sourceOf('src/testing/simulator/run.ts', "\nimport { wallMs } from '../host/clock.ts';\n");
+    expect(report(importViolations([source]))).toBe(
+      'src/testing/simulator/run.ts:2: Allowed imports: src/testing/simulator/ may not import src/host/clock.ts: it may import machines/, src/replica/, src/maelstrom/handlers/, src/protocol/, src/testing/histories/, src/storage/, src/testing/faults/, src/testing/workloads/, src/util/, src/trace/, src/util/html/, src/testing/report/source.ts, src/host/command-line.ts, src/cli/observers.ts',
+    );
+  });
+
+  it('show the files of an import circle, and reject outdated entries of the list of known ones', () => {
+    const sources = [
+      sourceOf('src/a.ts', "import { b } from './b.ts';\n"),
+      sourceOf('src/b.ts', "\nimport type { C } from './kit/c.ts';\n"),
+      sourceOf('src/kit/c.ts', "export * from '../b.ts';\nimport { d } from './d.ts';\n"),
+      sourceOf('src/kit/d.ts', "import { posix } from 'node:path';\n"),
+    ];
+    expect(report(circleViolations(sources, []))).toBe(
+      'src/b.ts:2: No import circles: src/b.ts -> src/kit/c.ts -> src/b.ts: move the shared code, such as a type, into a file that imports none of them',
+    );
+    expect(circleViolations(sources, ['src/b.ts', 'src/kit/c.ts'])).toEqual([]);
+    const stale = circleViolations(sources, ['src/b.ts', 'src/kit/c.ts', 'src/kit/d.ts']);
+    expect(report(stale)).toContain('src/kit/d.ts is not part of an import circle');
+  });
+
+  it('find a test outside the folders of the source files', () => {
+    const files = ['machines/raft/log.ts', 'src/host/lines.ts', 'src/cli/main.ts'];
+    const tests = [
+      'test/raft/log.test.ts',
+      'test/machines/raft/log.test.ts',
+      'test/host/lines.test.ts',
+      'test/main.test.ts',
+    ];
+    expect(mirrorViolations([...tests, 'test/paper/5-4.test.ts'], files)).toEqual([]);
+    const astray = mirrorViolations(['test/rafts/log.test.ts', 'test/log.test.ts'], files);
+    expect(astray.map(({ file }) => file)).toEqual(['test/rafts/log.test.ts', 'test/log.test.ts']);
+  });
+});
+
+describe('reading a source', () => {
+  const code = (text: string) => sourceOf('a.ts', text).code;
+
+  it.each([
+    ["'a'; // b", "' ';     "],
+    ['"it\\"s"; x', '"     "; x'],
+    ['a /* b\nc */ d', 'a     \n     d'],
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: the template is what is read.
+    ['`a ${b + `c`} d`', '`  ${b + ` `}  `'],
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: the template is what is read.
+    ['`${ {a: {}} } x`', '`${ {a: {}} }  `'],
+    ['x = /[\'"/]/g; y', 'x = /     /g; y'],
+    ["a / b; 'c / d'", "a / b; '     '"],
+    ['return /`/.test(a)', 'return / /.test(a)'],
+  ])('replaces comments and strings by spaces, and keeps all positions: %s', (text, blanked) => {
+    expect(code(text)).toBe(blanked);
+  });
+
+  it('finds every kind of import, with its line', () => {
+    const source = sourceOf(
+      'a.ts',
+      "import a from 'a';\nimport {\n  b,\n} from \"b\";\nimport 'c';\nexport * from 'd';\nconst e = await import('e');\nimport type { F } from 'f';\nimport type, { g } from 'g';\nexport const text = \"from 'h'\";\n",
+    );
+    expect(importsOf(source).map(({ specifier, typeOnly, line }) => [specifier, typeOnly, line])).toEqual([
+      ['a', false, 1],
+      ['b', false, 2],
+      ['c', false, 5],
+      ['d', false, 6],
+      ['e', false, 7],
+      ['f', true, 8],
+      ['g', false, 9],
+    ]);
+  });
+});
+
+describe('the rules of a chart', () => {
+  const description = 'A state.';
+  const faults = (machine: AnyStateMachine) =>
+    chartFaults(machine).map(({ rule, text }) => `${rule}: ${text}`);
+  const workshop = setup({
+    actions: { patch: assign({}), patchMore: assign({}) },
+    guards: { isSo: () => true },
+  });
+
+  it('finds functions in the config', () => {
+    const machine = createMachine({
+      id: 'a',
+      initial: 'b',
+      states: { b: { description, entry: () => {}, on: { e: { guard: () => true } } } },
+    });
+    expect(faults(machine)).toEqual(
+      expect.arrayContaining([
+        'Honest XState: config.states.b.entry is an inline function: name it in setup',
+        'Honest XState: config.states.b.on.e.guard is an inline function: name it in setup',
+      ]),
+    );
+  });
+
+  it.each([
+    ['no id', createMachine({}), 'a chart has an id'],
+    ['after', createMachine({ id: 'a', after: { 5: {} } }), 'config uses after'],
+    ['invoke', createMachine({ id: 'a', invoke: { src: 'b' } }), 'config uses invoke'],
+    [
+      'history',
+      createMachine({ id: 'a', initial: 'b', states: { b: { description, type: 'history' } } }),
+      'b is a history state',
+    ],
+    [
+      'no description',
+      createMachine({ id: 'a', initial: 'b', states: { b: {} } }),
+      'the state b has no description',
+    ],
+    [
+      'an unknown action',
+      createMachine({ id: 'a', entry: 'absent' }),
+      '"absent" is missing in the actions of setup',
+    ],
+    [
+      'an unused action',
+      workshop.createMachine({ id: 'a', entry: ['patch'] }),
+      '"patchMore" in the actions of setup is never used',
+    ],
+    ['an unused guard', workshop.createMachine({ id: 'a' }), '"isSo" in the guards of setup is never used'],
+    [
+      'a wildcard beside a guard',
+      workshop.createMachine({ id: 'a', on: { e: { guard: 'isSo' }, '*': {} } }),
+      'a has a wildcard, so its handler of e needs a last transition without a guard',
+    ],
+    [
+      'an unreachable transition',
+      workshop.createMachine({ id: 'a', on: { e: [{ actions: 'patch' }, { guard: 'isSo' }] } }),
+      'the transitions on e after one without a guard are never taken',
+    ],
+    [
+      'two regions with always',
+      workshop.createMachine({
+        id: 'a',
+        type: 'parallel',
+        states: {
+          b: { description, always: { guard: 'isSo' } },
+          c: { description, initial: 'd', states: { d: { description, always: { guard: 'isSo' } } } },
+        },
+      }),
+      'more than one region of a has eventless transitions',
+    ],
+  ] as const)('finds %s', (_, machine: AnyStateMachine, text) => {
+    expect(faults(machine)).toContainEqual(expect.stringContaining(`Honest XState: `));
+    expect(faults(machine)).toContainEqual(expect.stringContaining(text));
+  });
+
+  it('finds an action that neither updates nor emits', () => {
+    const machine = setup({ actions: { act: () => {} } }).createMachine({ id: 'a', entry: 'act' });
+    expect(faults(machine)).toEqual(['Two kinds of action: "act" must be created by update() or effects()']);
+  });
+
+  it('counts the updates of exit actions, the transition and entry actions', () => {
+    const states = {
+      b: {
+        description,
+        initial: 'c',
+        on: { inwards: { target: '.c', actions: 'patch' }, out: 'e' },
+        states: {
+          c: { description, exit: 'patch', on: { across: 'd' } },
+          d: { description, entry: 'patch' },
+        },
+      },
+      e: {
+        description,
+        initial: 'f',
+        entry: 'patchMore',
+        states: { f: { description } },
+        on: { both: { actions: ['patch', 'patchMore'] } },
+      },
+    } as const;
+    const machine = setup({ actions: { patch: assign({}), patchMore: assign({}) } }).createMachine({
+      id: 'a',
+      initial: 'b',
+      states,
+    });
+    expect(faults(machine)).toEqual([
+      'Two kinds of action: in b, a transition on inwards makes 2 updates; one is allowed',
+      'Two kinds of action: in b, a transition on out makes 2 updates; one is allowed',
+      'Two kinds of action: in b.c, a transition on across makes 2 updates; one is allowed',
+      'Two kinds of action: in e, a transition on both makes 2 updates; one is allowed',
+    ]);
+  });
+});
+
+async function chartsOf(file: string): Promise<AnyStateMachine[]> {
+  const module: { readonly [name: string]: unknown } = await import(pathToFileURL(join(ROOT, file)).href);
+  return Object.values(module).filter((value) => value instanceof StateMachine);
+}
+
+async function homeOf(machine: object): Promise<Source> {
+  for (const source of sources.filter(({ file }) => file.endsWith('.machine.ts'))) {
+    const charts: readonly object[] = await chartsOf(source.file);
+    if (charts.includes(machine)) return source;
+  }
+  throw new Error('a chart of the catalogue is exported by no *.machine.ts file');
+}
+
+/** The line of the last mention of the name. This is in the config, which comes after `setup`. */
+function locate({ file, text }: Source, fault: ChartFault): Violation {
+  const name = fault.name.replace(/[^\w]/g, '\\$&');
+  const places = [...text.matchAll(new RegExp(`(?<![\\w.])${name}(?!\\w)`, 'g'))];
+  return { ...fault, file, line: lineAt(text, places.at(-1)?.index ?? 0) };
+}

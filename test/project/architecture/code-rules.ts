@@ -1,0 +1,177 @@
+import { posix } from 'node:path';
+import { lineAt, type Source } from './sources.ts';
+import type { Violation } from './violation.ts';
+
+/** The rules that can be checked with regular expressions. */
+
+type CodeRule = {
+  readonly rule: string;
+  /** The files to which the rule applies. */
+  readonly holdsIn: (file: string) => boolean;
+  /** The forbidden code. Comments and strings are not searched. */
+  readonly forbidden: RegExp;
+  readonly instead: string;
+  /** Exempt files and folders, each with its reason. */
+  readonly except?: { readonly [path: string]: string };
+};
+
+const inMachines = (file: string) => file.startsWith('machines/');
+const inSource = (file: string) => file.startsWith('src/');
+const everywhere = () => true;
+/** The command of a folder. It may import everything, as `src/maelstrom/` does. */
+export const COMMAND = /^src\/[^/]+\/command\.ts$/;
+
+const CLOCKS =
+  /\bDate\b|\bperformance\b|\bhrtime\b|\b(?:set|clear)(?:Timeout|Interval|Immediate)\b|\bsetTimeout\b|\b(?:async|asap|animationFrame)Scheduler\b/g;
+const RANDOMNESS = /\bMath\s*\.\s*random\b|\brandom(?:Bytes|UUID|Int|Fill|FillSync)\b|\bgetRandomValues\b/g;
+
+export const CODE_RULES: readonly CodeRule[] = [
+  {
+    rule: 'Pure chart',
+    holdsIn: inMachines,
+    forbidden: new RegExp(
+      `${CLOCKS.source}|${RANDOMNESS.source}|\\b(?:async|await|Promise|queueMicrotask|process|console|globalThis|fetch)\\b(?!\\s*\\??:)`,
+      'g',
+    ),
+    instead:
+      'a chart uses no clock, randomness, input, output or asynchronous code: events contain the time, the context has a random state, and all work is an effect',
+  },
+  {
+    rule: 'One gate',
+    holdsIn: everywhere,
+    forbidden:
+      /\.\s*(?:transition|getInitialSnapshot|microstep)\s*\(|\b(?:createActor|interpret|initialTransition|getNextSnapshot|getInitialSnapshot|getMicrosteps|getNextTransitions)\b/g,
+    instead: 'only src/runtime/step.ts advances charts',
+    except: {
+      'src/runtime/step.ts': 'it is the gate',
+      'src/runtime/accelerate/': 'the gate uses it to step charts',
+      'src/testing/paths/coverage.ts': 'it compares the gate with a normal XState actor',
+      'src/testing/model-check/detached-machine.ts':
+        'it steps machines of users, which may also wait for actors and delays',
+      'src/testing/model-check/machine-actor.ts': 'it recognises machines',
+      'src/actors/xstate-internals.ts': 'it runs the machines of users as real actors',
+      'src/testing/paths/model.ts':
+        'it also steps machines that wait for actors and delays, which the gate would start',
+    },
+  },
+  {
+    rule: 'Clocks only in src/host',
+    holdsIn: inSource,
+    forbidden: CLOCKS,
+    instead: 'get the time from a port (src/runtime/ports.ts), so that a simulation can replay it',
+    except: {
+      'src/host/': 'it uses the operating system',
+      'src/actors/values.ts': 'it stores dates',
+      'src/client/platform.ts': 'it has the clock and the timers of a library for other programs',
+      'src/testing/processes/': 'it runs real processes in real time',
+      'src/testing/paths/coverage.ts': 'it has a clock that stands still',
+      'src/trace/xstate-actors.ts': 'it records other programs in real time',
+      'src/ui/inspect/page/source.ts': 'it waits for a server',
+    },
+  },
+  {
+    rule: 'Randomness only in src/host',
+    holdsIn: inSource,
+    forbidden: RANDOMNESS,
+    instead: 'draw from a seeded generator (machines/random.ts), so that a seed replays the run',
+    except: {
+      'src/host/': 'it uses the operating system',
+      'src/client/platform.ts': 'clients in other programs need different names',
+    },
+  },
+  {
+    rule: 'Stdout only for the protocol',
+    holdsIn: (file) => inSource(file) && !COMMAND.test(file),
+    forbidden: /\bprocess\s*\.\s*stdout\b|\bconsole\s*\./g,
+    instead: 'return the text, or take a writer: only a command writes to stdout',
+    except: {
+      'src/cli/main.ts': 'it prints the help',
+      'src/maelstrom/': 'it has commands',
+      'src/runtime/accelerate/accelerate.ts': 'it logs a warning on stderr, in other programs',
+    },
+  },
+  {
+    rule: 'Checked types',
+    holdsIn: everywhere,
+    forbidden: /(?:[:<|&,=]|\b(?:as|readonly|keyof|extends|is))\s*any\b(?=\s*(?:[\])},;>|&=[]|$))/gm,
+    instead: 'write the type, or use `unknown` and check it',
+    except: { 'machines/chart.ts': "it adapts XState's inferred types" },
+  },
+];
+
+const UNFINISHED = /\b(?:TODO|FIXME|XXX)\b|@ts-(?:ignore|nocheck|expect-error)/g;
+
+export function codeViolations(sources: readonly Source[]): Violation[] {
+  return sources.flatMap((source) => [
+    ...CODE_RULES.flatMap((rule) => breaches(rule, source)),
+    ...unfinished(source),
+  ]);
+}
+
+function breaches({ rule, holdsIn, forbidden, instead, except = {} }: CodeRule, source: Source): Violation[] {
+  const { file, code } = source;
+  if (!holdsIn(file)) return [];
+  if (Object.keys(except).some((path) => (path.endsWith('/') ? file.startsWith(path) : file === path)))
+    return [];
+  return [...code.matchAll(forbidden)].map((match) => ({
+    rule,
+    file,
+    line: lineAt(code, match.index),
+    text: `"${match[0].replace(/\s+/g, '')}": ${instead}`,
+  }));
+}
+
+function unfinished({ file, text }: Source): Violation[] {
+  return [...text.matchAll(UNFINISHED)].map((match) => ({
+    rule: 'Nothing unfinished',
+    file,
+    line: lineAt(text, match.index),
+    text: `"${match[0]}": finish it, or explain what is missing and why`,
+  }));
+}
+
+/** Folders of test/ for one kind of test. The other folders mirror machines/ and src/. */
+const KINDS_OF_TESTS = [
+  'bench',
+  'paper',
+  'properties',
+  'regressions',
+  'golden',
+  'process',
+  'models',
+  'mutants',
+];
+/** Tests of the repository as a whole. */
+const TESTS_OF_THE_REPOSITORY = [
+  'test/project/architecture.test.ts',
+  'test/project/ci.test.ts',
+  'test/project/documentation.test.ts',
+  'test/project/readme.test.ts',
+];
+
+/**
+ * Checks that the tests of a file are under the same folders as the file.
+ *
+ * @param tests paths of the test files
+ * @param files paths of the files of machines/ and src/
+ */
+export function mirrorViolations(tests: readonly string[], files: readonly string[]): Violation[] {
+  const homes = new Set(KINDS_OF_TESTS.map((kind) => `test/${kind}`));
+  for (const file of files) {
+    const folder = posix.dirname(file);
+    homes.add(`test/${folder}`);
+    homes.add(`test/${inner(folder)}`);
+  }
+  const ofOneFile = new Set(files.map((file) => `test/${inner(file).replace(/\.ts$/, '.test.ts')}`));
+  return tests.flatMap((file) => {
+    if (homes.has(posix.dirname(file)) || ofOneFile.has(file) || TESTS_OF_THE_REPOSITORY.includes(file))
+      return [];
+    const text = `move it into the folder of test/ that has the name of the tested folder, or into one of ${KINDS_OF_TESTS.join(', ')}`;
+    return [{ rule: 'Tests mirror the folders', file, line: 1, text }];
+  });
+}
+
+/** A path without `machines/` or `src/`. */
+function inner(path: string): string {
+  return path.replace(/^(?:machines|src)\//, '');
+}

@@ -1,0 +1,136 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { count } from '../closing-line.ts';
+
+const CI = fileURLToPath(new URL('../../.ci/run', import.meta.url));
+
+describe('.ci/run', () => {
+  let folder = '';
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'ci-'));
+  });
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  function standIn(name: string, commands: string): void {
+    writeFileSync(join(folder, name), `#!/bin/bash\n${commands}\n`, { mode: 0o755 });
+  }
+
+  /** Runs it with a fake npm, which executes `commands`, and a fake apt-get, so that nothing is installed. */
+  function run(commands: string, more: NodeJS.ProcessEnv = {}) {
+    standIn('npm', commands);
+    standIn('apt-get', `echo "$@" >> ${join(folder, 'installed')}; exit $APT_STATUS`);
+    const env = { ...process.env, APT_STATUS: '0', PATH: `${folder}:${process.env.PATH}`, ...more };
+    const { status, stdout } = spawnSync(CI, { env, encoding: 'utf8' });
+    return [stdout.trimEnd().split('\n').at(-1), status];
+  }
+
+  /** A PATH with only the tools that the script needs, and no browser. */
+  function bareMachine(): NodeJS.ProcessEnv {
+    for (const tool of ['bash', 'env', 'dirname', 'mktemp', 'rm', 'tee', 'grep', 'tail']) {
+      const [file] = spawnSync('which', [tool], { encoding: 'utf8' }).stdout.split('\n');
+      symlinkSync(file as string, join(folder, tool));
+    }
+    return { PATH: folder, CHROMIUM: '' };
+  }
+
+  const installed = () =>
+    readFileSync(join(folder, 'installed'), { encoding: 'utf8', flag: 'a+' }).trim().split('\n');
+  const WELL = '[ "$1" = ci ] || echo "12 passed, 0 failed"';
+
+  const INSTALLS = [
+    'update',
+    'install -y --no-install-recommends chromium',
+    'install -y --no-install-recommends nats-server',
+    'install -y --no-install-recommends openssl',
+    'install -y --no-install-recommends python3',
+    'install -y --no-install-recommends ruby',
+  ];
+
+  it('installs what the tests need and the machine lacks', () => {
+    expect(run(WELL, bareMachine())).toEqual(['12 passed, 0 failed', 0]);
+    expect(installed()).toEqual(INSTALLS);
+  });
+
+  it('continues if nothing can be installed', () => {
+    expect(run(WELL, { ...bareMachine(), APT_STATUS: '100' })).toEqual(['12 passed, 0 failed', 0]);
+    expect(installed()).toEqual(INSTALLS);
+  });
+
+  it('installs nothing if all is there, and CHROMIUM names a browser', () => {
+    for (const program of ['nats-server', 'openssl', 'python3', 'ruby']) standIn(program, '');
+    expect(run(WELL, { ...bareMachine(), CHROMIUM: '/somewhere/chrome' })).toEqual([
+      '12 passed, 0 failed',
+      0,
+    ]);
+    expect(installed()).toEqual(['']);
+  });
+
+  it.each([
+    ['all tests pass', WELL, '12 passed, 0 failed', 0],
+    [
+      'npm prints more lines after the tests',
+      '[ "$1" = ci ] || { echo "12 passed, 3 failed"; echo "npm error"; exit 1; }',
+      '12 passed, 3 failed',
+      1,
+    ],
+    [
+      'the packages cannot be installed',
+      '[ "$1" = ci ] && exit 4; echo "12 passed, 0 failed"',
+      '0 passed, 1 failed',
+      4,
+    ],
+    [
+      'lint fails before the tests',
+      '[ "$1" = ci ] || { echo "lint error"; exit 3; }',
+      '0 passed, 1 failed',
+      3,
+    ],
+    [
+      'a step fails after the tests',
+      '[ "$1" = ci ] || { echo "12 passed, 0 failed"; exit 5; }',
+      '12 passed, 1 failed',
+      5,
+    ],
+    ['no test has run', 'exit 0', '0 passed, 1 failed', 1],
+    [
+      'tests fail but npm exits with 0',
+      '[ "$1" = ci ] || echo "12 passed, 2 failed"',
+      '12 passed, 2 failed',
+      1,
+    ],
+  ])(
+    'ends with the numbers of passed and failed tests, and with the right exit code, when %s',
+    (_, commands, line, status) => {
+      expect(run(commands)).toEqual([line, status]);
+    },
+  );
+});
+
+describe('the last line of the tests', () => {
+  type Counted = Parameters<typeof count>[0][number];
+
+  /**
+   * A test file with tests in these states, and with this number of own errors and of errors in its suites.
+   */
+  function file(states: readonly string[], own = 0, ofSuites = 0): Counted {
+    const tests = states.map((state) => ({ result: () => ({ state }) }));
+    const suites = [{ errors: () => Array(ofSuites).fill({}) }];
+    const children = { allTests: () => tests, allSuites: () => suites };
+    return { errors: () => Array(own).fill({}), children } as unknown as Counted;
+  }
+
+  it('counts passed and failed tests, without skipped ones', () => {
+    expect(count([file(['passed', 'failed', 'skipped']), file(['passed'])], 0)).toEqual({
+      passed: 2,
+      failed: 1,
+    });
+  });
+
+  it('counts errors outside of tests as failures', () => {
+    expect(count([file(['passed'], 1, 2)], 3)).toEqual({ passed: 1, failed: 6 });
+  });
+});

@@ -1,0 +1,174 @@
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { adminCommand } from '../../src/cli/admin.ts';
+import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
+import { chartsCommand } from '../../src/cli/charts.ts';
+import { checkCommand } from '../../src/cli/check.ts';
+import { inspectCommand } from '../../src/cli/inspect.ts';
+import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
+import { labCommand } from '../../src/cli/lab.ts';
+import { newCommand } from '../../src/cli/new.ts';
+import { nodeCommand } from '../../src/cli/node.ts';
+import { playCommand } from '../../src/cli/play.ts';
+import { serveCommand } from '../../src/cli/serve.ts';
+import { simCommand } from '../../src/cli/sim.ts';
+import { testCommand } from '../../src/cli/test.ts';
+import { verifyCommand } from '../../src/cli/verify.ts';
+import { workerCommand } from '../../src/cli/worker.ts';
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const PAGES = [
+  ...readdirSync(ROOT).filter((name) => name.endsWith('.md')),
+  ...readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => join('docs', name)),
+].sort();
+
+/** A command that works only if the package is installed globally. */
+const BARE_COMMAND = /^ *actorum [a-z].*|(?:&&|\|) actorum [a-z].*/gm;
+
+/** The texts between backticks, outside of code blocks. */
+function codeIn(text: string): string[] {
+  return [...text.replace(/```[\s\S]*?```/g, '').matchAll(/`([^`\n]+)`/g)].map((match) => match[1] as string);
+}
+
+const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<number> } = {
+  admin: adminCommand,
+  backup: backupCommand,
+  charts: chartsCommand,
+  check: checkCommand,
+  inspect: inspectCommand,
+  'inspect-data': inspectDataCommand,
+  lab: labCommand,
+  new: newCommand,
+  node: nodeCommand,
+  play: playCommand,
+  restore: restoreCommand,
+  serve: serveCommand,
+  sim: simCommand,
+  test: testCommand,
+  verify: verifyCommand,
+  worker: workerCommand,
+};
+
+/** The arguments of every `npx actorum …` on a page, up to a comment, a pipe or another command. */
+function callsIn(text: string): string[][] {
+  const joined = text.replace(/ \\\n */g, ' ');
+  return [...joined.matchAll(/npx actorum ([^\n`#|&<>]+)/g)].map(([, line]) =>
+    [...(line as string).matchAll(/"([^"]*)"|\S+/g)].map(([word, quoted]) => quoted ?? word),
+  );
+}
+
+/** The anchors that GitHub creates for the headings of a page. A repeated heading gets a number. */
+function anchorsOf(text: string): Set<string> {
+  const anchors = new Set<string>();
+  for (const [, heading] of text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/^#{1,6} +(.+?)(?: +#+)? *$/gm)) {
+    const shown = (heading as string).replace(/!?\[([^\]]*)\]\([^)]*\)/g, '$1');
+    const slug = shown
+      .toLowerCase()
+      .replace(/[^\p{L}\p{M}\p{N}\p{Pc}\- ]/gu, '')
+      .replace(/ /g, '-');
+    let anchor = slug;
+    for (let copy = 1; anchors.has(anchor); copy += 1) anchor = `${slug}-${copy}`;
+    anchors.add(anchor);
+  }
+  return anchors;
+}
+
+it('derives anchors from headings as GitHub does', () => {
+  const text = [
+    '# The `ryw_read` request: two steps, one hop',
+    '## A [link](x.md) & more',
+    '```sh',
+    '# a comment',
+    '```',
+    '### More',
+    '### More',
+  ].join('\n');
+  expect([...anchorsOf(text)]).toEqual([
+    'the-ryw_read-request-two-steps-one-hop',
+    'a-link--more',
+    'more',
+    'more-1',
+  ]);
+});
+
+afterEach(() => vi.restoreAllMocks());
+
+it.each(Object.keys(COMMANDS))('the help of %s gives commands that work as typed', async (name) => {
+  const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  await COMMANDS[name]?.(['--help']);
+  const help = written.mock.calls.map(([text]) => String(text)).join('');
+  expect(help).toContain('npx actorum ');
+  expect(help.match(BARE_COMMAND)).toBeNull();
+});
+
+describe('the ten questions of docs/architecture.md', () => {
+  const text = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
+  const answers = [...text.matchAll(/^\d+\. \*\*(.+\?)\*\* (.+) \[.+\]\(\.\.\/(.+)#L(\d+)-L(\d+)\)$/gm)];
+
+  it('are ten', () => expect(answers).toHaveLength(10));
+
+  it.each(answers.map(([, ...parts]) => parts as [string, string, string, string, string]))(
+    '%s',
+    (_question, answer, file, first, last) => {
+      const source = readFileSync(join(ROOT, file), 'utf8');
+      const lines = source.split('\n').slice(Number(first) - 1, Number(last));
+      expect(lines.length, 'the file has all lines of the range').toBe(Number(last) - Number(first) + 1);
+      expect(lines.length).toBeLessThanOrEqual(60);
+      const [name] = codeIn(answer);
+      const definition = `function ${name}(`;
+      expect(lines.join('\n')).toContain(source.includes(definition) ? definition : name);
+    },
+  );
+});
+
+describe.each(PAGES)('%s', (page) => {
+  const text = readFileSync(join(ROOT, page), 'utf8');
+
+  it('links only to existing files', () => {
+    const links = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map((match) => match[1] as string);
+    const local = links.filter((link) => !/^(?:https?:|#|mailto:)/.test(link));
+    const broken = local.filter((link) => !existsSync(join(ROOT, dirname(page), link.replace(/#.*$/, ''))));
+    expect(broken).toEqual([]);
+  });
+
+  it('links only to existing headings', () => {
+    const links = [...text.matchAll(/\]\(([^)\s#:]*)#([^)\s]+)\)/g)];
+    const broken = links.filter(([, file, anchor]) => {
+      const target = file === '' ? join(ROOT, page) : join(ROOT, dirname(page), file as string);
+      if (!target.endsWith('.md') || !existsSync(target)) return false;
+      return !anchorsOf(readFileSync(target, 'utf8')).has(anchor as string);
+    });
+    expect(broken.map(([link]) => link.slice(2, -1))).toEqual([]);
+  });
+
+  it('names only existing files and folders', () => {
+    const paths = codeIn(text).filter((code) => /^(?:src|machines|docs|scripts|\.ci)\/[\w./-]+$/.test(code));
+    expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+  });
+
+  it('contains only existing commands and options', async () => {
+    vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    for (const [name, ...args] of callsIn(text)) {
+      if (['help', 'version', '…'].includes(name as string)) continue;
+      // With --help, a command parses its options and does nothing else.
+      const end = args.includes('--') ? args.indexOf('--') : args.length;
+      const code = COMMANDS[name as string]?.([...args.slice(0, end), '--help']);
+      await expect(code, `npx actorum ${name} ${args.join(' ')}`).resolves.toBe(0);
+    }
+  });
+
+  it('contains only commands that work without a global installation', () => {
+    const blocks = [...text.matchAll(/^```\w*\n([\s\S]*?)^```$/gm)].map(([, block]) => block as string);
+    expect(blocks.flatMap((block) => block.match(BARE_COMMAND) ?? [])).toEqual([]);
+  });
+
+  it('names only existing npm scripts', () => {
+    const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { scripts: object };
+    const named = [...text.matchAll(/npm run ([\w:-]+)/g)].map((match) => match[1] as string);
+    expect(named.filter((name) => !Object.hasOwn(scripts, name))).toEqual([]);
+  });
+});

@@ -1,0 +1,74 @@
+import { spawn } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+
+/** Runs all commands and programs of the README unchanged. */
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
+
+/** The code blocks of a language. Commands are in blocks without one. */
+function blocks(language: string): string[] {
+  return [...README.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)]
+    .filter(([, name]) => name === language)
+    .map(([, , text]) => text as string);
+}
+
+/** Runs a shell command to its end. A command that shows a page until Ctrl-C gets a SIGINT. */
+function type(command: string, cwd: string): Promise<{ code: number | null; output: string }> {
+  return new Promise((resolve, reject) => {
+    const shell = spawn('bash', ['-c', command], { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
+    let output = '';
+    let interrupted = false;
+    const onText = (text: string) => {
+      output += text;
+      if (interrupted || !output.includes('Ctrl-C')) return;
+      interrupted = true;
+      process.kill(-(shell.pid as number), 'SIGINT');
+    };
+    shell.stdout.setEncoding('utf8').on('data', onText);
+    shell.stderr.setEncoding('utf8').on('data', onText);
+    shell.on('error', reject).on('close', (code, signal) => {
+      // The signal also ends the shell, which then has no exit code.
+      resolve({ code: interrupted && signal === 'SIGINT' ? 0 : code, output });
+    });
+  });
+}
+
+describe.concurrent('the README', () => {
+  // A copy of the repository made of links, so that the commands write nothing into the real one.
+  let clone = '';
+  beforeAll(async () => {
+    clone = mkdtempSync(join(tmpdir(), 'readme-'));
+    for (const name of ['package.json', 'scripts', 'dist', 'node_modules', 'examples', 'docs']) {
+      symlinkSync(join(ROOT, name), join(clone, name));
+    }
+    // The first npx adds the package to npm's cache, which must not happen several times at once.
+    expect((await type('npx actorum version', clone)).code).toBe(0);
+  });
+  afterAll(() => rmSync(clone, { recursive: true, force: true }));
+
+  it.each(blocks(''))(
+    'contains working commands: %s',
+    async (block) => {
+      for (const line of block.trim().split('\n')) {
+        // The packages are installed already, and these tests are part of `npm cit`.
+        const { code, output } = await type(line.replace(/^npm ci && /, ''), clone);
+        // The naive node has a bug that the test must find. An invalid history has the exit code 1.
+        const expected = line.includes('naive-node') ? 1 : 0;
+        expect([code, output], line).toEqual([expected, expect.any(String)]);
+      }
+    },
+    600_000,
+  );
+
+  it('contains a program with the output that it describes', async () => {
+    const [program] = blocks('js');
+    writeFileSync(join(clone, 'leader.mjs'), program as string);
+    const { code, output } = await type('node leader.mjs', clone);
+    expect([code, output]).toEqual([0, "{ leader: 'establishing' }\n"]);
+  });
+});

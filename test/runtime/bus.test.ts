@@ -1,0 +1,70 @@
+import { config, filter, of, Subject } from 'rxjs';
+import { describe, expect, it } from 'vitest';
+import { raftMachine } from '../../machines/raft/raft.machine.ts';
+import { Cell, emit, listen } from '../../src/runtime/chart-actor.ts';
+import { createGate } from '../../src/runtime/step.ts';
+
+describe('Listening to a cell', () => {
+  it('passes on every value, in order', () => {
+    const source = new Subject<number>();
+    const heard: number[] = [];
+    listen(source, (value) => heard.push(value));
+    for (const value of [3, 1, 2]) emit(source, value);
+    expect(heard).toEqual([3, 1, 2]);
+  });
+
+  it('an error in the listener reaches the actor that caused it, also through operators and other subjects', () => {
+    const [first, second] = [new Subject<number>(), new Subject<string>()];
+    const isOdd = (value: number) => value % 2 === 1;
+    const heard: string[] = [];
+    listen(first.pipe(filter(isOdd)), (value) => {
+      emit(second, `${value}`);
+      heard.push('the error was lost');
+    });
+    listen(second, (text) => {
+      throw new Error(`broken by ${text}`);
+    });
+    emit(first, 2);
+    expect(() => emit(first, 1)).toThrow('broken by 1');
+    expect(() => emit(first, 3)).toThrow('broken by 3');
+    emit(first, 4);
+    expect(heard).toEqual([]);
+  });
+
+  it('an error that no actor caused is reported only by RxJS', async () => {
+    const reported = new Promise((resolve) => {
+      config.onUnhandledError = resolve;
+    });
+    listen(of(1), () => {
+      throw new Error('not of an actor');
+    });
+    emit(new Subject(), 1);
+    expect(await reported).toMatchObject({ message: 'not of an actor' });
+    config.onUnhandledError = null;
+  });
+
+  it('after an error, the cell emits no other effects of that step, and ignores later events', () => {
+    const cell = new Cell('raft', createGate(raftMachine));
+    const heard: string[] = [];
+    let isBroken = false;
+    listen(cell.outlet, ({ type }) => {
+      heard.push(type);
+      if (isBroken) throw new Error('the disk is gone');
+    });
+    cell.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
+    heard.length = 0;
+    isBroken = true;
+    expect(() => cell.inbox.next({ type: 'election.timeout' })).toThrow('the disk is gone');
+    expect(heard).toHaveLength(1);
+    isBroken = false;
+    cell.inbox.next({ type: 'election.timeout' });
+    expect(heard).toHaveLength(1);
+  });
+
+  it('an event that the chart does not declare causes an error', () => {
+    const cell = new Cell('raft', createGate(raftMachine));
+    cell.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
+    const event = { type: 'election.tiemout' } as unknown as { type: 'election.timeout' };
+    expect(() => cell.inbox.next(event)).toThrow('declares no event "election.tiemout"');
+  });
+});

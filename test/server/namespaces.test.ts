@@ -1,0 +1,87 @@
+import { afterEach, describe, expect, it } from 'vitest';
+import { freshSeed } from '../../src/host/entropy.ts';
+import { Dice } from '../../src/util/prng.ts';
+import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
+import { hasNats, type NatsServer, startNatsOn } from '../support/nats-server.ts';
+import { HttpLoad, pause } from './http-load.ts';
+import { leaderOf, ServedCluster } from './served-cluster.ts';
+
+/** Three nodes on three machines with addresses of their own, whose network and processes fail while clients write. */
+
+const reason = whyNoNamespaces();
+if (reason !== null)
+  process.stderr.write(`network namespaces are not available, so their tests are skipped: ${reason}\n`);
+
+const IDS = ['n1', 'n2', 'n3'];
+/** Longer than it takes to notice a failure and to elect a leader. */
+const FAULT_MS = 2500;
+
+let network: Namespaces | null = null;
+let cluster: ServedCluster | null = null;
+let servers: readonly NatsServer[] = [];
+
+afterEach(async () => {
+  await cluster?.end();
+  await Promise.all(servers.map((server) => server.kill()));
+  network?.close();
+  [cluster, network] = [null, null];
+});
+
+type Fault = (leader: string, other: string) => unknown;
+
+const LINKS: { readonly [name: string]: Fault } = {
+  'the leader is cut off': (leader) => network?.cut(leader),
+  'a follower is cut off': (_, other) => network?.cut(other),
+  'the leader and a follower do not reach each other': (leader, other) => network?.separate(leader, other),
+  'the leader has a slow link': (leader) => network?.slow(leader, '1mbit'),
+};
+const PROCESSES: { readonly [name: string]: Fault } = {
+  'the leader stands still': (leader) => cluster?.pause(leader),
+  'the leader is killed': (leader) => cluster?.stop(leader, 'SIGKILL'),
+};
+
+/** Injects one fault after the other while clients read and write, and judges what they saw. */
+async function survive(faults: { readonly [name: string]: Fault }, ...options: string[]): Promise<void> {
+  const seed = freshSeed();
+  const dice = new Dice(seed);
+  const machines = network as Namespaces;
+  const nodes = await ServedCluster.startOn(machines, IDS, ...options);
+  cluster = nodes;
+  const load = new HttpLoad(nodes.urls, seed);
+  await load.serves(100);
+  for (const [name, inject] of Object.entries(faults)) {
+    const leader = await leaderOf(nodes.urls);
+    load.note(name);
+    await inject(leader, dice.pick(IDS.filter((id) => id !== leader)));
+    await pause(FAULT_MS);
+    machines.heal();
+    nodes.resume(leader);
+    if (nodes.hasEnded(leader)) nodes.run(leader, '--insecure', ...options);
+    load.note('repaired');
+    // The cluster recovers without help from outside.
+    await Promise.all(IDS.map((id) => nodes.ready(id)));
+    await load.serves(100);
+  }
+  await load.end();
+  const verdict = { linearizable: 'ok', sessions: 'ok', indices: 'ok', violations: [] };
+  expect(load.judge(), `seed ${seed}`).toEqual(verdict);
+}
+
+describe.runIf(reason === null)(
+  'three machines keep all promises while links and processes fail',
+  { timeout: 600_000 },
+  () => {
+    it('over TCP', async () => {
+      network = new Namespaces(IDS);
+      await survive({ ...LINKS, ...PROCESSES });
+    });
+
+    it.runIf(hasNats)('over NATS, and when one of three servers is killed', async () => {
+      network = new Namespaces(IDS);
+      servers = await startNatsOn(network, IDS);
+      const url = `nats://${IDS.map((id) => `${network?.peerAddress(id)}:4222`).join()}`;
+      const killServer = { 'a NATS server is killed': () => servers[0]?.kill() };
+      await survive({ ...LINKS, ...killServer, ...PROCESSES }, '--transport', url);
+    });
+  },
+);

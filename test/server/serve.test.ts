@@ -1,0 +1,116 @@
+import { spawnSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { BUNDLE } from '../end-to-end/node-process.ts';
+import { ServedCluster } from './served-cluster.ts';
+
+let cluster: ServedCluster | null = null;
+
+afterEach(async () => {
+  await cluster?.end();
+  cluster = null;
+});
+
+type Answer = { readonly status: number; readonly body: unknown; readonly index: string | null };
+
+async function send(url: string, method = 'GET', value?: unknown, headers = {}): Promise<Answer> {
+  const body = value === undefined ? null : JSON.stringify(value);
+  const answer = await fetch(url, { method, body, headers });
+  const text = await answer.text();
+  const index = answer.headers.get('actorum-index');
+  return { status: answer.status, body: text === '' ? null : JSON.parse(text), index };
+}
+
+describe('actorum serve', () => {
+  it('is a durable node without any options but places', async () => {
+    cluster = await ServedCluster.start(['n1']);
+    const key = `${cluster.url('n1')}/kv/greeting`;
+    expect((await send(key, 'PUT', 'hello')).status).toBe(200);
+    await cluster.stop('n1', 'SIGKILL');
+    cluster.run('n1');
+    await cluster.ready('n1');
+    expect((await send(key)).body).toBe('hello');
+    expect(cluster.output('n1')).toContain(`curl ${key}`);
+  });
+
+  it('serves every key through every node, and survives the loss of one', async () => {
+    cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
+    const [first, second, third] = cluster.urls as [string, string, string];
+    const { index } = await send(`${first}/kv/a`, 'PUT', { b: [1] });
+    expect((await send(`${second}/kv/a`)).body).toEqual({ b: [1] });
+    expect((await send(`${third}/kv/a`, 'GET', undefined, { 'actorum-index': index })).body).toEqual({
+      b: [1],
+    });
+    const { body } = await send(`${first}/members`);
+    const { leader } = body as { readonly leader: string };
+    await cluster.stop(leader, 'SIGKILL');
+    const left = ['n1', 'n2', 'n3'].filter((id) => id !== leader);
+    for (const id of left) {
+      // Requests wait for the next leader.
+      expect((await send(`${cluster.url(id)}/kv/${id}`, 'PUT', id)).status).toBe(200);
+    }
+    cluster.run(leader);
+    await cluster.ready(leader);
+    expect((await send(`${cluster.url(leader)}/kv/${left[0]}`)).body).toBe(left[0]);
+  });
+
+  it('hands its leadership over before it stops, and exits with 0', async () => {
+    cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
+    const { body } = await send(`${cluster.url('n1')}/members`);
+    const { leader } = body as { readonly leader: string };
+    expect(await cluster.stop(leader)).toBe(0);
+    expect(cluster.output(leader)).toMatch(/finishing(?:.|\n)* leads, term/);
+    const other = leader === 'n1' ? 'n2' : 'n1';
+    expect((await send(`${cluster.url(other)}/kv/a`, 'PUT', 1)).status).toBe(200);
+  });
+
+  it('joins a running cluster with one command, and is a voter in the end', async () => {
+    cluster = await ServedCluster.start(['n1']);
+    await send(`${cluster.url('n1')}/kv/a`, 'PUT', 1);
+    await cluster.join('n2', 'n1');
+    await cluster.ready('n2');
+    await cluster.join('n3', 'n2');
+    await cluster.ready('n3');
+    for (;;) {
+      const { body } = await send(`${cluster.url('n3')}/members`);
+      const { voters } = body as { readonly voters: readonly string[] };
+      if (voters?.length === 3) break;
+    }
+    // The founder is gone with its disk, and so is every address that was on a command line.
+    await cluster.stop('n1', 'SIGKILL');
+    rmSync(join(cluster.directory, 'n1'), { recursive: true });
+    await cluster.stop('n2', 'SIGKILL');
+    cluster.run('n2', '--join', cluster.url('n1'));
+    await cluster.ready('n2');
+    expect((await send(`${cluster.url('n2')}/kv/a`)).body).toBe(1);
+  });
+
+  it('ends when its port is in use', async () => {
+    cluster = await ServedCluster.start(['n1']);
+    const { host } = new URL(cluster.url('n1'));
+    const args = ['serve', '--http', host, '--data-dir', join(cluster.directory, 'other')];
+    const { status, stderr } = spawnSync(process.execPath, [BUNDLE, ...args], { encoding: 'utf8' });
+    expect([status, stderr]).toEqual([2, expect.stringContaining('EADDRINUSE')]);
+  });
+
+  it.each([
+    [
+      ['--http', '0.0.0.0:7070'],
+      '--http 0.0.0.0 is open to other machines, and there is no TLS; add --tls-cert',
+    ],
+    [['--id', 'a b'], '--id is "a b"; it takes 1 to 64 letters'],
+    [['--cluster', 'n2=10.0.0.1:1'], '--cluster does not name n1; start this node with one of its names'],
+    [['--cluster', 'n1=nowhere'], '--cluster has "n1=nowhere"; it takes a list such as'],
+    [['--cluster', 'n1=1.1.1.1:1', '--join', 'http://a'], '--join and --cluster exclude each other'],
+    [['--transport', 'pigeons'], '--transport is "pigeons"; it takes tcp, or the address of a NATS server'],
+    [['--transport', 'nats://10.1.1.1'], '--transport leads to another machine, 10.1.1.1:4222, without TLS'],
+    [['--tls-cert', 'a.pem'], '--tls-key is missing; --tls-cert, --tls-key and --tls-ca belong together'],
+    [['--config', '/nowhere.json'], '--config /nowhere.json: ENOENT'],
+  ])('refuses %j in one line', (args, text) => {
+    const { status, stderr } = spawnSync(process.execPath, [BUNDLE, 'serve', ...args], { encoding: 'utf8' });
+    expect(status).toBe(2);
+    expect(stderr).toContain(text);
+    expect(stderr.trim().split('\n')).toHaveLength(1);
+  });
+});

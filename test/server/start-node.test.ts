@@ -1,0 +1,92 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, it } from 'vitest';
+import { assign, createMachine } from 'xstate';
+import { order } from '../../examples/order/order.ts';
+import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
+import { freePorts } from '../support/served-cluster.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'actorum-node-'));
+let node: EmbeddedNode | null = null;
+
+afterEach(async () => {
+  await node?.stop();
+  node = null;
+  rmSync(directory, { recursive: true, force: true });
+});
+
+it('runs machines inside another program, and remembers them', async () => {
+  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', actors: { order } };
+  node = await startNode(options);
+  const paying = await node.send('order', 'o-1', { type: 'PAY', amount: 5 });
+  expect(paying).toMatchObject({ value: 'charging', context: { amount: 5 } });
+  await node.stop();
+  node = await startNode(options);
+  // The promise may have ended before the restart or after it.
+  for (;;) {
+    const answer = await fetch(`${node.url}/actors/order/o-1`);
+    const { value, context } = (await answer.json()) as { value: string; context: { receipt: string } };
+    if (value === 'charging') continue;
+    expect([value, context.receipt]).toEqual(['paid', expect.stringMatching(/^order\/o-1\/charge\/./)]);
+    break;
+  }
+  await expect(node.send('order', 'o-1', { type: 'PAY', amount: 5 })).rejects.toMatchObject({
+    name: 'ActorCallFailed',
+    message: 'order o-1 is paid: it takes SHIP, CANCEL, not PAY',
+    status: 409,
+    code: 14,
+    applied: false,
+    value: 'paid',
+    takes: ['SHIP', 'CANCEL'],
+  });
+});
+
+it('takes inputs and events that are no JSON, and shares idempotency keys with HTTP', async () => {
+  const dated = createMachine({
+    context: ({ input }) => ({ year: (input as Date).getUTCFullYear() }),
+    on: { ADD: { actions: assign({ year: ({ context }) => context.year + 1 }) } },
+  });
+  node = await startNode({ dataDir: join(directory, 'n1'), http: '127.0.0.1:0', actors: { 'a b/c': dated } });
+  expect((await node.create('a b/c', 'x', { input: new Date(0) })).context).toEqual({ year: 1970 });
+  const first = await node.send('a b/c', 'x', { type: 'ADD' }, { idempotencyKey: 'k' });
+  const init = { method: 'POST', body: '{"type": "ADD"}', headers: { 'idempotency-key': 'k' } };
+  expect(await (await fetch(`${node.url}/actors/a%20b%2Fc/x`, init)).json()).toEqual(first);
+  await expect(node.send('a b/c', 'x', { type: 'ADD', done() {} })).rejects.toMatchObject({
+    status: 400,
+    message: expect.stringContaining('event.done cannot be stored'),
+  });
+  await expect(node.delete('a b/c', 'x', { ifIndex: 1 })).rejects.toMatchObject({ status: 412 });
+  await expect(node.retry('other', 'x')).rejects.toMatchObject({ status: 404, applied: false });
+});
+
+it('says when the outcome of a call is unknown', async () => {
+  const [one, other] = await freePorts(2);
+  const cluster = { n1: `127.0.0.1:${one}`, n2: `127.0.0.1:${other}` };
+  const [n1, n2] = await Promise.all(
+    ['n1', 'n2'].map((id) =>
+      startNode({
+        id,
+        cluster,
+        dataDir: join(directory, id),
+        http: '127.0.0.1:0',
+        actors: { order },
+        logLevel: 'silent',
+      }),
+    ),
+  );
+  node = n1 ?? null;
+  await n2?.stop();
+  // The leader has stepped down by then, or has not.
+  await expect(n1?.send('order', 'o-1', { type: 'PAY', amount: 5 })).rejects.toSatisfy(
+    ({ status, applied }) =>
+      (status === 504 && applied === 'unknown') || (status === 503 && applied === false),
+  );
+});
+
+it('says which option is wrong', async () => {
+  await expect(startNode({ http: 'here' })).rejects.toThrow('--http is "here"');
+  await expect(startNode({ stepTimeoutMs: 1000 })).rejects.toThrow(
+    'too long for the election timeout of 400 ms',
+  );
+});

@@ -1,0 +1,141 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { FaultyCluster } from '../../../src/testing/faults/fault.ts';
+import { readNemesis } from '../../../src/testing/faults/grammar.ts';
+import { FaultScheduler } from '../../../src/testing/faults/scheduler.ts';
+import { turnsOf } from '../../../src/testing/faults/turns.ts';
+import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/simulation.ts';
+import { Dice } from '../../../src/util/prng.ts';
+
+/** What the nemesis did, as `time fault nodes`. */
+function strikes(nemesis: string): string[] {
+  const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 3, seconds: 10, opsPerSecond: 1 };
+  const { history } = simulate({ ...options, nemesis: readNemesis(nemesis) });
+  return history
+    .filter(({ process }) => process === 'nemesis')
+    .map(({ timeMs, f, value }) => `${timeMs.toFixed(3)} ${f} ${value}`);
+}
+
+describe('the faults of a simulation', () => {
+  it('are told when they begin and once when they end, of the same nodes, at the latest by the healing', () => {
+    const told = strikes('kill@1,pause@1,partition@1,loss:0.1').map((line) =>
+      line.split(' ').slice(1).join(' '),
+    );
+    expect(told.length).toBeGreaterThan(20);
+    const open: string[] = [];
+    for (const line of told) {
+      if (line === 'heal ') continue;
+      const [fault = '', nodes] = line.split(' ');
+      if (!fault.endsWith('-end')) open.push(line);
+      else expect(open.splice(open.indexOf(`${fault.slice(0, -4)} ${nodes}`) >>> 0, 1)).toHaveLength(1);
+    }
+    expect(open).toEqual([]);
+    expect(told.at(-1)).toBe('heal ');
+  });
+
+  it('ask a leader to hand over to another node, never to itself', () => {
+    const transfers = strikes('transfer@5').filter((line) => line.includes('transfer'));
+    expect(transfers.length).toBeGreaterThan(20);
+    expect(transfers.filter((line) => /(n\d),\1$/.test(line))).toEqual([]);
+  });
+
+  // A failure can be reduced by leaving out one fault after the other.
+  it('strike as they did when another fault is left out', () => {
+    const alone = strikes('clock-skew:20@1');
+    const clocks = strikes('clock-skew:20@1,loss:0.2,pause@1').filter((line) => line.includes('clock-skew'));
+    expect(alone.length).toBeGreaterThan(3);
+    expect(clocks).toEqual(alone.filter((line) => line.includes('clock-skew')));
+  });
+});
+
+it('the first partition of real processes always splits the cluster; later ones may cut a single link', () => {
+  const nodes = ['n1', 'n2', 'n3'].map((name) => ({ name, clockOffsetMs: 0 }));
+  const namedNodes = (turn: number) =>
+    Array.from({ length: 40 }, (_, seed) => {
+      const timers: (() => void)[] = [];
+      const scheduler = new FaultScheduler({
+        clock: { nowMs: 0, after: (_ms, run) => timers.push(run) },
+        dice: new Dice(seed),
+        cluster: { nodes, cut: () => () => {} } as unknown as FaultyCluster,
+        load: { loadMs: 60_000, intervalMs: 10_000 },
+        record: () => {},
+        tracer: null,
+      });
+      scheduler.begin(readNemesis('partition'));
+      while (scheduler.bands.length <= turn) timers.shift()?.();
+      return new Set(scheduler.bands[turn]?.text.match(/n\d/g)).size;
+    });
+  expect(new Set(namedNodes(0))).toEqual(new Set([3]));
+  expect(namedNodes(1)).toContain(2);
+});
+
+describe('the turns of a fault of real processes', () => {
+  it('follow each other, and one of them ends well before the load does', () => {
+    const ms = fc.integer({ min: 100, max: 200_000 });
+    fc.assert(
+      fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, place, seed) => {
+        const turns = turnsOf({ loadMs, intervalMs }, place, new Dice(seed));
+        const edges = [0, ...turns.flatMap(({ fromMs, toMs }) => [fromMs, toMs ?? loadMs])];
+        expect(edges.every((edge, i) => i === 0 || edge > (edges[i - 1] as number))).toBe(true);
+        expect(turns[0]?.toMs).toBeLessThanOrEqual(0.9 * loadMs);
+        expect(turns.map(({ toMs }) => toMs === null)).toEqual(
+          turns.map((_, i) => i > 0 && i === turns.length - 1),
+        );
+      }),
+    );
+  });
+
+  it('are a long one, a second one that ends, and one to the end, with --time-limit 20', () => {
+    const turns = turnsOf({ loadMs: 20_000, intervalMs: 10_000 }, 0, new Dice(1));
+    expect(turns.map(({ fromMs, toMs }) => toMs && Math.round(toMs - fromMs))).toEqual([
+      9000,
+      expect.any(Number),
+      null,
+    ]);
+  });
+
+  /** The bands of a nemesis in a load of 10 s. The cluster has only one node until `growsAtMs`. */
+  function bandsOf(nemesis: string, growsAtMs = 0) {
+    const timers: [dueMs: number, run: () => void][] = [];
+    const clock = { nowMs: 0, after: (ms: number, run: () => void) => timers.push([clock.nowMs + ms, run]) };
+    const cluster = {
+      get nodes() {
+        return ['n1', 'n2']
+          .slice(0, clock.nowMs < growsAtMs ? 1 : 2)
+          .map((name) => ({ name, clockOffsetMs: 0 }));
+      },
+      cut: () => () => {},
+      disturb: () => () => {},
+    } as unknown as FaultyCluster;
+    const load = { loadMs: 10_000, intervalMs: 10_000 };
+    const scheduler = new FaultScheduler({
+      clock,
+      dice: new Dice(1),
+      cluster,
+      load,
+      record: () => {},
+      tracer: null,
+    });
+    scheduler.begin(readNemesis(nemesis));
+    while (timers.length > 0) {
+      const [dueMs, run] = timers.sort(([a], [b]) => a - b).shift() as (typeof timers)[number];
+      clock.nowMs = dueMs;
+      run();
+    }
+    return scheduler.bands.map(({ fromMs, toMs }) => [fromMs, toMs]);
+  }
+
+  it('have one break if the fault is always on', () => {
+    expect(bandsOf('loss')).toEqual([
+      [0, 6000],
+      [7500, null],
+    ]);
+  });
+
+  it('begin later if the fault cannot strike yet, and end as planned', () => {
+    const [[fromMs, toMs] = []] = bandsOf('partition', 4000);
+    expect(fromMs).toBeCloseTo(4050, -2);
+    expect(toMs).toBeCloseTo(bandsOf('partition')[0]?.[1] ?? 0);
+  });
+});

@@ -1,0 +1,201 @@
+import { assign } from 'xstate';
+import type { RaftContext } from '../../../machines/raft/context.ts';
+import { decide } from '../../../machines/raft/context.ts';
+import { isCandidateUpToDate, mayVoteFor } from '../../../machines/raft/election.ts';
+import type { Entry } from '../../../machines/raft/events.ts';
+import { termAt } from '../../../machines/raft/log.ts';
+import { raftMachine } from '../../../machines/raft/raft.machine.ts';
+import { commit, majorityHoldsEntryOfThisTerm, planTurn } from '../../../machines/raft/replication.ts';
+import { siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
+import { requestMachine } from '../../../machines/requests/request.machine.ts';
+import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
+import type { Model } from '../../../src/testing/model-check/model.ts';
+import { gossipModel } from '../../../src/testing/model-check/protocols/gossip.ts';
+import { type RaftStart, raftModel } from '../../../src/testing/model-check/protocols/raft.ts';
+import type { RaftLimits } from '../../../src/testing/model-check/protocols/raft-world.ts';
+import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
+import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
+
+/** A bug in a protocol, and what a check must say of it. */
+export type PlantedBug = {
+  readonly name: string;
+  readonly model: () => Model;
+  readonly property: RegExp;
+  /** The fewest steps that show the bug. */
+  readonly steps: number;
+};
+
+type Parts = Parameters<typeof raftMachine.provide>[0];
+/** Nothing happens to a cluster of three nodes. */
+export const NONE: RaftLimits = {
+  nodes: 3,
+  timeouts: 0,
+  heartbeats: 0,
+  writes: 0,
+  reads: 0,
+  crashes: 0,
+  changes: 0,
+};
+const raft = (limits: Partial<RaftLimits>, parts: Parts, start?: RaftStart) => () =>
+  raftModel(
+    { ...NONE, ...limits },
+    raftMachine.provide(parts) as typeof raftMachine,
+    start,
+  ) as unknown as Model;
+const noOp = (term: number): Entry => ({ term, op: null, origin: null, number: 0, bytes: 1 });
+const withoutOldVoters = (context: RaftContext): RaftContext => ({
+  ...context,
+  membership: { ...context.membership, outgoing: [] },
+});
+const as = <T>(value: unknown) => value as T;
+
+export const PLANTED: readonly PlantedBug[] = [
+  {
+    name: 'a node votes for two candidates of a term',
+    model: raft(
+      { timeouts: 2 },
+      {
+        guards: { mayVoteFor: ({ context, event }) => isCandidateUpToDate(context, as(event)) },
+        actions: {
+          recordVote: assign(({ event }) => ({
+            votedFor: as<{ from: string }>(event).from,
+            decided: decide({}),
+          })) as never,
+        },
+      },
+    ),
+    property: /Election Safety/,
+    steps: 10,
+  },
+  {
+    name: 'a vote is not on disk, and a crash makes the node forget it',
+    model: raft({ timeouts: 2, crashes: 1 }, { actions: { persistHardState: () => {} } }),
+    property: /Election Safety/,
+    steps: 11,
+  },
+  {
+    name: 'a candidate wins with its own vote',
+    model: raft({ timeouts: 2 }, { guards: { hasMajority: () => true } }),
+    property: /Election Safety/,
+    steps: 2,
+  },
+  {
+    name: 'a candidate gets votes although its log lacks entries',
+    model: raft(
+      { timeouts: 2, writes: 1 },
+      {
+        guards: {
+          mayVoteFor: ({ context, event }) =>
+            mayVoteFor({ ...context, log: { ...context.log, length: 0, entries: [] } }, as(event)),
+          isUpToDate: () => true,
+        },
+      },
+    ),
+    property: /Leader Completeness/,
+    steps: 13,
+  },
+  {
+    name: 'a follower accepts entries after a gap in its log',
+    model: raft({ timeouts: 1, writes: 1 }, { guards: { matchesLog: () => true } }),
+    property: /./,
+    steps: 15,
+  },
+  {
+    name: 'a leader serves reads without asking whether it still leads',
+    model: raft(
+      { timeouts: 2, writes: 1, reads: 1 },
+      {
+        actions: {
+          planTurnWithReads: assign(({ context }: { context: RaftContext }) => {
+            const plan = planTurn({ ...context, reads: { ...context.reads, waiting: [] } }, true);
+            const { round, waiting } = context.reads;
+            const confirmed =
+              waiting.length === 0 ? [] : [{ round, index: context.commitIndex, reads: waiting }];
+            return { ...plan, decided: { ...plan.decided, confirmed } };
+          }) as never,
+        },
+      },
+    ),
+    property: /linearizable/,
+    steps: 19,
+  },
+  {
+    name: 'while voters change, only the new ones commit',
+    model: raft(
+      { timeouts: 2, changes: 1 },
+      {
+        guards: {
+          majorityHoldsEntryOfThisTerm: ({ context }) =>
+            majorityHoldsEntryOfThisTerm(withoutOldVoters(context)),
+        },
+        actions: {
+          commit: assign(({ context }: { context: RaftContext }) =>
+            commit(withoutOldVoters(context)),
+          ) as never,
+        },
+      },
+    ),
+    property: /State Machine Safety|Leader Completeness/,
+    steps: 14,
+  },
+  {
+    // The search begins with state (b) of the paper's figure 8, for three nodes.
+    name: 'a leader counts the copies of an entry of an earlier term',
+    model: raft(
+      { timeouts: 2 },
+      {
+        guards: {
+          majorityHoldsEntryOfThisTerm: ({ context }) => {
+            const next = Math.min(context.commitIndex + 1, context.log.length);
+            return majorityHoldsEntryOfThisTerm({ ...context, term: termAt(context.log, next) });
+          },
+        },
+      },
+      {
+        disks: {
+          n1: { term: 2, votedFor: null, entries: [noOp(1)] },
+          n2: { term: 2, votedFor: 'n2', entries: [noOp(2)] },
+        },
+        settings: { maxMessageBytes: 1 },
+      },
+    ),
+    property: /Leader Completeness/,
+    steps: 15,
+  },
+  {
+    name: 'a node says that a write was refused, although a leader has it',
+    model: () =>
+      requestsModel(
+        { nodes: 1, writes: 1, elections: 1 },
+        requestMachine.provide({ guards: { isRead: () => true } }) as typeof requestMachine,
+      ) as unknown as Model,
+    property: /refused/,
+    steps: 6,
+  },
+  {
+    name: 'a follower serves a read before it has applied the token',
+    model: () =>
+      sessionModel(
+        { nodes: 2, writes: 1, reads: 1, crashes: 0 },
+        rywReadMachine.provide({ guards: { hasApplied: () => true } }) as typeof rywReadMachine,
+      ) as unknown as Model,
+    property: /reads its writes/,
+    steps: 4,
+  },
+  {
+    name: 'a node takes the versions of another one instead of merging them',
+    model: () =>
+      gossipModel(
+        { nodes: 2, writes: 2, rounds: 0 },
+        siblingsRegisterMachine.provide({
+          actions: {
+            mergeVersions: assign(({ event }) => ({
+              versions: as<{ versions: [] }>(event).versions,
+            })) as never,
+          },
+        }) as typeof siblingsRegisterMachine,
+      ) as unknown as Model,
+    property: /no write is lost/,
+    steps: 3,
+  },
+];

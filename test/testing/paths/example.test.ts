@@ -1,0 +1,54 @@
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { transformSync } from 'esbuild';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+
+/** The longer example in the guide, which readers are told to copy. The others are for vitest. */
+function exampleInTheGuide(): string {
+  const guide = readFileSync(join(ROOT, 'docs/test-your-machines.md'), 'utf8');
+  const codes = [...guide.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code);
+  const example = codes.find((code) => code?.includes("from 'node:test'"));
+  if (example === undefined)
+    throw new Error('docs/test-your-machines.md should have an example for node:test');
+  return example;
+}
+
+describe('the example in docs/test-your-machines.md', () => {
+  let project: string;
+
+  beforeEach(() => {
+    // A separate project that has installed only the package, xstate and fast-check.
+    project = mkdtempSync(join(tmpdir(), 'actorum-example-'));
+    mkdirSync(join(project, 'node_modules'));
+    symlinkSync(ROOT, join(project, 'node_modules', 'actorum'));
+    for (const name of ['xstate', 'fast-check']) {
+      symlinkSync(join(ROOT, 'node_modules', name), join(project, 'node_modules', name));
+    }
+  });
+
+  afterEach(() => rmSync(project, { recursive: true }));
+
+  function run(source: string) {
+    const { code } = transformSync(source, { loader: 'ts' });
+    writeFileSync(join(project, 'turnstile.test.mjs'), code);
+    return spawnSync(process.execPath, ['turnstile.test.mjs'], { cwd: project, encoding: 'utf8' });
+  }
+
+  it('passes unchanged with the built package', () => {
+    const { status, stdout } = run(exampleInTheGuide());
+    expect(stdout).toContain('turnstile | 3 of 3 | 3 of 3 | 0 of 0');
+    expect(status, stdout).toBe(0);
+  });
+
+  it('fails if its chart is wrong, and prints the events before the failure', () => {
+    const { status, stdout } = run(exampleInTheGuide().replace("push: 'locked', ", "push: 'unlocked', "));
+    expect(status).toBe(1);
+    expect(stdout).toContain('{"type":"coin"}');
+    expect(stdout).toContain('{"type":"push"}');
+  });
+});

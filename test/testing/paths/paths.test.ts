@@ -1,0 +1,255 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { assign, createMachine, fromPromise, setup } from 'xstate';
+import {
+  Coverage,
+  coverageFaults,
+  mutantsOf,
+  pathsOf,
+  type Reference,
+  stageOf,
+  takePath,
+  takeWalk,
+} from '../../../src/testing/paths/index.ts';
+import { isSame } from '../../../src/testing/paths/is-same.ts';
+import { player } from '../../ui/charts/player.ts';
+import { lamp, lampModel } from './toys.ts';
+
+describe('paths', () => {
+  it('reach every state, and take every event from there', () => {
+    const { states, paths } = pathsOf(lampModel);
+    // Off, on with the light 10 or 6, and broken with each light. A lamp that is dimmed to 0 is off.
+    const ends = new Set(
+      paths.map(({ events }) => {
+        const { step, first } = stageOf(lamp).start(undefined);
+        let { snapshot } = first;
+        for (const event of events) snapshot = step(event).after;
+        return lampModel.serialize(snapshot);
+      }),
+    );
+    expect(ends.size).toBe(states);
+    expect([...ends].sort()).toEqual([
+      '["broken",0]',
+      '["broken",10]',
+      '["broken",6]',
+      '["off",0]',
+      '[{"on":"bright"},10]',
+      '[{"on":"dimmed"},6]',
+    ]);
+    expect(paths).toHaveLength(3 * 5);
+  });
+});
+
+describe('the paths of a machine with actors and delays', () => {
+  it('contain delays and the ends of actors, without running any of them', () => {
+    const started: string[] = [];
+    const track = (name: string) => void started.push(name);
+    const machine = setup({
+      actors: { load: fromPromise(async () => track('actor')) },
+      actions: { own: () => track('action') },
+    }).createMachine({
+      initial: 'loading',
+      states: {
+        loading: {
+          entry: 'own',
+          invoke: {
+            src: 'load',
+            onDone: { target: 'loaded', actions: () => track('inline') },
+            onError: 'failed',
+          },
+          after: { 3000: 'failed' },
+        },
+        failed: { after: { 1000: 'loading' } },
+        loaded: { type: 'final' },
+      },
+    });
+    const { states, paths } = pathsOf(machine);
+    expect(paths.map(({ name, state }) => `${name}: ${state.value}`)).toEqual([
+      'done: loaded',
+      'error: failed',
+      'after 3 s: failed',
+      'error, after 1 s: loading',
+    ]);
+    expect(states).toBe(3);
+    const coverage = new Coverage(machine);
+    for (const path of paths) takePath(path, coverage, () => () => {});
+    expect(coverageFaults(coverage.report())).toEqual([]);
+    const faults = mutantsOf(machine).map(({ name, machine: mutant }) => [
+      name,
+      pathsOf(mutant).paths.length,
+    ]);
+    expect(faults).toContainEqual(['loading after 3 s: removed', 3]);
+    expect(faults).toContainEqual(['loading done: leads to failed', 4]);
+    expect(started).toEqual([]);
+  });
+
+  // The traversal of `xstate/graph` does not end for such a machine (statelyai/xstate#812).
+  it('end, although a counter of the machine does not', () => {
+    const machine = createMachine({
+      context: { count: 0 },
+      on: { ADD: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
+    });
+    const { states, paths } = pathsOf(machine);
+    expect([states, paths.length]).toEqual([10, 10]);
+  });
+
+  it('contain what actors return, and name the path on which an output is missing', () => {
+    const machine = createMachine({
+      context: { size: 0 },
+      initial: 'a',
+      states: {
+        a: {
+          invoke: {
+            id: 'load',
+            src: fromPromise(async () => ''),
+            onDone: {
+              target: 'b',
+              actions: assign({ size: ({ event }) => (event.output as string).length }),
+            },
+          },
+        },
+        b: {},
+      },
+    });
+    expect(() => pathsOf(machine)).toThrow(
+      /undefined.*\nafter: done\nIf this actor returns something, give it in `outputs`/,
+    );
+    const { paths } = pathsOf({ machine, outputs: { load: ['ab', 'abc'] } });
+    expect(paths.map(({ state }) => state.context.size)).toEqual([2, 3]);
+  });
+
+  it('use the examples of events that have data, and other events without data', () => {
+    const machine = setup({
+      types: { events: {} as { type: 'name'; text: string } | { type: 'skip' } },
+    }).createMachine({
+      initial: 'a',
+      states: {
+        a: { on: { name: { guard: ({ event }) => event.text.length > 1, target: 'b' }, skip: 'b' } },
+        b: {},
+      },
+    });
+    expect(() => pathsOf(machine)).toThrow('If this event has data, give it in `events`');
+    const texts = ['', 'ab'].map((text) => ({ type: 'name', text }) as const);
+    const { paths } = pathsOf({ machine, events: texts });
+    expect(paths.map(({ name, state }) => `${name}: ${state.value}`)).toEqual([
+      'name {"text":""}: a',
+      'name {"text":"ab"}: b',
+      'skip: b',
+    ]);
+  });
+
+  it('tell which states they do not reach, because a guard needs data', () => {
+    const machine = setup({
+      types: { events: {} as { type: 'change'; text?: string } | { type: 'submit' } },
+    }).createMachine({
+      context: { text: '' },
+      initial: 'editing',
+      states: {
+        editing: {
+          on: {
+            change: { actions: assign({ text: ({ event }) => event.text ?? '' }) },
+            submit: { guard: ({ context }) => context.text !== '', target: 'sending' },
+          },
+        },
+        sending: {
+          initial: 'first',
+          states: {
+            first: { always: 'second' },
+            second: { on: { submit: 'sent' } },
+            sent: { type: 'final' },
+            last: { type: 'history' },
+          },
+          onDone: 'done',
+        },
+        done: {},
+      },
+    });
+    expect(pathsOf(machine).unreached).toEqual(['sending', 'sending.second', 'done']);
+    const { unreached } = pathsOf({ machine, events: [{ type: 'change', text: 'hello' }] });
+    expect(unreached).toEqual([]);
+  });
+
+  it('need the input of the machine', () => {
+    const machine = setup({
+      types: { input: {} as { items: string[] }, context: {} as { count: number } },
+      // Only the pure functions of XState store an error of the start instead of throwing it.
+      actors: { load: fromPromise(async () => 1) },
+    }).createMachine({
+      context: ({ input }) => ({ count: input.items.length }),
+      initial: 'loading',
+      states: { loading: { invoke: { src: 'load', onDone: 'loaded' } }, loaded: {} },
+    });
+    expect(() => pathsOf(machine)).toThrow(
+      /undefined.*\nat the start\nIf this machine has input, give it in `inputs`/,
+    );
+    expect(pathsOf({ machine, inputs: [{ items: [] }] }).paths).toHaveLength(1);
+  });
+
+  it('cover every feature that XState has', () => {
+    const { paths } = pathsOf(player);
+    const coverage = new Coverage(player);
+    for (const path of paths) takePath(path, coverage, () => () => {});
+    expect(coverageFaults(coverage.report())).toEqual([]);
+  });
+});
+
+/** A reference that does not allow the event `break`. */
+const unbroken: Reference<typeof lamp> = () => {
+  let steps = 0;
+  return ({ event }) => {
+    steps += 1;
+    if (event.type === 'break') throw new Error(`broken at step ${steps}`);
+  };
+};
+
+describe('a failure', () => {
+  it('lists all events before it', () => {
+    const path = { input: undefined, events: [{ type: 'press' }, { type: 'break' }] } as const;
+    expect(() => takePath(path, stageOf(lamp), unbroken)).toThrow(
+      'broken at step 2\nafter:\n  input undefined\n  {"type":"press"}\n  {"type":"break"}',
+    );
+  });
+
+  it('on a random walk is reduced to the necessary events', () => {
+    const walk = fc.property(fc.array(fc.nat(), { maxLength: 50, size: 'max' }), (choices) => {
+      takeWalk(lampModel, choices, stageOf(lamp), unbroken);
+    });
+    const { counterexample } = fc.check(walk, { seed: 1 });
+    // The input, and the fifth possible event.
+    expect(counterexample?.[0]).toHaveLength(2);
+  });
+});
+
+describe('random walks', () => {
+  it('have the same events as the path that they return, and end where no event is possible', () => {
+    fc.assert(
+      fc.property(fc.array(fc.nat()), (choices) => {
+        const seen: string[] = [];
+        const path = takeWalk(lampModel, choices, stageOf(lamp), () => ({ event, before }) => {
+          expect(before.status).toBe('active');
+          seen.push(event.type);
+        });
+        expect(path.events.map(({ type }) => type)).toEqual(seen);
+        expect(path.events.length).toBeLessThanOrEqual(Math.max(0, choices.length - 1));
+      }),
+      { seed: 2 },
+    );
+  });
+});
+
+describe('isSame', () => {
+  it('compares data', () => {
+    fc.assert(
+      fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
+        expect(isSame(a, structuredClone(a))).toBe(true);
+        expect(isSame(a, b)).toBe(isSame(b, a));
+        if (isSame(a, b)) expect(a).toEqual(b);
+      }),
+      { seed: 3 },
+    );
+    expect(isSame([], {})).toBe(false);
+    expect(isSame({ a: undefined }, { b: undefined })).toBe(false);
+    expect(isSame({ a: 1 }, { a: 1, b: 2 })).toBe(false);
+    expect(isSame([1, 2], [1, 3])).toBe(false);
+  });
+});

@@ -1,0 +1,138 @@
+import { fileURLToPath } from 'node:url';
+import { describe, expect, test } from 'vitest';
+import { checkSurvival, parseHistory, type SurvivalResult } from '../../../src/testing/histories/index.ts';
+import type { Results } from '../../../src/testing/processes/results.ts';
+import { faultsIn, struckBy } from './faults-in.ts';
+import { type Ran, ran } from './ran.ts';
+
+// Whole runs of lww-kv: against small nodes of known character, and against the real ones.
+
+const NODE = fileURLToPath(new URL('./nodes/conflicts.mjs', import.meta.url));
+
+function tested(fault: string | null, args: readonly string[] = []): Promise<Ran> {
+  const forNode = fault === null ? [] : ['--', '--fault', fault];
+  const load = ['-w', 'lww-kv', '--bin', NODE, '--rate', '300', '--time-limit', '0.6', '--key-count', '2'];
+  return ran([...load, '--recovery-timeout', '20', ...args, ...forNode]);
+}
+
+const survivalOf = (results: Results | undefined) => results?.survival as SurvivalResult;
+
+/** All at once and one by one, so that what only one node has is put to the test. */
+const KILLED = [
+  '--nemesis',
+  'kill-all@3,kill@3',
+  '--time-limit',
+  '1.5',
+  '--durable-args',
+  '--data {dir}.jsonl',
+];
+
+describe.concurrent('a conflict store that keeps its word', () => {
+  test('loses nothing in vv when its nodes are killed, and remember', async () => {
+    const { code, results, history } = await tested(null, [...KILLED, '--mode', 'vv']);
+    expect(results.anomalies).toEqual([]);
+    expect(code).toBe(0);
+    expect(survivalOf(results)).toMatchObject({ lost: 0, converged: true });
+    expect(struckBy(history)).toContain('kill-all');
+    expect(results.faults.every(({ fromMs, toMs }) => toMs !== null && toMs > fromMs)).toBe(true);
+  });
+
+  test('loses nothing in vv when messages are lost, come twice and late, and nodes stand still', async () => {
+    const faults = ['--nemesis', 'loss:0.5,duplicate,reorder,pause@3', '--time-limit', '1.2'];
+    const { code, results, history } = await tested(null, [...faults, '--mode', 'vv']);
+    expect(code).toBe(0);
+    expect(results.messages.lost).toBeGreaterThan(0);
+    expect(struckBy(history).size).toBe(4);
+    expect(faultsIn(history).at(-1)).toBe('heal');
+  });
+
+  test('is shown in both modes, with what lww lost, and leaves its histories', async () => {
+    const faults = ['--nemesis', 'partition', '--nemesis-interval', '0.2'];
+    const { code, text, runs, files } = await tested(null, faults);
+    expect(code).toBe(0);
+    expect(JSON.parse(files.get('results.json') ?? '')).toMatchObject({ valid: true, workload: 'lww-kv' });
+    const [lww, vv] = runs;
+    expect(lww).toMatchObject({ mode: 'lww', valid: true, survival: { converged: true } });
+    expect(survivalOf(lww).lost).toBeGreaterThan(0);
+    expect(vv).toMatchObject({ mode: 'vv', valid: true, survival: { lost: 0, converged: true } });
+    expect(survivalOf(vv).acknowledged).toBeGreaterThan(0);
+    expect(text).toMatch(/^WRITES LOST: lww lost \d+ of \d+ acknowledged writes \(/m);
+    // On a busy machine, no partition may end within so short a load. The line then says so.
+    expect(text).toMatch(/^NOTHING LOST: vv lost none of \d+ acknowledged writes(\.$|; NOT EXERCISED)/m);
+    expect(text).toMatch(/^ {4}LOST +\d+ +0$/m);
+    for (const mode of ['lww', 'vv'] as const) {
+      const history = parseHistory(files.get(`history-${mode}.jsonl`) ?? '');
+      const survival = survivalOf(runs.find((run) => run.mode === mode));
+      // What was done to the network explains losses, and changes no count.
+      expect({ ...checkSurvival(history, { mode }), losses: [], lostTo: {} }).toEqual({
+        ...survival,
+        losses: [],
+        lostTo: {},
+      });
+    }
+  });
+
+  test('runs in one mode when asked to, with the clocks that it is told', async () => {
+    const { code, results } = await tested(null, [
+      ...['--mode', 'lww', '--clock-offset-ms', 'n1=600000,n2=-600000'],
+    ]);
+    expect(code).toBe(0);
+    expect(results.mode).toBe('lww');
+    // A client that writes at n1 wins, and no other write lasts.
+    expect(survivalOf(results).lost).toBeGreaterThan(0);
+  });
+});
+
+describe.concurrent('a conflict store that does not', () => {
+  test('does not converge when nodes keep things to themselves', async () => {
+    const { code, text, results } = await tested('local', ['--mode', 'vv', '--recovery-timeout', '1']);
+    expect(code).toBe(1);
+    expect(survivalOf(results).converged).toBe(false);
+    expect(text).toContain('did not hold the same data within 1 s after the last fault');
+    expect(text).toMatch(/^FAILED: vv: /m);
+  });
+
+  test('loses acknowledged writes when a write replaces what its client has not seen', async () => {
+    const { code, text, results } = await tested('overwrite', ['--mode', 'vv']);
+    expect(code).toBe(1);
+    expect(survivalOf(results).lost).toBeGreaterThan(0);
+    expect(text).toMatch(/^FAILED: vv: the write of \d+ to key \d+ at n\d .* is lost: /m);
+  });
+
+  test('loses acknowledged writes when its nodes forget what they have said', async () => {
+    const { code, results } = await tested('forgets', [...KILLED, '--mode', 'vv']);
+    expect(code).toBe(1);
+    expect(survivalOf(results).lost).toBeGreaterThan(0);
+    expect(results.anomalies.every(({ type }) => type === 'lost-write')).toBe(true);
+  });
+
+  test('is wrong in lww when an earlier timestamp wins', async () => {
+    // The earliest entry of a key may be a deletion, and then nothing is held: one of several keys shows it.
+    const { code, text } = await tested('oldest', ['--mode', 'lww', '--key-count', '8']);
+    expect(code).toBe(1);
+    expect(text).toMatch(/^FAILED: lww: \d+ is held with ts .* has ts /m);
+  });
+});
+
+test('real nodes lose nothing in vv, cut apart and with clocks that are off', async () => {
+  const load = ['-w', 'lww-kv', '--rate', '300', '--time-limit', '1.5', '--key-count', '3'];
+  const faults = ['--nemesis', 'partition', '--nemesis-interval', '0.4'];
+  const { code, runs } = await ran([...load, ...faults, '--clock-offset-ms', 'n1=300,n3=-300']);
+  expect(runs.map((run) => [run.mode, survivalOf(run).converged])).toEqual([
+    ['lww', true],
+    ['vv', true],
+  ]);
+  expect(survivalOf(runs[0]).lost).toBeGreaterThan(0);
+  expect(survivalOf(runs[1]).lost).toBe(0);
+  expect(code).toBe(0);
+});
+
+test('real nodes lose nothing in vv when they are killed, one by one and all at once', async () => {
+  const load = ['-w', 'lww-kv', '--rate', '300', '--time-limit', '2', '--key-count', '3', '--mode', 'vv'];
+  const { code, results, history } = await ran([...load, '--nemesis', 'kill@1,kill-all@1']);
+  expect(results.anomalies).toEqual([]);
+  expect(survivalOf(results)).toMatchObject({ lost: 0, forgotten: 0, converged: true });
+  expect(survivalOf(results).acknowledged).toBeGreaterThan(0);
+  expect(struckBy(history).size).toBeGreaterThan(0);
+  expect(code).toBe(0);
+});

@@ -1,0 +1,63 @@
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { inspectCommand } from '../../../src/cli/inspect.ts';
+import { ran } from './ran.ts';
+
+// What authors of nodes get wrong first, and what they are told.
+
+let root = '';
+beforeAll(() => {
+  root = mkdtempSync(join(tmpdir(), 'actorum-mistakes-'));
+});
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+/** Makes an executable file. @returns its path */
+function program(name: string, text: string): string {
+  const file = join(root, name);
+  writeFileSync(file, text);
+  chmodSync(file, 0o755);
+  return file;
+}
+
+/** What a run of one such node prints. */
+async function toldOf(file: string): Promise<string> {
+  const { code, text } = await ran(['--bin', file, '--nodes', 'n1', '--time-limit', '0.2', '--quiet']);
+  expect(code).toBe(1);
+  return text;
+}
+
+describe.concurrent('a node that does not start', () => {
+  test('because its interpreter is missing', async () => {
+    const text = await toldOf(program('interpreter', '#!/no/such/python3 -u\n'));
+    expect(text).toContain('its first line names the interpreter /no/such/python3, which does not exist');
+  });
+
+  test('because its lines end as on Windows', async () => {
+    const text = await toldOf(program('windows', '#!/bin/sh\r\ntrue\r\n'));
+    expect(text).toContain('ends as on Windows');
+  });
+
+  test('because a shell runs it', async () => {
+    const text = await toldOf(program('shell', 'import sys\n'));
+    expect(text).toContain('its first line does not begin with #!');
+  });
+
+  test('because its answers stay in a buffer, or do not say what they answer', async () => {
+    const silent = program('silent', '#!/bin/sh\nexec cat > /dev/null\n');
+    const reply = '{"src":"n1","dest":"c1","body":{"type":"init_ok"}}';
+    const blind = program('blind', `#!/bin/sh\nread line; echo '${reply}'; exec cat > /dev/null\n`);
+    const [ofSilent, ofBlind] = await Promise.all([silent, blind].map(toldOf));
+    expect(ofSilent).toContain('does it flush stdout after each line?');
+    expect(ofBlind).toContain('sent a reply without "in_reply_to"');
+    expect(ofBlind).not.toContain('flush');
+  }, 60_000);
+});
+
+test('a command line that is nearly right is answered with the right one', async () => {
+  const file = program('node', '#!/bin/sh\n');
+  await expect(ran([file])).rejects.toMatchObject({ hint: `to test this program, write --bin ${file}` });
+  await expect(ran(['--inspect', '18080'])).rejects.toMatchObject({ hint: 'write --inspect=18080' });
+  await expect(inspectCommand(['no-such-run.jsonl'])).rejects.toThrow(/^no-such-run.jsonl does not exist$/);
+});

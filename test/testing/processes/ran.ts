@@ -1,0 +1,68 @@
+import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestEnvironment, testCommand } from '../../../src/cli/test.ts';
+import { type HistoryEvent, parseHistory } from '../../../src/testing/histories/index.ts';
+import type { CombinedResults, Results } from '../../../src/testing/processes/results.ts';
+
+/** What a run of `actorum test` left. */
+export type Ran = {
+  readonly code: number;
+  readonly text: string;
+  /** Of the first run, where there were several. */
+  readonly results: Results;
+  readonly runs: readonly Results[];
+  readonly history: HistoryEvent[];
+  /** The text of each file with results. */
+  readonly files: ReadonlyMap<string, string>;
+  /** The index page of the store. */
+  readonly index: string;
+  /** Where they were; gone by now. */
+  readonly directory: string;
+};
+
+/** Runs `actorum test` in this process on n1, n2 and n3, with a store that is gone afterwards. */
+export async function ran(args: readonly string[], interruptAfterMs?: number): Promise<Ran> {
+  const store = mkdtempSync(join(tmpdir(), 'actorum-test-'));
+  let text = '';
+  let onSignal = (): void => {};
+  const environment: TestEnvironment = {
+    stdout: {
+      write: (more: string) => {
+        text += more;
+      },
+    },
+    variables: {},
+    signals: {
+      once: (_, listener) => {
+        onSignal = listener;
+      },
+      off: () => {},
+    },
+  };
+  if (interruptAfterMs !== undefined) setTimeout(() => onSignal(), interruptAfterMs);
+  const usual = ['--store', store, '--seed', '7', '--nodes', 'n1,n2,n3', '--concurrency', '2n'];
+  try {
+    const code = await testCommand([...usual, ...args], environment);
+    const directory = join(store, readlinkSync(join(store, 'latest')));
+    const written = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile());
+    const files = new Map(
+      written.map((file) => [file.name, readFileSync(join(directory, file.name), 'utf8')]),
+    );
+    const all = JSON.parse(files.get('results.json') ?? '') as Results | CombinedResults;
+    const runs = 'runs' in all ? (all.runs as readonly Results[]) : [all as Results];
+    const history = parseHistory(files.get('history.jsonl') ?? '');
+    return {
+      index: readFileSync(join(store, 'index.html'), 'utf8'),
+      code,
+      text,
+      results: runs[0] as Results,
+      runs,
+      history,
+      files,
+      directory,
+    };
+  } finally {
+    rmSync(store, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,77 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { programOf } from '../../../src/testing/processes/program.ts';
+import { Run } from '../../../src/testing/processes/run.ts';
+import type { RunOptions } from '../../../src/testing/processes/run-options.ts';
+import { sleep } from '../../../src/testing/processes/sleep.ts';
+import { linKv } from '../../../src/testing/workloads/lin-kv.ts';
+
+const NODE = fileURLToPath(new URL('./nodes/store.mjs', import.meta.url));
+let logDir = '';
+beforeAll(() => {
+  logDir = mkdtempSync(join(tmpdir(), 'actorum-run-'));
+});
+afterAll(() => rmSync(logDir, { recursive: true, force: true }));
+
+function optionsFor(fault: string, more: Partial<RunOptions> = {}): RunOptions {
+  return {
+    program: programOf(NODE, ['--fault', fault]),
+    nodes: ['n1', 'n2', 'n3'],
+    spares: [],
+    concurrency: 3,
+    rate: Number.POSITIVE_INFINITY,
+    timeMs: 300,
+    latency: { kind: 'constant', meanMs: 0 },
+    nemesis: [],
+    nemesisIntervalMs: 1000,
+    durableArgs: null,
+    workload: linKv,
+    clockOffsetsMs: {},
+    seed: 1,
+    initTimeoutMs: 10_000,
+    recoveryTimeoutMs: 1000,
+    ...more,
+  };
+}
+
+const host = (interrupted = new AbortController().signal) => ({
+  nowMs: () => performance.now(),
+  logDir,
+  interrupted,
+  tell: () => {},
+});
+
+test('a node that does not answer init ends the run, with the end of its stderr', async () => {
+  const run = new Run(optionsFor('deaf', { initTimeoutMs: 3000 }), host());
+  await run.start();
+  expect(run.load).toBeNull();
+  expect(run.findings.kept.map(({ kind, node, text }) => ({ kind, node, text }))).toEqual([
+    {
+      kind: 'start',
+      node: 'n2',
+      text: 'did not answer init within 3 s (does it flush stdout after each line?); its stderr ends with:\nnot listening',
+    },
+  ]);
+});
+
+test('a program that is none ends the run', async () => {
+  const program = { name: 'nothing', file: join(logDir, 'nothing'), args: [] };
+  const run = new Run(optionsFor('', { program }), host());
+  await run.start();
+  expect(run.findings.kept[0]?.text).toContain('could not be started: spawn');
+});
+
+test('an interrupt while the cluster comes up ends the run at once, and blames nobody', async () => {
+  const interrupt = new AbortController();
+  const run = new Run(optionsFor('deaf'), host(interrupt.signal));
+  const beganMs = performance.now();
+  const over = run.start();
+  await sleep(300);
+  interrupt.abort();
+  await over;
+  expect(performance.now() - beganMs).toBeLessThan(5000);
+  expect(run.findings.count).toBe(0);
+});

@@ -1,0 +1,85 @@
+import { fileURLToPath } from 'node:url';
+import { describe, expect, test } from 'vitest';
+import { GUARANTEES, operations, type SessionsResult } from '../../../src/testing/histories/index.ts';
+import { type Ran, ran } from './ran.ts';
+
+// Whole runs of ryw-kv: against small nodes of known character, and against the real ones.
+
+const NODE = fileURLToPath(new URL('./nodes/sessions.mjs', import.meta.url));
+
+function tested(fault: string | null, args: readonly string[] = []): Promise<Ran> {
+  const forNode = fault === null ? [] : ['--', '--fault', fault];
+  return ran(['-w', 'ryw-kv', '--bin', NODE, '--rate', '400', '--time-limit', '1', ...args, ...forNode]);
+}
+
+const sessionsOf = ({ results }: Ran) => results.sessions as SessionsResult;
+
+describe.concurrent('sessions', () => {
+  test('that are kept are told so, each guarantee with how much was checked', async () => {
+    const run = await tested(null, ['--time-limit', '1.5']);
+    const { code, text, history } = run;
+    expect(code).toBe(0);
+    expect(sessionsOf(run).verdict).toBe('ok');
+    for (const guarantee of GUARANTEES) {
+      expect(sessionsOf(run).guarantees[guarantee].checked).toBeGreaterThan(0);
+      expect(text).toMatch(new RegExp(`^ +${guarantee} +[\\d,]+ operations checked$`, 'm'));
+    }
+    expect(text).toMatch(/^SESSIONS KEPT: every guarantee that could be checked held in \d+ sessions/m);
+    expect(text).toMatch(/^LINEARIZABLE: /m);
+    expect(text).toMatch(/ryw_reads +\d.* served by the node that was asked/);
+    const reads = operations(history).filter(({ f, outcome }) => f === 'ryw_read' && outcome === 'ok');
+    const nodesOf = new Map<string, Set<string>>();
+    for (const { invocation, completion } of reads) {
+      const session = invocation.session ?? '';
+      nodesOf.set(session, (nodesOf.get(session) ?? new Set()).add(invocation.node ?? ''));
+      expect(completion?.shownIndex).toBeGreaterThanOrEqual(invocation.token ?? 0);
+    }
+    // Some sessions move to other nodes, and take their token along.
+    expect([...nodesOf.values()].filter(({ size }) => size > 1).length).toBeGreaterThan(1);
+    expect(reads.some(({ invocation }) => (invocation.token ?? 0) > 5)).toBe(true);
+  });
+
+  test('are broken by a follower that ignores tokens, and the report explains it', async () => {
+    const run = await tested('stale');
+    expect(run.code).toBe(1);
+    expect(run.results.valid).toBe(false);
+    expect(sessionsOf(run).guarantees['read-your-writes'].violations).toBeGreaterThan(0);
+    expect(run.text).toMatch(/^Session "s\d+" violates (read-your-writes|monotonic-reads):/m);
+    expect(run.text).toContain('SESSIONS BROKEN: violations of ');
+    expect(run.text).toMatch(/^LINEARIZABLE: /m);
+  });
+
+  test('are not to be trusted when a follower claims more than it has applied', async () => {
+    const { code, text, results } = await tested('boasting');
+    expect(code).toBe(1);
+    expect(text).toContain('SESSIONS BROKEN: ');
+    expect(results.anomalies.map((anomaly) => anomaly.text).join('\n')).toContain(
+      'This operation reports index',
+    );
+  });
+
+  test('cannot go on a reply without an index: that is a violation of the protocol', async () => {
+    const { code, text, results } = await tested('bare', ['--time-limit', '0.4']);
+    expect(code).toBe(1);
+    expect(results.anomalies.every(({ type }) => type === 'protocol')).toBe(true);
+    expect(text).toContain('answered ryw_read without the field "served_by"');
+  });
+});
+
+test('the real nodes keep every guarantee through partitions and a bad link', async () => {
+  const faults = ['--nemesis', 'partition,bad-link', '--nemesis-interval', '1'];
+  const run = await ran(['-w', 'ryw-kv', '--time-limit', '3', '--rate', '200', ...faults]);
+  expect(run.text).toContain('SESSIONS KEPT');
+  expect(run.code).toBe(0);
+  for (const guarantee of GUARANTEES) {
+    expect(sessionsOf(run).guarantees[guarantee].verdict).toBe('ok');
+  }
+});
+
+test('a run without reads by token checks what there is', async () => {
+  const run = await tested(null, ['--mix', '0:1:0:0', '--time-limit', '0.8']);
+  expect(run.code).toBe(0);
+  expect(run.text).toMatch(/ryw_reads +none was served/);
+  expect(sessionsOf(run).guarantees['monotonic-writes'].verdict).toBe('ok');
+  expect(sessionsOf(run).guarantees['read-your-writes'].verdict).toBe('unknown');
+});

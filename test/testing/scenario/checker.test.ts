@@ -1,0 +1,151 @@
+import { describe, expect, it } from 'vitest';
+import order from '../../../examples/order/order.ts';
+import seats from '../../../examples/seats/seats.ts';
+import {
+  hashOf,
+  type RecordedCause,
+  type TrailEntry,
+  type TrailPage,
+} from '../../../src/actors/recent-steps.ts';
+import type { HistoryEvent } from '../../../src/testing/histories/history.ts';
+import { judgeActors, type Sent, type Watched } from '../../../src/testing/scenario/checker.ts';
+import { CALM, simulateActors } from './simulate.ts';
+
+/** Each test spoils one thing in the history of a correct run. */
+const { scenario, history } = simulateActors(order, 1, CALM);
+const pageIn = ({ f, type, value }: HistoryEvent) =>
+  f === 'trail' && type === 'ok' ? (value as TrailPage) : null;
+const trailIn = (events: readonly HistoryEvent[]) =>
+  events.flatMap((event) => pageIn(event)?.entries ?? []).map((text) => JSON.parse(text) as TrailEntry);
+const trail = trailIn(history);
+const causeOf = ([, { cause }]: TrailEntry) => JSON.parse(cause) as RecordedCause;
+const timer = trail.findLast((entry) => causeOf(entry).type === 'timer') as TrailEntry;
+const result = trail.find((entry) => causeOf(entry).type === 'invocation') as TrailEntry;
+const sent = trail.find(([, { row, request }]) => row && request) as TrailEntry;
+
+function withTrail(entries: readonly TrailEntry[], events = history): readonly HistoryEvent[] {
+  const texts = entries.map((entry) => JSON.stringify(entry));
+  return events.map((event) => {
+    const page = pageIn(event);
+    return page === null
+      ? event
+      : { ...event, value: { ...page, entries: texts.splice(0), nowMs: page.nowMs + 60_000 } };
+  });
+}
+
+/** Changes the first answer that fits. */
+function withAnswer(
+  f: string,
+  fits: (value: never) => boolean,
+  change: (value: never) => Partial<HistoryEvent>,
+) {
+  const place = history.findIndex(
+    (event) => event.f === f && event.type === 'ok' && fits(event.value as never),
+  );
+  const event = history[place] as HistoryEvent;
+  return history.with(place, { ...event, ...change(event.value as never) });
+}
+
+/** The step once more, on the last state of its actor. */
+function again(entry: TrailEntry, all = trail, events = history) {
+  const [, change] = entry;
+  const last = all.findLast(([, { name, row }]) => name === change.name && row)?.[1].row ?? null;
+  const cause = JSON.stringify({ ...causeOf(entry), before: hashOf(last) });
+  return withTrail([...all, [99_999, { ...change, cause }]], events);
+}
+const endingBefore = (entry: TrailEntry) =>
+  withTrail(
+    trail.filter(([index, { name }]) => name === entry[1].name && index < entry[0]),
+    history.filter(({ f }) => f === 'trail'),
+  );
+const isSnapshot = (value: unknown) => typeof value === 'object' && value !== null;
+/** The history of clients whose events may all have been applied. */
+const unanswered = (events: readonly HistoryEvent[]) => [
+  ...history
+    .filter(({ f, type }) => f === 'send' && type === 'invoke')
+    .map((event, i) => ({ ...event, process: 1000 + i })),
+  ...events,
+];
+
+it('accepts the correct run', () => {
+  expect(judgeActors(scenario, history).valid).toBe(true);
+});
+
+it('has no verdict without the trail', () => {
+  expect(
+    judgeActors(
+      scenario,
+      history.filter(({ f }) => f !== 'trail'),
+    ).valid,
+  ).toBe('unknown');
+});
+
+it.each([
+  ['an event that is applied twice', 'APPLIED TWICE', again(sent)],
+  ['a timer that fires twice', 'LATE TIMER', again(timer)],
+  ['a result after its state was left', 'LATE RESULT', again(result)],
+  ['a timer that never fires', 'LOST TIMER', unanswered(endingBefore(timer))],
+  ['a promise that never ends', 'LOST PROMISE', unanswered(endingBefore(result))],
+  [
+    'an answered event that is gone',
+    'LOST EVENT',
+    withTrail(
+      trail.filter(([, { name }]) => name !== sent[1].name),
+      history.filter(({ f }) => f !== 'read'),
+    ),
+  ],
+  ['a step on a state that was lost', 'WRONG STATE', withTrail(trail.filter((entry) => entry !== sent))],
+  [
+    'a wrong refusal',
+    'but the cluster has committed',
+    withAnswer('send', isSnapshot, () => ({ value: 'refused' })),
+  ],
+  ['a wrong read', 'but the cluster has committed', withAnswer('read', isSnapshot, () => ({ value: null }))],
+  ['a stale read', 'but began after', withAnswer('read', isSnapshot, () => ({ value: null, shownIndex: 1 }))],
+  [
+    'an event that no client has sent',
+    'had failed for certain',
+    history.map((event) =>
+      event.f === 'send' && event.type === 'invoke'
+        ? { ...event, value: { ...(event.value as Sent), name: 'x' } }
+        : event,
+    ),
+  ],
+  [
+    'a subscriber that misses a state',
+    'MISSED STATE',
+    withAnswer(
+      'watch',
+      ({ snapshots }: Watched) => snapshots.length > 1,
+      (seen: Watched) => ({ value: { ...seen, snapshots: seen.snapshots.slice(1) } }),
+    ),
+  ],
+])('finds %s', (_, words, spoiled) => {
+  const { valid, headlines } = judgeActors(scenario, spoiled);
+  expect(headlines.map(({ mark, text }) => `${mark}: ${text}`).join()).toContain(words);
+  expect(valid).toBe(false);
+});
+
+describe('events between actors', () => {
+  const run = simulateActors(seats, 1, CALM);
+  const all = trailIn(run.history);
+  const marks = (spoiled: readonly HistoryEvent[]) => judgeActors(run.scenario, spoiled).headlines[0]?.mark;
+  const message = all.find((entry) => causeOf(entry).type === 'message') as TrailEntry;
+  const [index, change] = all.find(([, { sent }]) =>
+    sent?.some(({ id }) => id === causeOf(message).key),
+  ) as TrailEntry;
+  const [first] = change.sent ?? [];
+  const withSent = (sent: unknown[]) =>
+    withTrail(
+      all.map((entry) => (entry[0] === index ? ([index, { ...change, sent }] as TrailEntry) : entry)),
+      run.history,
+    );
+
+  it('arrive once', () => expect(marks(again(message, all, run.history))).toBe('DELIVERED TWICE'));
+  it('arrive in order', () =>
+    expect(marks(withSent([{ ...first, id: 'x' }, ...(change.sent ?? [])]))).toBe('REORDERED'));
+  it('all arrive', () =>
+    expect(marks(withSent([...(change.sent ?? []), { ...first, id: 'x', from: 'booking/x' }]))).toBe(
+      'LOST MESSAGE',
+    ));
+});

@@ -1,0 +1,115 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { BUNDLE } from '../../end-to-end/node-process.ts';
+import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
+
+/** The commands that take a module of machines, as users run them. */
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const ORDER = join(ROOT, 'examples/order/order.ts');
+const cwd = mkdtempSync(join(tmpdir(), 'actorum-scenario-'));
+afterAll(() => rmSync(cwd, { recursive: true, force: true }));
+const actorum = (...args: string[]) =>
+  spawnSync(process.execPath, [BUNDLE, ...args], { cwd, encoding: 'utf8' });
+
+// The seats example with a bug: any booking can release a seat.
+symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'));
+const seats = readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8');
+writeFileSync(
+  join(cwd, 'seats.ts'),
+  seats.replace("guard: 'isOwner',", '').replace('actorum/check', join(ROOT, 'dist/check.js')),
+);
+
+it('check shows the fewest events that book a seat twice', () => {
+  const { status, stdout } = actorum('check', '--actors', 'seats.ts', '--json', '--jobs', '1');
+  const { property, trace } = JSON.parse(stdout) as {
+    property: string;
+    trace: { event: { type: string } }[];
+  };
+  const ofClients = trace.map(({ event }) => event.type).filter((type) => type !== 'actorum.message');
+  expect([status, property, ofClients]).toEqual([1, 'no seat is booked twice', ['HOLD', 'HOLD', 'HOLD']]);
+});
+
+it('what a guard prints does not mix with the result of --json', () => {
+  const machine = `createMachine({ on: { GO: { guard: () => !console.log('asked'), actions() {} } } })`;
+  writeFileSync(
+    join(cwd, 'loud.mjs'),
+    `import { createMachine } from 'xstate'; export const loud = ${machine};`,
+  );
+  const { stdout, stderr } = actorum('check', 'loud.mjs', '--json', '--jobs', '1');
+  expect([JSON.parse(stdout).complete, stderr]).toEqual([true, expect.stringContaining('asked')]);
+});
+
+it('sim finds the same bug in its worker processes, and prints a command that repeats it', () => {
+  const { status, stdout } = actorum(
+    'sim',
+    '--actors',
+    'seats.ts',
+    '--runs',
+    '50',
+    '--seed',
+    '1',
+    '--jobs',
+    '2',
+  );
+  const [story = 'no story'] =
+    /^The .*events that led there:[\s\S]*"no seat is booked twice" does not hold/m.exec(stdout) ?? [];
+  const [, command = ''] = /^replay: npx actorum (.*)/m.exec(stdout) ?? [];
+  expect(status).toBe(1);
+  expect(actorum(...command.split(' ')).stdout).toContain(story);
+});
+
+it('test judges orders on real processes', () => {
+  const options = '--node-count 3 --time-limit 4 --rate 100 --settle-time 8 --no-report --json'.split(' ');
+  const { stdout } = actorum('test', '--actors', ORDER, ...options);
+  expect(JSON.parse(stdout)).toMatchObject({ valid: true, workload: 'actors' });
+});
+
+it('a trace has the chart of the machine, and the steps of its actors', () => {
+  actorum(
+    'sim',
+    '--actors',
+    ORDER,
+    ...'--seed 1 --nodes 1 --seconds 2 --nemesis none --trace run.jsonl'.split(' '),
+  );
+  const trace = readFileSync(join(cwd, 'run.jsonl'), 'utf8');
+  expect(trace).toMatch(/"kind":"chart".*"chart":"order actor".*refunding/);
+  expect(trace).toMatch(/"actor":"order order-\d+","chart":"order actor".*"state":"paid"/);
+});
+
+it.each([
+  [['sim', '--actors', 'nothing.ts'], 'there is no file "nothing.ts"'],
+  [['sim', '--actors', ORDER, '--workload', 'lin-kv'], '--workload does not work with --actors'],
+  [['test', '--actors', ORDER, '--bin', 'x'], '--bin does not work with --actors'],
+])('wrong usage exits with 2 (%#)', (args, text) => {
+  expect(actorum(...args)).toMatchObject({ status: 2, stderr: expect.stringContaining(text) });
+});
+
+it('two windows of the to-do example show the changes of each other', async ({ skip }) => {
+  const browser = await startBrowser(findBrowser() ?? skip(NO_BROWSER));
+  const server = spawn(
+    join(ROOT, 'node_modules/.bin/jiti'),
+    ['examples/todo/server.ts', '0', join(cwd, 'todo')],
+    { cwd: ROOT },
+  );
+  onTestFinished(async () => {
+    server.kill();
+    await Promise.all([once(server, 'exit'), browser.close()]);
+  });
+  const [url = ''] = /http\S+/.exec(String(await once(server.stdout, 'data'))) ?? [];
+  const [ann, ben] = [await browser.newPage(), await browser.newPage()];
+  await Promise.all([ann.goto(url), ben.goto(url)]);
+  await ann.getByLabel('New item').fill('<b>milk');
+  await ann.keyboard.press('Enter');
+  await ben.getByLabel('<b>milk').click();
+  const { errors } = watch(ann);
+  await ann.locator(':checked').waitFor();
+  await ann.getByLabel('Remove').click();
+  await ben.locator('li').waitFor({ state: 'detached' });
+  expect(errors).toEqual([]);
+});

@@ -1,0 +1,17 @@
+import { Scenario, type ScenarioOptions } from '../../../src/testing/scenario/scenario.ts';
+import { ActorRun } from '../../../src/testing/simulator/actor-run.ts';
+import { optionsFor, readFixed } from '../../../src/testing/simulator/given.ts';
+
+/** A short run of three nodes without faults. */
+export const CALM = { nodes: '3', seconds: '3', ops: '60', nemesis: 'none', 'max-delay-ms': '3' };
+
+/** Simulates a scenario, as `actorum sim --actors` does with these options. */
+export function simulateActors(
+  given: Scenario | { readonly scenario: unknown },
+  seed: number,
+  options: { readonly [name: string]: string } = {},
+) {
+  const scenario = given instanceof Scenario ? given : new Scenario(given.scenario as ScenarioOptions);
+  const fixed = readFixed({ actors: 'module', ...options });
+  return { scenario, ...new ActorRun(scenario, optionsFor({ fixed }, seed)).run() };
+}

@@ -1,0 +1,80 @@
+import { expect, it } from 'vitest';
+import * as xstate from 'xstate';
+import lease from '../../../examples/lease/lease.ts';
+import order from '../../../examples/order/order.ts';
+import limiter from '../../../examples/rate-limiter/rate-limiter.ts';
+import seats from '../../../examples/seats/seats.ts';
+import todo from '../../../examples/todo/todo.ts';
+import { Scenario } from '../../../src/testing/scenario/scenario.ts';
+import { Dice } from '../../../src/util/prng.ts';
+import { EVENTS, randomSystem, World } from '../../actors/random-system.ts';
+import { Tape } from '../../runtime/accelerate/tape.ts';
+import { MORE } from '../../support/more.ts';
+import { simulateActors } from '../scenario/simulate.ts';
+
+const seeds = (count: number) => Array.from({ length: count * MORE }, (_, i) => i + 1);
+
+it.each(seeds(1))(
+  'orders survive a minute of kills and partitions, and subscribers see every state (seed %i)',
+  (seed) => {
+    const nemesis = 'kill:leader@0.15,kill-all@0.05,partition@0.15,client-loss:0.02';
+    const { failure, judgement, history } = simulateActors(order, seed, {
+      nodes: '3',
+      seconds: '60',
+      ops: '40',
+      concurrency: '10',
+      'checkpoint-entries': '20',
+      'max-delay-ms': '30',
+      nemesis,
+    });
+    expect(failure).toBeNull();
+    expect(judgement.details.unseen).toEqual([]);
+    expect(history.filter(({ f }) => f === 'watch').length).toBeGreaterThan(40);
+  },
+);
+
+it.each(Object.entries({ order, seats, lease, limiter, todo }))(
+  '%s keeps its properties under every fault',
+  (_, model) => {
+    for (const seed of seeds(4)) expect(simulateActors(model, seed).failure, `seed ${seed}`).toBeNull();
+  },
+);
+
+it('a seed repeats a run', () => {
+  expect(simulateActors(order, 3).history).toEqual(simulateActors(order, 3).history);
+});
+
+it.each(Object.entries({ order, seats }))(
+  '%s survives deploys, rollbacks and changes of leader',
+  (_, model) => {
+    const nemesis = 'deploy@2,partition:leader@0.5,kill:leader@0.3,transfer@0.5,duplicate:0.1';
+    const options = {
+      nodes: '3',
+      seconds: '10',
+      ops: '100',
+      concurrency: '20',
+      'max-delay-ms': '30',
+      'sync-ms': '20',
+      nemesis,
+    };
+    const histories = seeds(3).map((seed) => {
+      const { failure, history } = simulateActors(model, seed, options);
+      expect(failure, `seed ${seed}`).toBeNull();
+      return history;
+    });
+    expect(JSON.stringify(histories)).toContain('deploy the later code');
+  },
+);
+
+it('random machines with children pass under every fault', () => {
+  for (const seed of seeds(6)) {
+    const dice = new Dice(seed);
+    const tape = new Tape(Uint8Array.from({ length: 8000 }, () => dice.below(256)));
+    const options = {
+      actors: { m0: randomSystem(xstate, tape, new World(), 1) },
+      events: { m0: EVENTS.map((type) => ({ type })) },
+    };
+    const scenario = new Scenario(options, { failures: [], alwaysThrows: false });
+    expect(simulateActors(scenario, seed, { seconds: '2', ops: '10' }).failure, `seed ${seed}`).toBeNull();
+  }
+});

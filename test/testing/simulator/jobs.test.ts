@@ -1,0 +1,210 @@
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { type Hire, hireProcess, simCommand } from '../../../src/cli/sim.ts';
+import { UsageError } from '../../../src/host/command-line.ts';
+import { type Outcome, type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
+import { BUNDLE } from '../../end-to-end/node-process.ts';
+
+/** Runs in processes of the bundle: nothing of what is printed may tell how many there were. */
+
+afterEach(() => vi.restoreAllMocks());
+
+async function run(args: readonly string[], hire: Hire = hireProcess(BUNDLE)) {
+  let printed = '';
+  let warned = '';
+  vi.spyOn(process.stdout, 'write').mockImplementation((text) => {
+    printed += String(text);
+    return true;
+  });
+  vi.spyOn(process.stderr, 'write').mockImplementation((text) => {
+    warned += String(text);
+    return true;
+  });
+  const code = await simCommand(args, hire);
+  vi.restoreAllMocks();
+  return { code, printed, warned };
+}
+
+/** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 and 29 fail. */
+const FAILING = ['--workload', 'lww-kv', '--gossip-interval-ms', '60000', '--seconds', '1', '--seed', '26'];
+
+const PASSING = ['--seed', '1', '--runs', '2', '--seconds', '1'];
+
+/** Workers that are no processes, and answer what the test says. */
+function answering(answer: (task: Task) => Reply): Hire {
+  return ({ onReady, onFinished }) => {
+    setImmediate(onReady);
+    return { give: (task) => setImmediate(() => onFinished(answer(task))), dismiss: () => {} };
+  };
+}
+
+describe('actorum sim --jobs', () => {
+  it.each([
+    [['--workload', 'lin-kv', '--json']],
+    [['--workload', 'lin-kv', '--verbose', '--tail', '--no-accelerate']],
+    [['--workload', 'ryw-kv', '--verbose']],
+    [['--workload', 'lww-kv']],
+    [['--workload', 'lww-kv', '--json', '--verbose']],
+  ])('prints the same for any number of processes: %j', async (args) => {
+    const all = [...args, '--seed', '3', '--runs', '6', '--seconds', '1'];
+    const alone = await run([...all, '--jobs', '1']);
+    expect(alone.code).toBe(0);
+    expect(alone.printed).toContain(args.includes('--json') ? '"seed":8' : '6 runs (seeds 3 to 8)');
+    expect(await run([...all, '--jobs', '2'])).toEqual(alone);
+    expect(await run([...all, '--jobs', '3'])).toEqual(alone);
+  });
+
+  it.each([[[]], [['--json']], [['--verbose', '--tail']]])(
+    'tells of the lowest seed that fails, and of none behind it: %j',
+    async (args) => {
+      const all = [...FAILING, '--runs', '6', ...args];
+      const alone = await run([...all, '--jobs', '1']);
+      expect(alone.code).toBe(1);
+      expect(alone.printed).toContain(args.includes('--json') ? '"valid":false' : 'replay: npx actorum sim');
+      expect(alone.printed).toContain(args.includes('--json') ? '"seed":28' : '--seed 28 ');
+      expect(alone.printed).not.toMatch(/seed"?[: ]29/);
+      expect(await run([...all, '--jobs', '2'])).toEqual(alone);
+      expect(await run([...all, '--jobs', '3'])).toEqual(alone);
+    },
+  );
+
+  it('writes trace and report of the run that failed', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'sim-jobs-'));
+    const [trace, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
+    const { code, printed } = await run([
+      ...FAILING,
+      ...['--runs', '6', '--jobs', '2', '--trace', trace, '--report', page],
+    ]);
+    expect(code).toBe(1);
+    expect(printed).toMatch(
+      new RegExp(`^replay: .*\\nreport: ${page}\\nwatch: file:.*#.*seed=28.*\\n$`, 'm'),
+    );
+    expect(readFileSync(page, 'utf8')).toContain('--seed 28 ');
+    const alone = join(folder, 'alone.jsonl');
+    await run([...FAILING, '--seed', '28', '--trace', alone]);
+    const text = readFileSync(trace, 'utf8');
+    expect(text.split('\n').length).toBeGreaterThan(50);
+    expect(text).toBe(readFileSync(alone, 'utf8'));
+  });
+
+  it('says before the first run that a trace cannot be written', async () => {
+    const hire = vi.fn(hireProcess(BUNDLE));
+    const refused = run(['--runs', '9', '--jobs', '2', '--trace', '/nowhere/at/all.jsonl'], hire);
+    await expect(refused).rejects.toThrow(/--trace is "\/nowhere\/at\/all.jsonl", which cannot be written/);
+    expect(hire).not.toHaveBeenCalled();
+  });
+
+  it.each([[[]], [['--json']]])('tells where a process has died, and how to go there: %j', async (args) => {
+    const hire: Hire = (events) => {
+      const worker = hireProcess(BUNDLE)(events);
+      // It never hears of that seed: on a slow machine it might have done with it before it dies.
+      const give: typeof worker.give = (task) => {
+        if (task.options.seed === 12) worker.dismiss();
+        else worker.give(task);
+      };
+      return { ...worker, give };
+    };
+    const page = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.html');
+    const many = ['--seed', '10', '--runs', '50', '--jobs', '2', '--seconds', '1', '--report', page];
+    const { code, printed, warned } = await run([...many, ...args], hire);
+    expect(code).toBe(1);
+    expect(warned).toContain('there is no trace and no report');
+    if (args.length === 0) {
+      expect(printed).toMatch(/^seed 12: /);
+      expect(printed).toContain('FAILED: its process was killed by SIGKILL before the run was over; ');
+      expect(printed).toMatch(/^replay: npx actorum sim .*--seed 12 /m);
+      return;
+    }
+    const lines = printed.trimEnd().split('\n');
+    expect(lines).toHaveLength(3);
+    const told = JSON.parse(lines.at(-1) as string);
+    expect(told).toMatchObject({ valid: false, failure: expect.stringMatching(/SIGKILL/) });
+    expect([told.options.seed, told.replay]).toEqual([12, expect.stringMatching(/--seed 12 /)]);
+  });
+
+  it('reaches no verdict, and says for which seed, when a run has an error of ours', async () => {
+    const task = { options: null, isStock: false, wanted: null } as unknown as Task;
+    const reply = replyTo(task);
+    expect(reply.outcome).toBe(null);
+    expect(reply.error).toMatch(/^TypeError: .*\n {4}at /);
+    const refused = run(
+      [...PASSING, '--jobs', '2'],
+      answering(() => reply),
+    );
+    await expect(refused).rejects.toThrow(/TypeError/);
+    const error = await refused.catch((reason: Error) => reason);
+    expect(error).toMatchObject({
+      stack: expect.stringMatching(/^the simulator failed at seed 1: TypeError/),
+    });
+    expect(error).toMatchObject({ stack: expect.stringMatching(/^replay: npx actorum sim .*--seed 1 /m) });
+  });
+
+  it('prints the lines of a run that reached no verdict, as one process would have by then', async () => {
+    const spoilt = (task: Task): Reply =>
+      replyTo({
+        ...task,
+        wanted: {
+          verbose: true,
+          tail: false,
+          result: false,
+          // It is asked for when the run is over.
+          get json(): boolean {
+            throw new Error('a fault of ours');
+          },
+        },
+      });
+    const refused = run([...PASSING, '--jobs', '2', '--verbose'], answering(spoilt));
+    const write = vi.mocked(process.stdout.write);
+    await expect(refused).rejects.toThrow('a fault of ours');
+    const printed = write.mock.calls.map(([text]) => String(text)).join('');
+    const alone = await run([...PASSING, '--jobs', '1', '--verbose']);
+    expect(printed.length).toBeGreaterThan(100);
+    expect(alone.printed.startsWith(printed)).toBe(true);
+  });
+
+  it('does not keep to itself that a run was another one when it was run again', async () => {
+    const file = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.jsonl');
+    const args = [...PASSING, '--jobs', '2', '--trace', file];
+    const honest = await run(args, answering(replyTo));
+    expect([honest.code, honest.warned]).toEqual([0, '']);
+    const moody = answering((task) => {
+      const { outcome } = replyTo(task);
+      return { outcome: { ...(outcome as Outcome), traceHash: 'another' }, error: null };
+    });
+    const { code, warned } = await run(args, moody);
+    expect(code).toBe(1);
+    expect(warned).toContain('seed 2 gave a different run the second time');
+  });
+
+  it('does not hang when no process can be started', async () => {
+    const program = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'broken.js');
+    writeFileSync(program, 'process.exit(3)');
+    const refused = run(['--runs', '3', '--jobs', '2', '--seconds', '1'], hireProcess(program));
+    await expect(refused).rejects.toThrow(UsageError);
+    await expect(refused).rejects.toThrow(/exited with status 3 before its first run/);
+  });
+
+  it('starts no process for one run, and never more than there are runs', async () => {
+    const hire = vi.fn(hireProcess(BUNDLE));
+    await run(['--seed', '1', '--seconds', '1', '--jobs', '4'], hire);
+    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '1'], hire);
+    expect(hire).toHaveBeenCalledTimes(0);
+    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '9'], hire);
+    expect(hire).toHaveBeenCalledTimes(3);
+  });
+
+  it.each([2, 1])('tells a terminal how far it is, and cleans up after itself: --jobs %i', async (jobs) => {
+    const before = process.stdout.isTTY;
+    process.stdout.isTTY = true;
+    try {
+      const { printed } = await run(['--seed', '1', '--runs', '3', '--seconds', '1', '--jobs', `${jobs}`]);
+      const shown = printed.split('\r');
+      expect(shown.slice(0, 4)).toEqual(['', '1 of 3 seeds', '2 of 3 seeds', '3 of 3 seeds']);
+      expect(shown.at(-1)?.startsWith('\u001b[KOK: every property held in 3 runs')).toBe(true);
+    } finally {
+      process.stdout.isTTY = before;
+    }
+  });
+});

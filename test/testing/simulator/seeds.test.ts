@@ -1,0 +1,99 @@
+import { describe, expect, it } from 'vitest';
+import { readNemesis } from '../../../src/testing/faults/grammar.ts';
+import { FAULTS } from '../../../src/testing/faults/index.ts';
+import { drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/simulation.ts';
+
+/**
+ * What `actorum sim --seed N` runs. Every property of the paper is checked after every step, recovery and linearizability
+ * at the end. It has to notice the bugs that scripts/mutants.list.ts plants.
+ */
+const SEEDS = 160;
+const GROUP = 20;
+describe('a simulated cluster keeps every property', () => {
+  for (let first = 1; first <= SEEDS; first += GROUP) {
+    it(`under the weather of seeds ${first} to ${first + GROUP - 1}`, () => {
+      for (let seed = first; seed < first + GROUP; seed += 1) {
+        const options = drawOptions(seed);
+        const { failure } = simulate(options);
+        expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
+      }
+    });
+  }
+
+  it('although a late write is committed just before the nodes are compared', () => {
+    const options = drawOptions(4002699);
+    expect(simulate(options).failure, `replay: ${replayCommand(options)}`).toBeNull();
+  });
+
+  it('although a node returns with an old copy of its disk', () => {
+    // The copy once lacked acknowledged writes that only a node without contact knew of: see decision 0029.
+    const nemesis = readNemesis(
+      'kill@0.1,partition:one-way@1,duplicate:0.2,reorder:0.2,bad-link:lossy@0.5,io-error:sync@0.3,clock-skew:20@1,' +
+        'lost-disk:old-copy@0.5',
+    );
+    const options = { ...drawOptions(242), nemesis };
+    const { failure, stats } = simulate(options);
+    expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
+    expect(stats.faults['lost-disk']).toBeGreaterThan(0);
+  });
+
+  it('with hardly anything left to hold on to', () => {
+    const options = {
+      ...drawOptions(4),
+      nodes: 5,
+      seconds: 30,
+      opsPerSecond: 40,
+      minDelayMs: 1,
+      maxDelayMs: 100,
+      syncMs: 30,
+      nemesis: readNemesis(
+        'kill:torn@0.5,kill-all:torn@0.1,pause@0.5,partition@0.5,partition:one-way@0.5,loss:0.15,duplicate:0.3,' +
+          'reorder:0.1,slow-disk@0.5,io-error@0.1,io-error:sync@0.1,disk-full@0.1,bit-flip@0.05,transfer@1',
+      ),
+    };
+    const { failure, stats } = simulate(options);
+    expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
+    // Not vacuously: leaders came and went, things were lost, and clients got through now and then.
+    expect(stats.termsLed).toBeGreaterThan(5);
+    expect(stats.lost).toBeGreaterThan(100);
+    expect(stats.ok).toBeGreaterThan(0);
+    expect(stats.invariantChecks).toBeGreaterThan(100);
+  });
+});
+
+describe('what the seeds choose, together', () => {
+  it('meets every fault, every size of cluster, elections, commits and doubt', () => {
+    const met = new Set<string>();
+    for (let seed = 1; seed <= 60; seed += 1) {
+      const { options, stats, leaderships } = simulate({ ...drawOptions(seed), seconds: 2 });
+      // The report counts the leaders of its own record: it must say what the command line says.
+      expect(leaderships.length, `seed ${seed}`).toBe(stats.termsLed);
+      for (const fault of Object.keys(stats.faults)) met.add(fault);
+      met.add(`${options.nodes} nodes`);
+      if (stats.info > 0) met.add('unknown outcomes');
+      if (stats.fail > 0) met.add('failures');
+      if (stats.termsLed > 1) met.add('changes of leader');
+    }
+    // It waits until all nodes have stored an entry, and most of these runs are over by then.
+    const emptied = simulate({
+      ...drawOptions(1),
+      nodes: 3,
+      seconds: 5,
+      nemesis: readNemesis('lost-disk@1'),
+    });
+    for (const fault of Object.keys(emptied.stats.faults)) met.add(fault);
+    expect([...met].filter((name) => !name.endsWith('-end')).sort()).toEqual(
+      [
+        ...['1 nodes', '2 nodes', '3 nodes', '4 nodes', '5 nodes', 'changes of leader', 'failures', 'heal'],
+        ...[
+          'refused',
+          'unknown outcomes',
+          ...FAULTS.filter(({ drawn, needsActors }) => drawn.share > 0 && !needsActors).map(
+            ({ name }) => name,
+          ),
+        ],
+      ].sort(),
+    );
+  });
+});

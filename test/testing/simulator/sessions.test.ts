@@ -1,0 +1,81 @@
+import { describe, expect, it } from 'vitest';
+import type { IndicesResult, SessionsResult } from '../../../src/testing/histories/index.ts';
+import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
+import { type SimulationResult, simulate } from '../../../src/testing/simulator/simulation.ts';
+
+/** Short lives of a cluster whose clients move between nodes and read from followers by token. */
+const SEEDS = 100;
+const GROUP = 20;
+const SECONDS = 1.5;
+
+/** What the reads by token of all these runs met, together. */
+const met = new Set<string>();
+
+function note({ history }: SimulationResult): void {
+  for (const { f, type, node, servedBy, error, token } of history) {
+    if (f !== 'ryw_read') continue;
+    if (type === 'invoke') met.add(token === undefined ? 'relied on the node' : 'sent a token');
+    else if (type === 'ok') met.add(servedBy === node ? 'served where it was asked' : 'served by the leader');
+    else if (error?.includes('the log reached only')) met.add('a token out of reach');
+  }
+}
+
+describe('sessions keep their four guarantees', () => {
+  for (let first = 1; first <= SEEDS; first += GROUP) {
+    it(`under the weather of seeds ${first} to ${first + GROUP - 1}`, () => {
+      for (let seed = first; seed < first + GROUP; seed += 1) {
+        const options = { ...drawOptions(seed, 'ryw-kv'), seconds: SECONDS };
+        const result = simulate(options);
+        const told = [
+          `replay: ${replayCommand(options)}`,
+          ...result.judgement.anomalies.map(({ text }) => text),
+        ];
+        expect(result.failure, told.join('\n')).toBeNull();
+        note(result);
+      }
+    });
+  }
+
+  it('and the runs together met all that a read by token can meet', () => {
+    expect([...met].sort()).toEqual([
+      'a token out of reach',
+      'relied on the node',
+      'sent a token',
+      'served by the leader',
+      'served where it was asked',
+    ]);
+  });
+
+  it('also at a rest from faults, where each guarantee has much to hold and every node serves', () => {
+    const options = { ...drawOptions(1, 'ryw-kv'), nodes: 5, seconds: 5, concurrency: 10, opsPerSecond: 60 };
+    const { failure, judgement, history } = simulate({ ...options, ...CALM, maxDelayMs: 60 });
+    expect(failure).toBeNull();
+    const { indices, sessions } = judgement.details as { indices: IndicesResult; sessions: SessionsResult };
+    expect(indices.verdict).toBe('ok');
+    for (const [name, { checked }] of Object.entries(sessions.guarantees)) {
+      expect(checked, name).toBeGreaterThan(10);
+    }
+    const served = history.filter(({ f, type }) => f === 'ryw_read' && type === 'ok');
+    expect(new Set(served.map(({ servedBy }) => servedBy)).size).toBe(5);
+  });
+});
+
+describe('a seed means one run, with sessions too', () => {
+  for (const seed of [2, 3, 58]) {
+    it(`seed ${seed} gives the same trace and history twice`, () => {
+      const options = { ...drawOptions(seed, 'ryw-kv'), seconds: 2 };
+      const [first, second] = [simulate(options), simulate(options)];
+      expect(second.traceHash).toBe(first.traceHash);
+      expect(second.history).toEqual(first.history);
+    });
+  }
+
+  it('and the same options for either workload', () => {
+    expect({ ...drawOptions(7, 'ryw-kv'), workload: 'lin-kv' }).toEqual(drawOptions(7, 'lin-kv'));
+  });
+
+  it('and nothing of lin-kv depends on how long a read by token waits', () => {
+    const options = { ...drawOptions(7, 'lin-kv'), seconds: 1 };
+    expect(simulate({ ...options, rywWaitMs: 1 }).traceHash).toBe(simulate(options).traceHash);
+  });
+});

@@ -1,0 +1,130 @@
+import { spawnSync } from 'node:child_process';
+import { extname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, type TestContext, test } from 'vitest';
+import { type Ran, ran } from '../processes/ran.ts';
+
+/** Small programs, right and wrong, under `actorum test`. */
+
+/** The file in nodes/ with its variant; `valid` or the type of its anomaly; further options. */
+type Case = readonly [program: string, expected: string, options?: string];
+
+const PARTITION = '--nemesis partition --nemesis-interval 0.15';
+const KILL = '--nemesis kill --nemesis-interval 0.15 --durable-args=';
+const RACES = '--latency 3';
+const CROWDED = '--rate max --concurrency 4n --max-writes-per-key 3';
+
+const sets = (lost: string): Case[] => [
+  ['set.mjs gossip', 'valid', `${PARTITION} --settle-time 2`],
+  ['set.py cas', 'valid', RACES],
+  ['set.mjs send-once', lost, PARTITION],
+  ['set.mjs replace', lost],
+  ['set.py no-cas', lost, RACES],
+];
+const COUNTERS: readonly Case[] = [
+  ['counter.mjs crdt', 'valid', `${PARTITION} --nemesis duplicate:0.5 --settle-time 2`],
+  ['counter.py cas', 'valid', PARTITION],
+  ['counter.mjs deltas', 'wrong-count', '--nemesis duplicate:0.5'],
+  ['counter.py no-cas', 'wrong-count', RACES],
+];
+const TRANSACTIONS: readonly Case[] = [
+  ['txn.mjs serial', 'valid'],
+  ['txn.py cas', 'valid', RACES],
+  ['txn.mjs snapshot', 'valid', `${CROWDED} --consistency-models strong-snapshot-isolation`],
+  ['txn.mjs snapshot', 'G2', CROWDED],
+  ['txn.mjs interleaved', 'G1b', `${CROWDED} --consistency-models read-committed`],
+  ['txn.py no-rollback', 'G1a', '--consistency-models read-uncommitted,read-committed'],
+];
+
+const CASES: { readonly [workload: string]: readonly Case[] } = {
+  echo: [
+    ['echo.mjs right', 'valid'],
+    ['echo.rb right', 'valid'],
+    ['echo.mjs own-format', 'valid'],
+    ['echo.mjs constant', 'wrong-echo'],
+    ['echo.mjs extra-field', 'protocol'],
+    ['echo.rb busy', 'missing-echo'],
+  ],
+  'unique-ids': [
+    ['ids.mjs name-and-count', 'valid', `${PARTITION} --nodes n1,n2 --availability total`],
+    ['ids.py 64-bits', 'valid'],
+    ['ids.mjs omits-zero', 'valid'],
+    ['ids.mjs omits-zero', 'availability', '--availability total'],
+    ['ids.mjs snowflake', 'valid'],
+    ['ids.mjs snowflake', 'duplicate-id', '--nemesis clock-skew@50'],
+    ['ids.mjs count', 'duplicate-id'],
+    ['ids.mjs name-and-count', 'duplicate-id', `${KILL} --concurrency 30n`],
+    ['ids.py lww-kv', 'duplicate-id'],
+    ['ids.mjs refuses', 'no-success'],
+    ['ids.mjs too-deep', 'protocol'],
+  ],
+  // A restarted node needs the topology again, before any other request.
+  broadcast: [['set.py cas', 'valid', `${KILL} --concurrency 30n`], ...sets('lost-message')],
+  'g-set': [
+    ...sets('lost-element'),
+    ['set.mjs send-once', 'lost-element', '--nemesis partition --nemesis-interval 60'],
+  ],
+  'g-counter': [...COUNTERS, ['counter.mjs one-total', 'wrong-count'], ['counter.mjs null', 'protocol']],
+  'pn-counter': [...COUNTERS, ['counter.mjs one-entry-each', 'wrong-count']],
+  kafka: [
+    ['kafka.mjs primary', 'valid'],
+    ['kafka.py cas', 'valid', PARTITION],
+    ['kafka.mjs local', 'inconsistent-offsets'],
+    ['kafka.mjs exclusive', 'poll-skip'],
+    ['kafka.mjs twice', 'duplicate'],
+    ['kafka.py from-start', 'nonmonotonic-poll'],
+    ['kafka.py no-cas', 'lost-write', RACES],
+  ],
+  'txn-list-append': [
+    ...TRANSACTIONS,
+    ['txn.py seq-kv', 'valid', '--consistency-models strong-session-serializable'],
+    // Requests that queue at a node overlap all writes that they miss.
+    ['txn.py seq-kv', 'G-single-realtime', '--concurrency 1n'],
+    ['txn.mjs interleaved', 'G0', '--rate max --consistency-models read-uncommitted'],
+  ],
+  'txn-rw-register': [...TRANSACTIONS, ['txn.py no-cas', 'lost-update', RACES]],
+};
+
+const MISSING = new Map(
+  Object.entries({ '.py': 'python3', '.rb': 'ruby' }).filter(
+    ([, name]) => spawnSync(name, ['--version']).status !== 0,
+  ),
+);
+
+function judged(
+  workload: string,
+  [program, , options = '']: Case,
+  seconds: number,
+  { skip }: TestContext,
+): Promise<Ran> {
+  const [file = '', variant = ''] = program.split(' ');
+  if (MISSING.has(extname(file))) skip(`${MISSING.get(extname(file))} is not installed`);
+  const bin = fileURLToPath(new URL(`nodes/${file}`, import.meta.url));
+  const args = `-w ${workload} --rate 300 --time-limit ${seconds} --settle-time 0.2 ${options}`;
+  return ran([...args.trim().split(' '), '--bin', bin, '--', variant]);
+}
+
+describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
+  const named = (isValid: boolean) =>
+    cases
+      .filter(([, expected]) => (expected === 'valid') === isValid)
+      .map((one) => [one.join(', '), one] as const);
+
+  test.for(named(true))('%s', async ([, one], context) => {
+    const { code, text } = await judged(workload, one, 0.8, context);
+    expect(code, text).toBe(0);
+  });
+
+  test.for(named(false))('%s', async ([, one], context) => {
+    const [, expected] = one;
+    const typesOf = ({ results }: Ran) => results.anomalies.map(({ type }) => type);
+    let run = await judged(workload, one, 0.5, context);
+    // A race needs enough operations, and a slow machine needs more time for them.
+    for (const seconds of [2, 8, 16])
+      if (!typesOf(run).includes(expected)) run = await judged(workload, one, seconds, context);
+    expect(typesOf(run), run.text).toContain(expected);
+    expect(run.code).toBe(1);
+    expect(run.text).not.toMatch(/^VALID/m);
+    if (/^G(0|2|-)/.test(expected)) expect(run.files.get('report.html')).toContain('"contradiction cycle"');
+  });
+});

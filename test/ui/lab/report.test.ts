@@ -1,0 +1,125 @@
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { dataOf, runLab, surprises } from '../../../src/ui/lab/lab.ts';
+import { figuresOf, tablesOf } from '../../../src/ui/lab/report/figures.ts';
+import { page } from '../../../src/ui/lab/report/page.ts';
+import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
+import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
+import { LAYOUT, type Layout } from '../../support/layout.ts';
+
+const DOCS = fileURLToPath(new URL('../../../docs', import.meta.url));
+const MENDED = 'npm run lab';
+
+const results = runLab({ strategies: STRATEGIES, skewMs: 500, nodes: 3, seed: 1 });
+const html = page(results);
+
+describe('the report of the lab', () => {
+  it('has the expected verdicts', () => {
+    expect(surprises(results)).toEqual([]);
+  });
+
+  it('has the same data as before', () => {
+    const hashes = dataOf(results).experiments.map((data) => {
+      const hash = createHash('sha256').update(JSON.stringify(data)).digest('hex').slice(0, 16);
+      return `${data.name} ${hash}`;
+    });
+    expect(hashes).toMatchInlineSnapshot(`
+      [
+        "skew-loss 06734d0aae1c6fd8",
+        "causal-skew c193ab11c618fd55",
+        "backward-step a6b5d7ed6cdd7530",
+        "tombstone 6893a1f99850f205",
+        "metadata 55f9d73e22f405b8",
+        "siblings c9f3509e21c07b07",
+        "commit-wait d3916009124a4fa7",
+        "amnesia 8b15cf103d09dfad",
+      ]
+    `);
+  });
+
+  it('has the same figures and tables as docs/clocks.md', () => {
+    const figures = figuresOf(results);
+    const there = readdirSync(join(DOCS, 'clocks')).sort();
+    expect(there, MENDED).toEqual([...figures.map(({ file }) => file), 'tables.md'].sort());
+    for (const { file, text } of figures) {
+      // Programs other than browsers do not support CSS variables, and would draw these parts in black.
+      expect(text).not.toContain('var(');
+      expect(readFileSync(join(DOCS, 'clocks', file), 'utf8') === text, `${file}: ${MENDED}`).toBe(true);
+    }
+    const tables = tablesOf(results);
+    expect(readFileSync(join(DOCS, 'clocks', 'tables.md'), 'utf8'), MENDED).toBe(tables);
+    const text = readFileSync(join(DOCS, 'clocks.md'), 'utf8');
+    for (const table of tables.trim().split('\n\n')) expect(text, 'copy it from tables.md').toContain(table);
+    for (const { file } of figures) expect(text).toContain(`(clocks/${file})`);
+  });
+
+  it('begins with a lost write if there is one', () => {
+    const lead = (text: string) => text.slice(text.indexOf('<body>'), text.indexOf('<table'));
+    expect(lead(html)).toContain(
+      'Alice writes at n3, whose clock is 500 ms fast. 213 ms later Bob writes\nat n1',
+    );
+    expect(lead(html)).toContain("Bob's write is lost</b>");
+    expect(lead(html).match(/Space-time diagram/g)).toHaveLength(2);
+    // The clock is ahead by less than the time between the writes, so Bob's write has the highest timestamp.
+    const kept = runLab({ strategies: STRATEGIES, skewMs: 90, nodes: 3, seed: 1 }, ['skew-loss']);
+    expect(lead(page(kept))).not.toContain('is lost');
+  });
+
+  it('draws only the nodes that have events', () => {
+    const many = runLab({ strategies: STRATEGIES, skewMs: 500, nodes: 9, seed: 1 }, ['skew-loss']);
+    expect(page(many).match(/class="node"/g)).toHaveLength(2 * (STRATEGIES.length + 2));
+  });
+
+  it('contains its raw data', () => {
+    const [, data = ''] = /<script type="application\/json" id="data">(.*)<\/script>/.exec(html) ?? [];
+    expect(JSON.parse(data)).toEqual(JSON.parse(JSON.stringify(dataOf(results))));
+  });
+});
+
+const executable = findBrowser();
+
+// `npm run lab` creates the report that is opened here.
+describe.skipIf(executable === null)(
+  `the report in a browser${executable === null ? ` (${NO_BROWSER})` : ''}`,
+  () => {
+    let folder = '';
+    let browser: Browser;
+    let address = '';
+    beforeAll(async () => {
+      folder = mkdtempSync(join(tmpdir(), 'report-'));
+      const file = join(folder, 'lab.html');
+      writeFileSync(file, html);
+      address = pathToFileURL(file).href;
+      browser = await startBrowser(executable ?? '');
+    });
+    afterAll(async () => {
+      await browser?.close();
+      rmSync(folder, { recursive: true });
+    });
+
+    it.each([
+      [400, 'light'],
+      [400, 'dark'],
+      [1600, 'light'],
+      [1600, 'dark'],
+    ] as const)('sends no requests, and fits into %i px, %s', async (width, colorScheme) => {
+      const tab = await browser.newPage({ viewport: { width, height: 900 }, colorScheme });
+      const { requests, errors } = watch(tab);
+      await tab.goto(address, { waitUntil: 'load' });
+      const found = await tab.evaluate<Layout>(LAYOUT);
+      await tab.close();
+      expect(requests).toEqual([address]);
+      expect(errors).toEqual([]);
+      expect(found.dangling).toEqual([]);
+      expect(found.links).toBeGreaterThan(60);
+      expect(found.width).toBeLessThanOrEqual(width);
+      expect(found.overlaps).toEqual([]);
+      expect(found.outside).toEqual([]);
+    });
+  },
+);

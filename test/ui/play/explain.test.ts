@@ -1,0 +1,53 @@
+import { afterEach, expect, it, vi } from 'vitest';
+import { simCommand } from '../../../src/cli/sim.ts';
+import { linkOf } from '../../../src/testing/simulator/given.ts';
+import { createRun } from '../../../src/testing/simulator/task.ts';
+import { type Explanation, explain, FUTURES } from '../../../src/ui/play/explain.ts';
+import { readLink } from '../../../src/ui/play/link.ts';
+import { PLANTED } from './planted.ts';
+
+const failureOf = (link: string) => createRun(readLink(link).options).run().failure;
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.unstubAllEnvs();
+});
+
+it.each(PLANTED)(
+  'points at the step of $bug, and keeps only faults that it needs',
+  ({ bug, link, property, step }) => {
+    expect(failureOf(link)).toBeNull();
+    const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(
+      -1,
+    ) as Explanation;
+    expect(curve[0]?.failed).toBeLessThan(FUTURES / 4);
+    expect(curve.at(-1)?.failed).toBe(FUTURES);
+    for (const rise of [jump, inevitable]) {
+      const shown = rise?.around.map(({ atMs, text }) => `${Math.round(atMs)} ${text}`);
+      expect(shown).toContainEqual(expect.stringMatching(step));
+      expect(shown?.length).toBeLessThanOrEqual(6);
+    }
+
+    if (smallest === null) throw new Error('the explanation is not complete');
+    const { options, faults } = smallest;
+    expect(faults.length).toBeLessThanOrEqual(3);
+    expect(failureOf(linkOf(options) ?? '')).toContain(property);
+    const { strikes = [] } = options;
+    for (const at of strikes.keys())
+      expect(createRun({ ...options, strikes: strikes.toSpliced(at, 1) }).run().failure).toBeNull();
+  },
+);
+
+it('sim --explain prints the curve, and links that fail in the same way', async () => {
+  const { bug, link, property } = PLANTED[2];
+  const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  vi.stubEnv('ACTORUM_PLAY_URL', 'https://example.org/play/');
+  expect(await simCommand([...link.split('&').map((pair) => `--${pair}`), '--bug', bug, '--explain'])).toBe(
+    1,
+  );
+  const printed = written.mock.calls.map(([text]) => text).join('');
+  expect(printed).toMatch(/█+·* +\d+ +<- the jump/);
+  const links = [...printed.matchAll(/^watch: https:\/\/example.org\/play\/#(\S+)$/gm)];
+  expect(links).toHaveLength(2);
+  for (const [, found = ''] of links) expect(failureOf(found)).toContain(property);
+});

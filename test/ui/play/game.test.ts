@@ -1,0 +1,126 @@
+import { expect, it } from 'vitest';
+import { linkOf } from '../../../src/testing/simulator/given.ts';
+import { createRun } from '../../../src/testing/simulator/task.ts';
+import { Game } from '../../../src/ui/play/game.ts';
+import { readLink } from '../../../src/ui/play/link.ts';
+import { Session } from '../../../src/ui/play/session.ts';
+import { Dice } from '../../../src/util/prng.ts';
+import { MORE } from '../../support/more.ts';
+
+const END = Number.POSITIVE_INFINITY;
+const resultOf = (link: string) => createRun(readLink(link).options).run();
+
+/** Does what a restless player might do. */
+function fiddle(game: Game, dice: Dice): void {
+  const { hosts, transits, nowMs } = game.session;
+  const [a, b = a] = dice.shuffled(hosts.map(({ name }) => name));
+  const atNode = ['kill', 'start', 'write', 'read'].map((verb) => `${verb}:${a}`);
+  const faults = [
+    `cut:${a}:${b}`,
+    `join:${a}:${b}`,
+    `disk:${a}:300`,
+    `clock:${a}:-5000`,
+    `lose:${transits[0]?.number ?? 1}`,
+  ];
+  game.seek(Math.max(0, nowMs + dice.pick([0, 200, dice.between(-100, 300)])));
+  if (dice.chance(0.3)) game.step(dice.pick([-1, 1] as const), dice.chance(0.5));
+  game.play(dice.pick([...atNode, ...faults, 'repair', 'dice:1', 'writer:300']));
+}
+
+it.each(Array.from({ length: 6 * MORE }, (_, at) => at + 1))(
+  'the link of a played session replays it, and it keeps all promises: seed %i',
+  (seed) => {
+    const link = ['sync-ms=0', `seed=${seed}&ops=10`, `seed=${seed}&ops=10&workload=lww-kv`][seed % 3];
+    const game = new Game(readLink(`${link}&seconds=4`));
+    const dice = new Dice(seed);
+    for (let turn = 0; turn < 30; turn += 1) fiddle(game, dice);
+    const { session } = game;
+    session.advance(END);
+    const shared = linkOf(session.options) ?? '';
+    expect(session.options.moves?.length).toBeGreaterThan(5);
+    expect(session.result?.failure, shared).toBeNull();
+    expect(resultOf(shared).traceHash, shared).toBe(session.result?.traceHash);
+  },
+);
+
+it('going back keeps the future, until a move replaces it', () => {
+  const game = new Game(readLink('moves=800:kill:n1&t=2000'));
+  const { notes } = game.session;
+  game.seek(700);
+  expect(game.session.leader?.name).toBe('n1');
+  game.seek(2000);
+  expect(game.session.notes).toEqual(notes);
+  game.seek(700);
+  game.play('kill:n2');
+  game.seek(2000);
+  expect(game.session.hosts.filter(({ isDown }) => isDown).map(({ name }) => name)).toEqual(['n2']);
+});
+
+it('judges a session at any moment, and plays on from there', () => {
+  const game = new Game(readLink('moves=700:write:n1,800:kill:n2&t=1000'));
+  game.finish();
+  while (game.soughtMs !== null) game.tick(16);
+  expect(game.session.result?.judgement.valid).toBe(true);
+  game.prolong();
+  expect(game.takesMoves).toBe(true);
+  expect(game.session.hosts[1]?.isDown).toBe(true);
+});
+
+it('opens the heaviest link after a few events, and goes on in frames', () => {
+  const game = new Game(readLink('seed=1&nodes=25&ops=10000&value-bytes=1000000&seconds=100000&run=1'));
+  const openedMs = game.session.nowMs;
+  expect(openedMs).toBeLessThan(100);
+  for (let frame = 0; frame < 100; frame += 1) game.tick(16);
+  expect(game.session.nowMs).toBeGreaterThan(openedMs);
+});
+
+it('the slowest disk is no failure', () => {
+  expect(resultOf('seconds=1&moves=900:disk:n1:1000,900:write:n1').failure).toBeNull();
+});
+
+it('a lost request is never written', () => {
+  const outcome = (loses: boolean) => {
+    const session = new Session(readLink('moves=700:write:n1').options, 710);
+    if (loses) session.play([`lose:${session.transits.find(({ text }) => text === 'write 1')?.number}`]);
+    session.advance(2000);
+    return [session.run.clients.history.at(-1)?.type, session.leader?.raft?.context.commitIndex];
+  };
+  expect([outcome(false), outcome(true)]).toEqual([
+    ['ok', 2],
+    ['info', 1],
+  ]);
+});
+
+it('a player can repair a link that the nemesis has cut', () => {
+  const session = new Session(readLink('nemesis=partition@1').options);
+  const { network } = session.run;
+  session.advance(END, () => network.cutLinks.length > 0);
+  session.play([`join:${network.cutLinks[0]?.join(':')}`]);
+  expect(network.cutLinks).toEqual([]);
+});
+
+it('other dice keep the past, and change even the time of the next fault', () => {
+  const timesOf = (moves: string) =>
+    resultOf(`nemesis=pause@3&seconds=4&moves=${moves}`).faults.map(({ fromMs }) => fromMs);
+  const [usual, other] = [timesOf(''), timesOf('2000:dice:1')];
+  expect(other.filter((ms) => usual.includes(ms))).toEqual(usual.filter((ms) => ms < 2000));
+});
+
+it.each([3, 7, 129])('the strikes of seed %i repeat its run', (seed) => {
+  const { options, strikes, traceHash } = resultOf(`seed=${seed}&seconds=3&ops=10`);
+  expect(strikes.length).toBeGreaterThan(1);
+  expect(resultOf(linkOf({ ...options, strikes }) ?? '').traceHash).toBe(traceHash);
+});
+
+it.each([
+  ['sede=7', 'there is no option "sede"'],
+  ['seed=x', '--seed is "x"'],
+  ['moves=5:kill:n9', '--moves names the node "n9"'],
+  ['moves=5:cut:n1', '--moves contains "5:cut:n1"'],
+  ['moves=5:disk:n1:1001', '--moves contains "5:disk:n1:1001"'],
+  ['moves=5:constructor', '--moves contains "5:constructor"'],
+  ['strikes=5:kill~1', '--strikes names the fault "kill"'],
+  ['workload=lww-kv&bug=stale-read', '--bug has no effect'],
+])('refuses the link %s', (link, message) => {
+  expect(() => readLink(link)).toThrow(message);
+});

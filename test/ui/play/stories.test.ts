@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest';
+import { Session } from '../../../src/ui/play/session.ts';
+import { STORIES } from '../../../src/ui/play/stories/index.ts';
+import { type Clip, clipsOf, type Story } from '../../../src/ui/play/stories/story.ts';
+
+const MOST_SEEDS = 3000;
+
+/** What is wrong with a story; null if its run shows every scene, and only the solution solves its question. */
+function flawOf(story: Story): string | null {
+  const { isSolved, solution } = story.question;
+  try {
+    const { options, fromMs } = clipsOf(story).at(-1) as Clip;
+    const solves = (moves: readonly string[]) => {
+      const session = new Session(options, fromMs).play(moves);
+      session.advance(fromMs + 2500, () => isSolved(session));
+      return isSolved(session);
+    };
+    if (solves([])) return 'its question is solved without a move';
+    return solves(solution) ? null : 'its solution does not solve its question';
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+/** A change of Raft or of the simulator may let another node win. Then the story needs another seed. */
+function adviceFor(story: Story): string {
+  for (let seed = 1; seed <= MOST_SEEDS; seed += 1) {
+    if (flawOf({ ...story, options: `${story.options}&seed=${seed}` }) === null) return `use seed=${seed}`;
+  }
+  return `none of ${MOST_SEEDS} seeds fits`;
+}
+
+it.each(STORIES)('the story $id shows what it says', (story) => {
+  const flaw = flawOf(story);
+  expect(flaw, flaw === null ? '' : adviceFor(story)).toBeNull();
+});
+
+it.each(STORIES.filter(({ question }) => question.options?.includes('bug')))(
+  'the question of $id has no such answer without its planted bug',
+  (story) => {
+    expect(flawOf({ ...story, question: { ...story.question, options: '' } })).toMatch(/does not solve/);
+  },
+);
