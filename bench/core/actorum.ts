@@ -1,6 +1,6 @@
 import type { RaftMessage } from '../../machines/raft/events.ts';
 import { RaftCore, type RaftTask } from '../../src/replica/raft/raft-core.ts';
-import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { type Cluster, operationOf } from './task.ts';
 
 /**
@@ -23,7 +23,7 @@ class Member {
   constructor(name: string, send: (packet: Packet) => void) {
     this.#name = name;
     this.#send = send;
-    this.core = new RaftCore(name, new PassingDisk(), {
+    this.core = new RaftCore(name, new VolatileDisk(), {
       release: (effect) => this.#carryOut(effect),
       onSync: () => {},
       onFailure: ({ text }) => {

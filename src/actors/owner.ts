@@ -8,7 +8,7 @@ import {
 import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
 import { hash } from '../replica/cluster-identity.ts';
 import { reusedKey } from '../replica/raft/idempotency.ts';
-import type { CellStep } from '../runtime/chart-actor.ts';
+import type { ActorStep } from '../runtime/chart-actor.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
@@ -431,7 +431,7 @@ export class Owner {
     );
   }
 
-  #stepOf({ job, cause, result }: Done, row: ActorRow, emitted: string): CellStep {
+  #stepOf({ job, cause, result }: Done, row: ActorRow, emitted: string): ActorStep {
     const { name } = job.actor;
     const [type] = partsOf(name);
     const { machine } = this.#host.types.get(type) ?? {};

@@ -1,5 +1,5 @@
 import type { Notice } from '../replica/notices.ts';
-import type { CellStep } from '../runtime/chart-actor.ts';
+import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Timers } from '../runtime/ports.ts';
 import type { ActorTypes } from './actor-types.ts';
 
@@ -14,7 +14,7 @@ export type OwnerHost = {
   wake(): void;
   notify(notice: Notice): void;
   /** Takes committed steps for the live view; null while nothing observes them. */
-  observer(): ((step: CellStep) => void) | null;
+  observer(): ((step: ActorStep) => void) | null;
 };
 
 /** Runs the user's code, so that its bugs do not stop the node. `src/actors/user-code.ts` has the one of real processes. */

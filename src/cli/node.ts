@@ -10,11 +10,11 @@ import type { Address } from '../host/line-server.ts';
 import { createLogger, LOG_LEVELS, type Logger } from '../host/log.ts';
 import { serveStdio } from '../host/stdio.ts';
 import { addressOption, Operators, TOKEN_OPTION } from '../maelstrom/admin/operators.ts';
-import { FaultDoor, slowed } from '../maelstrom/fault-handler.ts';
+import { FaultHandler, slowed } from '../maelstrom/fault-handler.ts';
 import { SOLUTIONS } from '../maelstrom/handlers/index.ts';
 import { Node } from '../maelstrom/node.ts';
 import { NodeTracer } from '../maelstrom/node-tracer.ts';
-import { openMemory, passingMemory } from '../maelstrom/open-disk.ts';
+import { openStorage, volatileStorage } from '../maelstrom/open-disk.ts';
 import { encodeForPipe } from '../protocol/codec.ts';
 import { createReceiver, LINE_LIMIT_BYTES, type Line } from '../protocol/receiver.ts';
 import type { LeaderChange } from '../replica/replica.ts';
@@ -207,9 +207,9 @@ async function serveWatched(options: NodeCommandOptions, watched: Watched, log: 
 }
 
 async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTracer | null): Promise<number> {
-  const memory =
-    options.dataDir === null ? passingMemory() : await openMemory(options.dataDir, options.workload, log);
-  if (memory === null) return 1;
+  const storage =
+    options.dataDir === null ? volatileStorage() : await openStorage(options.dataDir, options.workload, log);
+  if (storage === null) return 1;
   const solution = SOLUTIONS[options.workload];
   const { actors } = options;
   const createCore =
@@ -234,7 +234,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
       onWarning: log.warn,
     });
     const usual = { clockOffsetMs: options.clockOffsetMs, syncDelayMs: options.syncDelayMs };
-    const faults = new FaultDoor(usual, write);
+    const faults = new FaultHandler(usual, write);
     const delaying = (disk: Disk) =>
       slowed(
         disk,
@@ -255,7 +255,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
         settings: options.settings,
         store: { ...options.store, life: freshLife() },
         open: (nodeId, nodeIds, opened) =>
-          memory.open(nodeId, options.joins ? [] : nodeIds, (result) => {
+          storage.open(nodeId, options.joins ? [] : nodeIds, (result) => {
             // Test harnesses show the stderr of a node, but rarely its reply to `init`.
             if ('refusal' in result) log.error(`--data-dir ${options.dataDir}: ${result.refusal}`);
             opened('disk' in result ? { ...result, disk: delaying(result.disk) } : result);
@@ -278,7 +278,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
         stdio
           .close()
           .then(() => operators?.close())
-          .then(() => memory.close())
+          .then(() => storage.close())
           .then(() => resolve(exitCode));
       },
     });

@@ -3,9 +3,9 @@ import type { Entry } from '../../machines/raft/events.ts';
 import { isQuorum, membershipOf } from '../../machines/raft/membership.ts';
 import type { Membership } from '../../machines/raft/types.ts';
 import { freshSeed } from '../host/entropy.ts';
-import { directoryMemory, isStorageError } from '../maelstrom/open-disk.ts';
+import { directoryStorage, isStorageError } from '../maelstrom/open-disk.ts';
 import { identityOf, withRandomPart } from '../replica/cluster-identity.ts';
-import type { Memory } from '../replica/replica.ts';
+import type { OpenedDisk } from '../replica/replica.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import { inspectDirectory } from './inspect-data.ts';
@@ -136,10 +136,10 @@ What may appear: writes in the log of ${best.name} that were never acknowledged.
 async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise<void> {
   try {
     const workload = (superblock.counters.workload ?? 'lin-kv') as Workload;
-    const memory = await directoryMemory(directory, workload, () => {});
+    const storage = await directoryStorage(directory, workload, () => {});
     try {
-      const { disk } = await new Promise<Memory>((resolve, reject) => {
-        memory.open(name, superblock.identity.cluster, (result) => {
+      const { disk } = await new Promise<OpenedDisk>((resolve, reject) => {
+        storage.open(name, superblock.identity.cluster, (result) => {
           if ('disk' in result) resolve(result);
           else reject(new Error('refusal' in result ? result.refusal : result.text));
         });
@@ -156,7 +156,7 @@ async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise
       const failure = await new Promise<{ readonly text: string } | null>((done) => disk.sync(done));
       if (failure !== null) throw new Error(failure.text);
     } finally {
-      await memory.close();
+      await storage.close();
     }
   } catch (error) {
     const { message } = error as Error;

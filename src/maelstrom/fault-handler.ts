@@ -27,7 +27,7 @@ type Answer = (src: string, dest: string, body: { readonly [name: string]: Json 
  * Handles `inject` requests (`--allow-faults`): removes them from the input before the node sees them, and answers
  * them. They belong to no workload. The reply has no `msg_id`, because it comes from the host and not from the node.
  */
-export class FaultDoor {
+export class FaultHandler {
   readonly #usual: { readonly clockOffsetMs: number; readonly syncDelayMs: number };
   readonly #answer: Answer;
   clockOffsetMs: number;

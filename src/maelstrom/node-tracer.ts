@@ -1,6 +1,6 @@
 import type { Json } from '../../machines/json.ts';
 import type { MaelstromEvent } from '../../machines/maelstrom/events.ts';
-import type { CellStep } from '../runtime/chart-actor.ts';
+import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Tracer } from '../trace/tracer.ts';
 
 /** The name of a node before it gets `init`. */
@@ -18,7 +18,7 @@ export class NodeTracer {
     this.#messages = messages;
   }
 
-  step(step: CellStep): void {
+  step(step: ActorStep): void {
     this.#tracer.step(this.#name, step);
   }
 

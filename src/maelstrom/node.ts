@@ -9,13 +9,13 @@ import { RaftReplica } from '../replica/raft/raft-replica.ts';
 import {
   type Applied,
   type LeaderChange,
-  type Memory,
   type NodeCore,
   type NodeOptions,
+  type OpenedDisk,
   type Replica,
   Streams,
 } from '../replica/replica.ts';
-import { Cell, type CellStep, emit, listen } from '../runtime/chart-actor.ts';
+import { type ActorStep, Cell, emit, listen } from '../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../runtime/ports.ts';
 import { createGate } from '../runtime/step.ts';
 
@@ -34,7 +34,7 @@ export class Node {
   readonly #streams = new Streams();
   // Streams for observers. They complete when the node exits, after its last message.
   /** Every step of every cell. */
-  readonly steps: Observable<CellStep> = this.#streams.steps.asObservable();
+  readonly steps: Observable<ActorStep> = this.#streams.steps.asObservable();
   /** Each leader that this node learns of. */
   readonly leaderChanges: Observable<LeaderChange> = this.#streams.leaderChanges.asObservable();
   /** The entries of the log that this node has applied, in order. */
@@ -47,8 +47,8 @@ export class Node {
   readonly #options: NodeOptions;
   readonly #io: Cell<typeof maelstromIoMachine>;
   #core: NodeCore | null = null;
-  #memory: Memory | null = null;
-  /** The events that have arrived while the node opens its memory; null at all other times. */
+  #storage: OpenedDisk | null = null;
+  /** The events that have arrived while the node opens its storage; null at all other times. */
   #waiting: MaelstromEvent[] | null = null;
 
   constructor(ports: Omit<Ports, 'disk'>, options: NodeOptions) {
@@ -85,7 +85,7 @@ export class Node {
    */
   get isAlone(): boolean {
     if (this.replica === null) return true;
-    return this.replica.isAlone && this.#memory?.isDurable !== true;
+    return this.replica.isAlone && this.#storage?.isDurable !== true;
   }
 
   receive(event: MaelstromEvent): void {
@@ -94,7 +94,7 @@ export class Node {
     else this.#io.inbox.next(event);
   }
 
-  /** Opens the memory of the node. The node sends nothing before, and later events wait. */
+  /** Opens the storage of the node. The node sends nothing before, and later events wait. */
   #open(event: InitReceived): void {
     const { client, msgId, nodeId, nodeIds } = event;
     const waiting: MaelstromEvent[] = [];
@@ -102,7 +102,7 @@ export class Node {
     this.#options.open(nodeId, nodeIds, (result) => {
       this.#waiting = null;
       if ('disk' in result) {
-        this.#memory = result;
+        this.#storage = result;
         this.#io.inbox.next(event);
       } else if ('refusal' in result) {
         // The data directory belongs to another node. This one waits for an `init` with the right name.
@@ -137,9 +137,9 @@ export class Node {
   }
 
   #start(nodeId: string, nodeIds: readonly string[]): void {
-    invariant(this.#memory !== null, 'a node opens its memory before it starts');
+    invariant(this.#storage !== null, 'a node opens its storage before it starts');
     const { createCore = (...parts) => new Member(...parts) } = this.#options;
-    const core = createCore(nodeId, nodeIds, this.#memory, this.#ports, this.#options, this.#streams);
+    const core = createCore(nodeId, nodeIds, this.#storage, this.#ports, this.#options, this.#streams);
     this.#core = core;
     listen(core.answers, (answers) => this.#io.inbox.next({ type: 'answers.ready', answers }));
     listen(core.replica.failures, (failure) => this.#fail(failure));

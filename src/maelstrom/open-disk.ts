@@ -10,11 +10,11 @@ import { CheckedRecords } from '../storage/records.ts';
 import { type Found, recover } from '../storage/recovery.ts';
 import { StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
-import { PassingDisk } from '../storage/volatile-disk.ts';
+import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { SOLUTIONS } from './handlers/index.ts';
 
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
-export type NodeMemory = {
+export type NodeStorage = {
   /** The node that the directory belongs to, and the first members of its cluster; null for an empty one. */
   readonly identity: Superblock['identity'] | null;
   readonly open: NodeOptions['open'];
@@ -23,12 +23,12 @@ export type NodeMemory = {
 };
 
 /** Storage that is lost when the process ends. */
-export function passingMemory(): NodeMemory {
+export function volatileStorage(): NodeStorage {
   return {
     identity: null,
     open(_node, _cluster, opened) {
       const restored = { incarnation: wallMs(), raft: null, store: null };
-      opened({ disk: new PassingDisk(), restored, isDurable: false });
+      opened({ disk: new VolatileDisk(), restored, isDurable: false });
     },
     close: () => Promise.resolve(),
   };
@@ -40,11 +40,11 @@ export function passingMemory(): NodeMemory {
  * @param warn receives a line for each damaged record that had an intact copy
  * @throws StorageError if the directory is in use, damaged, or not a node's; the message says what to do
  */
-export async function directoryMemory(
+export async function directoryStorage(
   path: string,
   workload: Workload,
   warn: (text: string) => void,
-): Promise<NodeMemory> {
+): Promise<NodeStorage> {
   const { engine, close } = await partOfPackage(() => openDirectory(path));
   const codec = new CheckedRecords();
   let found: Found;
@@ -84,13 +84,13 @@ export async function directoryMemory(
  * @returns null if the data is damaged; the log says what to do
  * @throws UsageError if the directory cannot be used at all, or another process uses it
  */
-export async function openMemory(
+export async function openStorage(
   dataDir: string,
   workload: Workload,
   log: Pick<Logger, 'warn' | 'error'>,
-): Promise<NodeMemory | null> {
+): Promise<NodeStorage | null> {
   try {
-    return await directoryMemory(dataDir, workload, log.warn);
+    return await directoryStorage(dataDir, workload, log.warn);
   } catch (error) {
     if (!isStorageError(error)) throw error;
     const { kind, fault, advice, message } = error;

@@ -18,7 +18,7 @@ export function isOutboxMessage(value: unknown): boolean {
   return [id, from, to, event, child].every((field) => typeof field === 'string');
 }
 
-/** The shapes that `Registers.restore` expects, by the beginning of an item's name. */
+/** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, v.array(v.tuple([count, v.tuple([count, typed, v.number()])]))])],

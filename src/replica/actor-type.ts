@@ -13,7 +13,7 @@ export type ActorStore = {
 
 /**
  * A type of virtual actors that the log drives, such as the registers of the keys or the logs of kafka. It takes
- * an actor's state from the `ActorStore`, steps its chart, and puts the new state back. `Registers` does the rest for all
+ * an actor's state from the `ActorStore`, steps its chart, and puts the new state back. `ReplicatedState` does the rest for all
  * types alike: the order of entries, repeated requests and checkpoints.
  */
 export type ActorType<Op extends { readonly type: string } = LoggedOperation | UnloggedOperation> = {

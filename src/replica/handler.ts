@@ -10,7 +10,7 @@ import type {
 import { invariant } from '../../machines/assert.ts';
 import type { Json } from '../../machines/json.ts';
 import type { CallOperation, CallOutcome, JsonEvent } from '../../machines/operations.ts';
-import { type CellStep, emit } from '../runtime/chart-actor.ts';
+import { type ActorStep, emit } from '../runtime/chart-actor.ts';
 import { createGate, type Gate } from '../runtime/step.ts';
 import type { ActorStore, ActorType } from './actor-type.ts';
 
@@ -79,7 +79,7 @@ const VALUE = 'value/';
 export function solutionActors(
   solution: Solution | undefined,
   store: ActorStore,
-  steps?: Subject<CellStep>,
+  steps?: Subject<ActorStep>,
 ): ActorType<CallOperation> {
   const charts = new Charts(steps);
   return {
@@ -115,9 +115,9 @@ function prepare<M extends AnyStateMachine>(machine: M): Prepared<M> {
 
 /** Runs the charts of a solution, and reports their steps to traces and the live view. */
 export class Charts {
-  readonly #steps: Subject<CellStep> | undefined;
+  readonly #steps: Subject<ActorStep> | undefined;
 
-  constructor(steps?: Subject<CellStep>) {
+  constructor(steps?: Subject<ActorStep>) {
     this.#steps = steps;
   }
 

@@ -7,7 +7,7 @@ import type { LeaderlessReplica } from './gossip/leaderless-replica.ts';
 import { StoreReplica } from './gossip/store-replica.ts';
 import { strangerNotice } from './notices.ts';
 import { RaftReplica } from './raft/raft-replica.ts';
-import type { Memory, NodeCore, NodeOptions, Replica, ReplicaOptions, Streams } from './replica.ts';
+import type { NodeCore, NodeOptions, OpenedDisk, Replica, ReplicaOptions, Streams } from './replica.ts';
 
 /**
  * A node as a member of its cluster: its replica, and the identity that its messages carry. Requests of clients come
@@ -27,7 +27,7 @@ export class Member implements NodeCore {
   constructor(
     id: string,
     ids: readonly string[],
-    { disk, restored, isDurable }: Memory,
+    { disk, restored, isDurable }: OpenedDisk,
     ports: Omit<Ports, 'disk'>,
     options: NodeOptions,
     streams: Streams,

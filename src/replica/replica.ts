@@ -4,7 +4,7 @@ import type { Workload } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Mode } from '../../machines/store/operations.ts';
-import type { CellStep } from '../runtime/chart-actor.ts';
+import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Ports, Restored } from '../runtime/ports.ts';
 import type { Solution } from './handler.ts';
 import type { Notice } from './notices.ts';
@@ -26,7 +26,7 @@ export type StoreOptions = {
 };
 
 /** The disk of a node, and what was on it. */
-export type Memory = {
+export type OpenedDisk = {
   readonly disk: Disk;
   readonly restored: Restored;
   /** The disk outlives the process. Otherwise the conflict store writes nothing to it. */
@@ -86,22 +86,22 @@ export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
     | ((
         id: string,
         ids: readonly string[],
-        memory: Memory,
+        storage: OpenedDisk,
         ports: Omit<Ports, 'disk'>,
         options: NodeOptions,
         streams: Streams,
       ) => NodeCore)
     | undefined;
   /**
-   * Opens the memory of the node after `init`. Calls back once:
-   * - with the memory,
-   * - with a refusal, if the memory belongs to another node; the text says what to do,
+   * Opens the storage of the node after `init`. Calls back once:
+   * - with the storage,
+   * - with a refusal, if the storage belongs to another node; the text says what to do,
    * - or with the failure of the disk.
    */
   readonly open: (
     nodeId: string,
     nodeIds: readonly string[],
-    opened: (result: Memory | { readonly refusal: string } | DiskFailure) => void,
+    opened: (result: OpenedDisk | { readonly refusal: string } | DiskFailure) => void,
   ) => void;
 };
 
@@ -123,7 +123,7 @@ export type Applied = {
 
 /** The subjects behind the streams of a node (`node.ts`), which its actors emit on. */
 export class Streams {
-  readonly steps = new Subject<CellStep>();
+  readonly steps = new Subject<ActorStep>();
   readonly leaderChanges = new Subject<LeaderChange>();
   readonly applied = new Subject<Applied>();
   readonly failures = new Subject<DiskFailure>();

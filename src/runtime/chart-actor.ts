@@ -79,7 +79,7 @@ export class Mailbox<T> {
 }
 
 /** One step of a cell, as observers see it. */
-export type CellStep = {
+export type ActorStep = {
   readonly cell: string;
   /** The id of its chart. */
   readonly chart: string;
@@ -100,13 +100,13 @@ export class Cell<M extends AnyStateMachine> {
   /** Emits the effects of each step, in the order of the chart. */
   readonly outlet = new Subject<EmittedFrom<M>>();
   readonly #gate: Gate<M>;
-  readonly #steps: Subject<CellStep> | undefined;
+  readonly #steps: Subject<ActorStep> | undefined;
   #snapshot: SnapshotFrom<M> | undefined;
   /** The latest snapshot that observers have seen. */
   #lastSeen: SnapshotFrom<M> | null = null;
 
   /** @param steps emits each step; costs nothing without an observer */
-  constructor(name: string, gate: Gate<M>, steps?: Subject<CellStep>) {
+  constructor(name: string, gate: Gate<M>, steps?: Subject<ActorStep>) {
     this.name = name;
     this.#gate = gate;
     this.#steps = steps;
@@ -141,7 +141,7 @@ export class Cell<M extends AnyStateMachine> {
     for (const effect of effects) emit(this.outlet, effect);
   }
 
-  #report(steps: Subject<CellStep>, event: { type: string }, effects: readonly EmittedFrom<M>[]): void {
+  #report(steps: Subject<ActorStep>, event: { type: string }, effects: readonly EmittedFrom<M>[]): void {
     const before = this.#lastSeen;
     const snapshot = this.snapshot;
     this.#lastSeen = snapshot;

@@ -6,7 +6,7 @@ import type { ChangeStreams } from './change-streams.ts';
 import { HttpError, malformed } from './errors.ts';
 import { checkKey, etag, indexIn, jsonIn, keyIn, repetitionIn, wantsEvents } from './headers.ts';
 import { catchUp, conditionIn, ENVELOPE_BYTES, failure, latestIndex, pageOf, watch } from './key-routes.ts';
-import { addResource, type Door } from './route-context.ts';
+import { addResource, type RouteContext } from './route-context.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** `/actors`: the actors of the user's machines. */
@@ -66,13 +66,13 @@ function encoded({ actors }: ServedNode, value: unknown, field: string): string 
 }
 
 /** @param streams the changes of actors, by their names `type/id` */
-export function addActorRoutes(door: Door, streams: ChangeStreams): void {
-  const { node } = door;
-  addResource(door, `${PREFIX}:type/*`, {
+export function addActorRoutes(routes: RouteContext, streams: ChangeStreams): void {
+  const { node } = routes;
+  addResource(routes, `${PREFIX}:type/*`, {
     GET: (request, reply) => {
       const { actor, id } = actorIn(node, request);
       if (wantsEvents(request))
-        return watch({ ...door, streams }, request, reply, { key: nameOf(actor, id) });
+        return watch({ ...routes, streams }, request, reply, { key: nameOf(actor, id) });
       return look(node, actor, id, request, reply);
     },
     POST: (request, reply) => {
@@ -93,8 +93,8 @@ export function addActorRoutes(door: Door, streams: ChangeStreams): void {
     },
     DELETE: (request, reply) => change(node, { type: 'remove', ...actorIn(node, request) }, request, reply),
   });
-  addResource(door, `${PREFIX}:type`, { GET: (request, reply) => list(node, request, reply) });
-  addResource(door, '/actors', { GET: () => ({ types: node.actors.types.names }) });
+  addResource(routes, `${PREFIX}:type`, { GET: (request, reply) => list(node, request, reply) });
+  addResource(routes, '/actors', { GET: () => ({ types: node.actors.types.names }) });
 }
 
 /** @throws HttpError 404 when no machine has this name */

@@ -19,7 +19,7 @@ import { createMetrics } from './metrics.ts';
 import { OpenResponses } from './open-responses.ts';
 import { addOperatorRoutes } from './operator-routes.ts';
 import { RequestLog } from './request-log.ts';
-import { addResource, type Door } from './route-context.ts';
+import { addResource, type RouteContext } from './route-context.ts';
 import type { ServedNode } from './served-node.ts';
 import { addTraceRoute } from './trace-route.ts';
 
@@ -76,7 +76,7 @@ const LIMITS: Limits = {
   drainMs: 1_000,
 };
 
-export type HttpDoor = {
+export type HttpServer = {
   /** `http://HOST:PORT` */
   readonly url: string;
   /** Stops accepting connections, and finishes all requests that are under way. */
@@ -84,7 +84,7 @@ export type HttpDoor = {
 };
 
 /** @throws Error when the address cannot be used */
-export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
+export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const { node, host, port, log, tls = null, tokens = null, hosts = [] } = options;
   const limits = { ...LIMITS, ...options.limits };
   const timers: Timers & { clearAll(): void } = new NamedTimers();
@@ -141,18 +141,18 @@ export async function openHttp(options: HttpOptions): Promise<HttpDoor> {
     const text = `there is no ${url.slice(0, 100)}; try /kv/KEY, /kv?prefix=, /members, /health, /ready or /metrics`;
     throw new HttpError(404, ERROR.notSupported, text);
   });
-  const door: Door = {
+  const routes: RouteContext = {
     app,
     node,
     streams,
     openResponses,
     authorize: (request, rights) => checkToken(access, request, rights),
   };
-  addKeyRoutes(door);
-  addActorRoutes(door, actorStreams);
-  addOperatorRoutes(door, closing.signal);
-  addTraceRoute(door, closing.signal);
-  addResource(door, '/metrics', {
+  addKeyRoutes(routes);
+  addActorRoutes(routes, actorStreams);
+  addOperatorRoutes(routes, closing.signal);
+  addTraceRoute(routes, closing.signal);
+  addResource(routes, '/metrics', {
     GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
   });
 

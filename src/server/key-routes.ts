@@ -7,7 +7,7 @@ import {
 } from '../../machines/operations.ts';
 import { HttpError, malformed, operationFailed, preconditionFailed, unavailable } from './errors.ts';
 import { checkKey, etag, indexIn, jsonIn, keyIn, repetitionIn, versionsIn, wantsEvents } from './headers.ts';
-import { addResource, type Door } from './route-context.ts';
+import { addResource, type RouteContext } from './route-context.ts';
 import type { Answer, ServedNode, StoredItem } from './served-node.ts';
 
 /** `/kv`: the keys of the store and their changes. */
@@ -22,13 +22,13 @@ const CATCH_UP_MS = 5_000;
 /** The space of an operation around its key and value. */
 export const ENVELOPE_BYTES = 100;
 
-export function addKeyRoutes(door: Door): void {
-  const { node } = door;
+export function addKeyRoutes(routes: RouteContext): void {
+  const { node } = routes;
 
-  addResource(door, `${PREFIX}*`, {
+  addResource(routes, `${PREFIX}*`, {
     GET: (request, reply) => {
       const key = keyIn(request, PREFIX);
-      return wantsEvents(request) ? watch(door, request, reply, { key }) : read(node, key, request, reply);
+      return wantsEvents(request) ? watch(routes, request, reply, { key }) : read(node, key, request, reply);
     },
     PUT: (request, reply) => {
       const key = keyIn(request, PREFIX);
@@ -37,12 +37,12 @@ export function addKeyRoutes(door: Door): void {
     DELETE: (request, reply) => change(node, { type: 'delete', key: keyIn(request, PREFIX) }, request, reply),
   });
 
-  addResource(door, '/kv', {
+  addResource(routes, '/kv', {
     GET: (request, reply) => {
       const { prefix = '' } = request.query as Query;
       if (typeof prefix !== 'string') throw malformed('prefix is given twice');
       return wantsEvents(request)
-        ? watch(door, request, reply, { prefix })
+        ? watch(routes, request, reply, { prefix })
         : list(node, prefix, request, reply);
     },
   });
@@ -159,7 +159,7 @@ export function pageOf(request: FastifyRequest): { readonly limit: number; reado
 
 /** Sends the changes of keys as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
 export async function watch(
-  { node, streams, openResponses }: Door,
+  { node, streams, openResponses }: RouteContext,
   request: FastifyRequest,
   reply: FastifyReply,
   watched: { readonly key: string } | { readonly prefix: string },

@@ -8,7 +8,7 @@ import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/
 import { freshLife, freshSeed } from '../host/entropy.ts';
 import type { Line } from '../host/lines.ts';
 import { decode, encodeForPipe, LIN_KV } from '../protocol/codec.ts';
-import { type Memory, Streams } from '../replica/replica.ts';
+import { type OpenedDisk, Streams } from '../replica/replica.ts';
 import { listen } from '../runtime/chart-actor.ts';
 import { JUDGES_OF_SILENCE } from '../runtime/ports.ts';
 import type { Tracer } from '../trace/tracer.ts';
@@ -23,7 +23,7 @@ export type NetworkNodeOptions = {
   readonly voters: readonly string[];
   /** The node belongs to no cluster until a leader adds it. */
   readonly joins: boolean;
-  readonly memory: Memory;
+  readonly storage: OpenedDisk;
   readonly transport: PeerTransport;
   readonly clusterName: string;
   readonly types: ActorTypes;
@@ -47,7 +47,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
   constructor(options: NetworkNodeOptions) {
-    const { id, voters, joins, memory, transport, types, sandbox, settings } = options;
+    const { id, voters, joins, storage, transport, types, sandbox, settings } = options;
     const [streams, syncs, tracers] = [new Streams(), new Subject<number>(), new Set<Tracer>()];
     const timers = new NamedTimers(
       (name, delays) => JUDGES_OF_SILENCE.has(name) && (delays === 0 || transport.isTransferring),
@@ -62,7 +62,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     super(
       id,
       voters,
-      { ...memory, disk: timed(memory.disk, (ms) => syncs.next(ms)) },
+      { ...storage, disk: timed(storage.disk, (ms) => syncs.next(ms)) },
       { nowMs: monotonicMs, wallMs, timers, wire: { send }, defer: afterThisTurn, sandbox },
       {
         workload: 'ryw-kv',

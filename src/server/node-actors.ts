@@ -5,7 +5,7 @@ import type { ActorTypes } from '../actors/actor-types.ts';
 import { isActiveIn } from '../actors/migration.ts';
 import type { RaftActors } from '../actors/raft-actors.ts';
 import { answerText, DELETED_VIEW, headOf, nameOf } from '../actors/record.ts';
-import { ACTOR, type RegisterChange, type Registers } from '../replica/raft/state-machine.ts';
+import { ACTOR, type RegisterChange, type ReplicatedState } from '../replica/raft/state-machine.ts';
 import { KeyIndex } from './key-index.ts';
 import type { Change, ListedActor, ServedActors, StoredItem } from './served-node.ts';
 
@@ -13,7 +13,7 @@ import type { Change, ListedActor, ServedActors, StoredItem } from './served-nod
 export class NodeActors implements ServedActors {
   readonly types: ActorTypes;
   readonly changes: Observable<Change | null>;
-  readonly #registers: Registers;
+  readonly #registers: ReplicatedState;
   readonly #durable: RaftActors;
   /** The actors of each type that was listed. */
   readonly #indexes = new Map<string, KeyIndex>();
@@ -21,7 +21,7 @@ export class NodeActors implements ServedActors {
   /** @param changes all changes of the state; null when a checkpoint has replaced it */
   constructor(
     types: ActorTypes,
-    registers: Registers,
+    registers: ReplicatedState,
     durable: RaftActors,
     changes: Observable<RegisterChange | null>,
   ) {

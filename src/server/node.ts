@@ -13,8 +13,8 @@ import type { Notice } from '../replica/notices.ts';
 import { KEY } from '../replica/raft/key-registers.ts';
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
 import type { RegisterChange } from '../replica/raft/state-machine.ts';
-import type { LeaderChange, Memory, NodeCore, NodeOptions, Streams } from '../replica/replica.ts';
-import { type CellStep, emit, listen } from '../runtime/chart-actor.ts';
+import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../replica/replica.ts';
+import { type ActorStep, emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { ClockSkew } from './clock-skew.ts';
 import { copyOfItems, itemOf, KeyIndex, keyOf } from './key-index.ts';
@@ -77,7 +77,7 @@ export class ClusterNode implements NodeCore {
   constructor(
     id: string,
     voters: readonly string[],
-    memory: Memory,
+    storage: OpenedDisk,
     ports: ClusterPorts,
     options: ClusterNodeOptions,
     streams: Streams,
@@ -90,11 +90,11 @@ export class ClusterNode implements NodeCore {
     this.#skew = new ClockSkew(ports, notify);
     const send: Ports['wire']['send'] = (src, to, body) =>
       ports.wire.send(src, to, this.#skew.stamp(to, body));
-    this.#member = new Member(id, voters, memory, { ...ports, wire: { send } }, options, streams);
+    this.#member = new Member(id, voters, storage, { ...ports, wire: { send } }, options, streams);
     const { replica } = this.#member;
     if (!(replica instanceof RaftReplica)) throw new Error('durable actors need a log');
     this.replica = replica;
-    const observe = (step: CellStep) => emit(streams.steps, step);
+    const observe = (step: ActorStep) => emit(streams.steps, step);
     const observer = () => (streams.steps.observed ? observe : null);
     const host = { ...ports, types, notify, observer, wake: () => this.#endTurnSoon() };
     const nonce = (options.nonce ?? options.seed).toString(36).padStart(7, '0');

@@ -10,7 +10,7 @@ import { backupOf, OMITS_HEADER } from './backup-format.ts';
 import { malformed, operationFailed, unavailable } from './errors.ts';
 import { jsonIn } from './headers.ts';
 import { catchUp, latestIndex } from './key-routes.ts';
-import { addResource, type Door } from './route-context.ts';
+import { addResource, type RouteContext } from './route-context.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** What operators and their programs ask: health, readiness, members and the leader. */
@@ -21,8 +21,8 @@ const MAX_BACKUPS = 4;
 const READY_MS = 1000;
 
 /** @param closing aborted when the node begins to shut down */
-export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
-  const { node } = door;
+export function addOperatorRoutes(routes: RouteContext, closing: AbortSignal): void {
+  const { node } = routes;
   /** @throws HttpError 503 if the node has failed */
   const wellNode = () => {
     const { failure, role, leader, term } = node.status();
@@ -31,10 +31,10 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
   };
   const everybody = { GET: null } as const;
 
-  addResource(door, '/health', { GET: () => wellNode() }, everybody);
+  addResource(routes, '/health', { GET: () => wellNode() }, everybody);
 
   addResource(
-    door,
+    routes,
     '/ready',
     {
       GET: async () => {
@@ -51,7 +51,7 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
   );
 
   addResource(
-    door,
+    routes,
     '/members',
     {
       GET: async ({ query }) => {
@@ -79,7 +79,7 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
 
   /** The connections of the open backups. The one whose client has read nothing for the longest time comes first. */
   const backups = new Set<{ readonly socket: Socket }>();
-  addResource(door, '/backup', {
+  addResource(routes, '/backup', {
     GET: async ({ socket }, reply) => {
       const backup = { socket };
       backups.add(backup);
@@ -99,10 +99,10 @@ export function addOperatorRoutes(door: Door, closing: AbortSignal): void {
     },
   });
 
-  addResource(door, '/peers', { GET: () => node.invitation() }, { GET: 'admin' });
+  addResource(routes, '/peers', { GET: () => node.invitation() }, { GET: 'admin' });
 
   addResource(
-    door,
+    routes,
     '/leader',
     {
       GET: () => ({ leader: node.status().leader }),

@@ -7,7 +7,7 @@ import type { OpenResponses } from './open-responses.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** What the routes of a resource need. */
-export type Door = {
+export type RouteContext = {
   readonly app: FastifyInstance;
   readonly node: ServedNode;
   readonly streams: ChangeStreams;
@@ -26,7 +26,7 @@ type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
  * @param rights what a client must be allowed; null for everybody. By default, `read` for GET and `write` for others
  */
 export function addResource(
-  { app, authorize }: Door,
+  { app, authorize }: RouteContext,
   url: string,
   handlers: { readonly [method in Method]?: Handler },
   rights?: { readonly [method in Method]?: Rights | null },

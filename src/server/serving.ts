@@ -4,8 +4,8 @@ import type { ActorTypes } from '../actors/actor-types.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { pause } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
-import { type NodeMemory, openMemory } from '../maelstrom/open-disk.ts';
-import type { Memory } from '../replica/replica.ts';
+import { type NodeStorage, openStorage } from '../maelstrom/open-disk.ts';
+import type { OpenedDisk } from '../replica/replica.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
 import { spellHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
@@ -42,7 +42,7 @@ export async function serve(
   log: Logger,
   ownsProcess = true,
 ): Promise<Serving | null> {
-  const storage = await openMemory(options.dataDir, 'ryw-kv', log);
+  const storage = await openStorage(options.dataDir, 'ryw-kv', log);
   if (storage === null) return null;
   const { id, members, joinUrl, tls, tokens, http, settings } = options;
   const limits = { requestsPerSecond: options.rateLimit };
@@ -52,8 +52,8 @@ export async function serve(
   const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
   const voters = storage.identity?.cluster ?? (joins ? [] : namesOf(members, id));
-  const memory = await open(storage, id, voters, log);
-  if (memory === null) return null;
+  const disk = await open(storage, id, voters, log);
+  if (disk === null) return null;
   const remembered = joinUrl === null ? null : invitationIn(options.dataDir);
   const clusterName = invitation?.cluster ?? remembered?.cluster ?? options.clusterName;
 
@@ -78,7 +78,7 @@ export async function serve(
     id,
     voters,
     joins: voters.length === 0,
-    memory,
+    storage: disk,
     transport,
     clusterName,
     types,
@@ -212,11 +212,11 @@ function invitationIn(dataDir: string): Invitation | null {
 }
 
 function open(
-  storage: NodeMemory,
+  storage: NodeStorage,
   id: string,
   voters: readonly string[],
   log: Logger,
-): Promise<Memory | null> {
+): Promise<OpenedDisk | null> {
   return new Promise((resolve) => {
     storage.open(id, voters, (result) => {
       if ('disk' in result) return resolve(result);

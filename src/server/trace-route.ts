@@ -3,23 +3,23 @@ import { monotonicMs, wallMs } from '../host/clock.ts';
 import { packageVersion } from '../host/package.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../trace/format.ts';
 import { Tracer } from '../trace/tracer.ts';
-import { addResource, type Door } from './route-context.ts';
+import { addResource, type RouteContext } from './route-context.ts';
 
 /** If more bytes than this wait for a reader, further records are dropped, and counted. */
 const UNREAD_LIMIT_BYTES = 4 * 1024 * 1024;
 
 /** `/trace`: everything that this node does from now on, as docs/trace.md describes it. `actorum inspect` reads it. */
-export function addTraceRoute(door: Door, closing: AbortSignal): void {
-  const { node } = door;
+export function addTraceRoute(routes: RouteContext, closing: AbortSignal): void {
+  const { node } = routes;
   addResource(
-    door,
+    routes,
     '/trace',
     {
       GET: (request, reply) => {
         if (request.method !== 'GET') return reply.send();
         reply.hijack();
         const { raw } = reply;
-        const sink = door.openResponses.stream(raw);
+        const sink = routes.openResponses.stream(raw);
         if (sink === null) return reply;
         raw.writeHead(200, {
           'content-type': 'application/jsonl',

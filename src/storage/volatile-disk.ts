@@ -13,7 +13,7 @@ const END = '\uffff\uffff';
  * and `sync` calls back at once. Only checkpoints are kept, because the node sends them to followers that need
  * truncated entries.
  */
-export class PassingDisk implements Disk {
+export class VolatileDisk implements Disk {
   #checkpoint: Checkpoint | null = null;
   #state = new MemoryEngine<StateItem>();
   /** The snapshot that the node is receiving. */

@@ -1,4 +1,4 @@
-import type { CellStep } from '../runtime/chart-actor.ts';
+import type { ActorStep } from '../runtime/chart-actor.ts';
 import { definitionOf } from '../runtime/introspection/model.ts';
 import { bounded, boundedFields } from './bound.ts';
 import type {
@@ -41,7 +41,7 @@ export class Tracer {
   }
 
   /** Records that an actor of `node` has handled an event. */
-  step(node: string, { cell, chart, machine, event, before, snapshot, effects }: CellStep): void {
+  step(node: string, { cell, chart, machine, event, before, snapshot, effects }: ActorStep): void {
     if (machine !== undefined && !this.#defined.has(machine)) {
       this.#defined.add(machine);
       this.chart(chart, JSON.stringify(definitionOf(machine)));

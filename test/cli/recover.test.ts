@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Entry } from '../../machines/raft/events.ts';
 import { recoverCluster } from '../../src/cli/recover.ts';
-import { directoryMemory } from '../../src/maelstrom/open-disk.ts';
-import type { Memory } from '../../src/replica/replica.ts';
+import { directoryStorage } from '../../src/maelstrom/open-disk.ts';
+import type { OpenedDisk } from '../../src/replica/replica.ts';
 
 let home: string;
 beforeEach(() => {
@@ -19,9 +19,9 @@ afterEach(() => {
 /** Makes the data directory of a node whose log ends with this change of members. */
 async function left(name: string, voters: readonly string[], outgoing: readonly string[]): Promise<string> {
   const directory = join(home, name);
-  const memory = await directoryMemory(directory, 'lin-kv', () => {});
-  const { disk } = await new Promise<Memory>((resolve) => {
-    memory.open(name, outgoing, (result) => resolve(result as Memory));
+  const storage = await directoryStorage(directory, 'lin-kv', () => {});
+  const { disk } = await new Promise<OpenedDisk>((resolve) => {
+    storage.open(name, outgoing, (result) => resolve(result as OpenedDisk));
   });
   const op = { type: 'members', membership: { voters, outgoing, learners: [] } } as const;
   const entry: Entry = { term: 1, op, origin: null, number: 0, bytes: 100 };
@@ -30,7 +30,7 @@ async function left(name: string, voters: readonly string[], outgoing: readonly 
     hardState: { term: 1, votedFor: null },
     log: { from: 1, entries: [entry] },
   });
-  await memory.close();
+  await storage.close();
   return directory;
 }
 

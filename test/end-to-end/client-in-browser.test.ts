@@ -2,7 +2,7 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { openDoor, type TestDoor } from '../server/open-door.ts';
+import { startServer, type TestServer } from '../server/test-server.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../support/browser.ts';
 
 /** A page whose server passes requests for keys on to a node, as docs/client.md advises. */
@@ -23,7 +23,7 @@ document.title = JSON.stringify([seen, (await cluster.list()).length]);
 
 const PAGE = '<link rel="icon" href="data:,"><script type="module" src="/program.js"></script>';
 
-let door: TestDoor;
+let node: TestServer;
 const server = createServer((asked, answer) => {
   if (asked.url === '/') {
     answer.setHeader('Content-Type', 'text/html').end(PAGE);
@@ -31,7 +31,7 @@ const server = createServer((asked, answer) => {
     answer.setHeader('Content-Type', 'text/javascript').end(script);
   } else {
     const { method = 'GET', headers } = asked;
-    const passed = request(door.url + asked.url, { method, headers }, (got) => {
+    const passed = request(node.url + asked.url, { method, headers }, (got) => {
       answer.writeHead(got.statusCode ?? 500, got.headers);
       got.pipe(answer);
     });
@@ -45,13 +45,13 @@ beforeAll(async () => {
   const stdin = { contents: PROGRAM, resolveDir: '.', loader: 'js' } as const;
   const built = await build({ stdin, bundle: true, write: false, format: 'esm', platform: 'browser' });
   script = built.outputFiles[0]?.text ?? '';
-  door = await openDoor();
+  node = await startServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
 });
 afterAll(async () => {
   server.closeAllConnections();
   server.close();
-  await door?.close();
+  await node?.close();
 });
 
 it('the client works in a browser', async ({ skip }) => {

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { FaultDoor, slowed } from '../../src/maelstrom/fault-handler.ts';
+import { FaultHandler, slowed } from '../../src/maelstrom/fault-handler.ts';
 import type { Disk, DiskFailure } from '../../src/runtime/ports.ts';
 
 describe('the channel for injected faults', () => {
   const USUAL = { clockOffsetMs: 40, syncDelayMs: 3 };
   const open = () => {
     const said: object[] = [];
-    const door = new FaultDoor(USUAL, (src, dest, body) => said.push({ src, dest, body }));
+    const door = new FaultHandler(USUAL, (src, dest, body) => said.push({ src, dest, body }));
     const tell = (body: object, src: unknown = 'c9') =>
       door.take([{ text: JSON.stringify({ src, dest: 'n1', body }) }]);
     return { door, said, tell };

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Registers } from '../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../src/replica/raft/state-machine.ts';
 import { changeRequest, spelled } from '../support/memberships.ts';
 import { accepted } from '../support/messages.ts';
 import { effectsOf, servingLeader } from '../support/raft-chart.ts';
@@ -27,7 +27,7 @@ it('a change without effect is confirmed with the committed membership, not with
   );
   expect(chart.context.commitIndex).toBe(committed);
 
-  const registers = new Registers();
+  const registers = new ReplicatedState();
   registers.apply(1, chart.entries.slice(0, committed));
   const [confirmed] = effectsOf(effects, 'reads.confirmed');
   const answers = registers.read(confirmed?.index ?? 0, confirmed?.reads ?? [], chart.context);

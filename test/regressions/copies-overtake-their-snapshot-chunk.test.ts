@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { NO_SANDBOX } from '../../src/actors/ports.ts';
-import { passingMemory } from '../../src/maelstrom/open-disk.ts';
-import type { Memory } from '../../src/replica/replica.ts';
+import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
+import type { OpenedDisk } from '../../src/replica/replica.ts';
 import { NetworkNode } from '../../src/server/network-node.ts';
 import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transport.ts';
 
@@ -33,8 +33,8 @@ it('a snapshot takes few large chunks when the connection for large messages is 
       learn() {},
       close: async () => void nodes.delete(id),
     };
-    const memory = await new Promise<Memory>((resolve) => {
-      passingMemory().open(id, voters, (opened) => resolve(opened as Memory));
+    const storage = await new Promise<OpenedDisk>((resolve) => {
+      volatileStorage().open(id, voters, (opened) => resolve(opened as OpenedDisk));
     });
     const settings = { checkpointEntries: 10, trailingEntries: 0 };
     const node = new NetworkNode({
@@ -43,7 +43,7 @@ it('a snapshot takes few large chunks when the connection for large messages is 
       id,
       voters,
       joins: false,
-      memory,
+      storage,
       transport,
       clusterName: 'test',
       settings,

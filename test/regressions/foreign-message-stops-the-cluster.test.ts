@@ -4,7 +4,7 @@ import { impossibility } from '../../machines/raft/possible.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createReceiver } from '../../src/protocol/receiver.ts';
 import { ClusterIdentity, identityOf } from '../../src/replica/cluster-identity.ts';
-import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 import { accepted } from '../support/messages.ts';
 import { servingLeader } from '../support/raft-chart.ts';
@@ -39,7 +39,7 @@ class Follower {
         store: { ...DEFAULT_STORE, life: 'a' },
         open: (_node, _cluster, opened) => {
           const restored = { incarnation: 1, raft: null, store: null };
-          opened({ disk: new PassingDisk(), restored, isDurable: false });
+          opened({ disk: new VolatileDisk(), restored, isDurable: false });
         },
       },
     );

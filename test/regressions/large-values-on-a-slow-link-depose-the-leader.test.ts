@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { NO_SANDBOX } from '../../src/actors/ports.ts';
-import { passingMemory } from '../../src/maelstrom/open-disk.ts';
-import type { Memory } from '../../src/replica/replica.ts';
+import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
+import type { OpenedDisk } from '../../src/replica/replica.ts';
 import { NetworkNode } from '../../src/server/network-node.ts';
 
 // The bug: a value of 1 MB takes half a second on a link of 20 Mbit/s. Heartbeats waited behind it, so the followers
@@ -23,8 +23,8 @@ it('a follower starts no election while a long message arrives', async () => {
     close: () => Promise.resolve(),
   };
   const voters = ['n1', 'n2', 'n3'];
-  const memory = await new Promise<Memory>((resolve) => {
-    passingMemory().open('n1', voters, (opened) => resolve(opened as Memory));
+  const storage = await new Promise<OpenedDisk>((resolve) => {
+    volatileStorage().open('n1', voters, (opened) => resolve(opened as OpenedDisk));
   });
   const node = new NetworkNode({
     types: new ActorTypes([]),
@@ -32,7 +32,7 @@ it('a follower starts no election while a long message arrives', async () => {
     id: 'n1',
     voters,
     joins: false,
-    memory,
+    storage,
     transport,
     clusterName: 'test',
     settings: { electionTimeoutMs: 2, heartbeatMs: 1 },

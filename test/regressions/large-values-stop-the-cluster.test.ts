@@ -5,7 +5,7 @@ import type { AppendRequest, ForwardResponse, PeerMessage } from '../../machines
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
 import { Streams } from '../../src/replica/replica.ts';
 import { listen } from '../../src/runtime/chart-actor.ts';
-import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
 
 /**
@@ -50,7 +50,7 @@ class SlowPipes {
       this.#pass(to, bytes, () => this.#node(to).deliver([{ ...message, from } as PeerMessage]));
     };
     const nowMs = () => this.schedule.nowMs;
-    const ports = { nowMs, wallMs: nowMs, timers, disk: new PassingDisk(), wire: { send } };
+    const ports = { nowMs, wallMs: nowMs, timers, disk: new VolatileDisk(), wire: { send } };
     const store = { mode: 'lww', life: 'a', gossipIntervalMs: 500, tombstoneGraceMs: 1000 } as const;
     const options = { workload: 'lin-kv', store, rywWaitMs: 100, seed: 1, incarnation: 1 } as const;
     const node = new RaftReplica(name, NAMES, ports, options, new Streams());

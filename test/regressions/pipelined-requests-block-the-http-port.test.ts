@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { openDoor } from '../server/open-door.ts';
+import { startServer } from '../server/test-server.ts';
 
 /**
  * Found by a review. A client pipelined requests and disconnected. The node then answered 429 to all clients, until it
@@ -14,13 +14,13 @@ const PATIENCE = { timeout: 30_000 };
 
 /** Sends requests on one connection, to a node that answers none of them. */
 async function pipeline(count: number, openRequests: number) {
-  const door = await openDoor({ limits: { openRequests, requestMs: 10_000 } });
-  onTestFinished(() => door.close());
-  door.node.gate = new Promise(() => {});
-  const socket = connect(Number(new URL(door.url).port), '127.0.0.1').on('error', () => {});
+  const server = await startServer({ limits: { openRequests, requestMs: 10_000 } });
+  onTestFinished(() => server.close());
+  server.node.gate = new Promise(() => {});
+  const socket = connect(Number(new URL(server.url).port), '127.0.0.1').on('error', () => {});
   socket.resume().write('GET /kv/a HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(count));
-  const health = async () => (await fetch(`${door.url}/health`)).status;
-  return { requests: door.node.requests, socket, health };
+  const health = async () => (await fetch(`${server.url}/health`)).status;
+  return { requests: server.node.requests, socket, health };
 }
 
 it('the requests of a closed connection do not count as open', async () => {
@@ -41,10 +41,10 @@ it('a node closes a connection with more than 1,000 open requests', async () => 
 it('a node closes the connection with the oldest unread answer, and keeps serving clients that read', async () => {
   // One answer is larger than the buffers of the operating system, and two fit into the limit.
   const value = 'x'.repeat(16e6);
-  const door = await openDoor({ limits: { unreadBytes: 2.5 * value.length } });
-  onTestFinished(() => door.close());
-  door.node.write('a', value);
-  const ask = () => fetch(`${door.url}/kv/a`);
+  const server = await startServer({ limits: { unreadBytes: 2.5 * value.length } });
+  onTestFinished(() => server.close());
+  server.node.write('a', value);
+  const ask = () => fetch(`${server.url}/kv/a`);
   const [oldest, ...later] = [await ask(), await ask(), await ask()];
   for (const answer of later) expect((await answer.text()).length).toBeGreaterThan(value.length);
   await expect(oldest.text().then(({ length }) => length)).rejects.toThrow();
@@ -57,9 +57,9 @@ it('a node closes the connection with the oldest unread answer, and keeps servin
 it.each(['/kv/a', '/trace'])(
   'a node closes a connection with a request behind the stream %s',
   async (path) => {
-    const door = await openDoor();
-    onTestFinished(() => door.close());
-    const socket = connect(Number(new URL(door.url).port), '127.0.0.1').on('error', () => {});
+    const server = await startServer();
+    onTestFinished(() => server.close());
+    const socket = connect(Number(new URL(server.url).port), '127.0.0.1').on('error', () => {});
     socket.resume().write(`GET ${path} HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n`.repeat(2));
     await expect.poll(() => socket.closed, PATIENCE).toBe(true);
   },
@@ -69,11 +69,11 @@ it.each([
   { length: 16e6, left: 2, what: 'closes the oldest stream with an unread event' },
   { length: 20_000, left: 3, what: 'does not count events that the operating system has accepted' },
 ])('a node $what', async ({ length, left }) => {
-  const door = await openDoor({ limits: { unreadBytes: 2.5 * length, keepAliveMs: 600_000 } });
-  onTestFinished(() => door.close());
-  const watch = () => fetch(`${door.url}/kv/a`, { headers: { accept: 'text/event-stream' } });
+  const server = await startServer({ limits: { unreadBytes: 2.5 * length, keepAliveMs: 600_000 } });
+  onTestFinished(() => server.close());
+  const watch = () => fetch(`${server.url}/kv/a`, { headers: { accept: 'text/event-stream' } });
   const streams = [await watch(), await watch(), await watch()];
-  door.node.write('a', 'x'.repeat(length));
+  server.node.write('a', 'x'.repeat(length));
   const getsEvent = async ({ body }: Response) => {
     let bytes = 0;
     for await (const chunk of body ?? []) {
@@ -87,10 +87,10 @@ it.each([
 });
 
 it('a node sends at most four backups at once, and unread ones do not block a new one', async () => {
-  const door = await openDoor();
-  onTestFinished(() => door.close());
-  door.node.write('a', 'x'.repeat(16e6));
-  const ask = () => fetch(`${door.url}/backup`);
+  const server = await startServer();
+  onTestFinished(() => server.close());
+  server.node.write('a', 'x'.repeat(16e6));
+  const ask = () => fetch(`${server.url}/backup`);
   const unread = [await ask(), await ask(), await ask(), await ask()];
   expect(await (await ask()).text()).toMatch(/"keys":1}\n$/);
   const ends = await Promise.allSettled(unread.map((answer) => answer.arrayBuffer()));

@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { readClientTokens } from '../../src/host/token.ts';
-import { openDoor, type TestDoor } from './open-door.ts';
+import { startServer, type TestServer } from './test-server.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-access-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-let door: TestDoor;
-afterEach(() => door.close());
+let server: TestServer;
+afterEach(() => server.close());
 
 /** Sends a request whose Host and Origin a browser would set. */
 function ask(
@@ -21,9 +21,9 @@ function ask(
   method = 'GET',
 ): Promise<{ status: number; body: unknown }> {
   return new Promise((resolve, reject) => {
-    const send = door.url.startsWith('https') ? secureRequest : request;
+    const send = server.url.startsWith('https') ? secureRequest : request;
     const options = { method, headers, agent: false, rejectUnauthorized: false } as const;
-    const sent = send(`${door.url}${path}`, options, (response) => {
+    const sent = send(`${server.url}${path}`, options, (response) => {
       let text = '';
       response.on('data', (chunk) => {
         text += String(chunk);
@@ -44,7 +44,7 @@ describe('pages of other origins', () => {
     ['a page of another port of this machine', { origin: 'http://localhost:1' }],
     ['a page without an origin', { origin: 'null' }],
   ])('refuses %s', async (_, headers) => {
-    door = await openDoor();
+    server = await startServer();
     for (const [path, method] of [
       ['/kv/a', 'PUT'],
       ['/kv/a', 'GET'],
@@ -53,12 +53,12 @@ describe('pages of other origins', () => {
       const { status, body } = await ask(path, headers, method);
       expect([status, JSON.parse(String(body))]).toMatchObject([403, { applied: false }]);
     }
-    expect(door.node.requests).toEqual([]);
+    expect(server.node.requests).toEqual([]);
   });
 
   it('accepts its addresses, names without a dot, the names that it was given, and its own pages', async () => {
-    door = await openDoor({ hosts: ['kv.example.com'] });
-    const { host } = new URL(door.url);
+    server = await startServer({ hosts: ['kv.example.com'] });
+    const { host } = new URL(server.url);
     for (const name of ['localhost:1', 'n1', '10.0.0.7:7070', '[::1]:7070', 'KV.example.com']) {
       expect((await ask('/health', { host: name })).status).toBe(200);
     }
@@ -83,8 +83,8 @@ describe('pages of other origins', () => {
       ...['-subj', '/CN=test', '-addext', 'subjectAltName=DNS:*.example.com', '-keyout', key, '-out', cert],
     ]);
     expect(status).toBe(0);
-    door = await openDoor({ tls: { key: readFileSync(key), cert: readFileSync(cert) } });
-    expect(door.url).toMatch(/^https:/);
+    server = await startServer({ tls: { key: readFileSync(key), cert: readFileSync(cert) } });
+    expect(server.url).toMatch(/^https:/);
     expect((await ask('/health', { host: 'n1.example.com' })).status).toBe(200);
     expect((await ask('/health', { host: 'example.org' })).status).toBe(403);
   });
@@ -95,7 +95,7 @@ describe('tokens', () => {
 
   it('gives each client what its token allows', async () => {
     writeFileSync(file, '# tokens of the test\nsecret-r read\nsecret-w  write\n\nsecret-a\n');
-    door = await openDoor({ tokens: readClientTokens(file) });
+    server = await startServer({ tokens: readClientTokens(file) });
     const status = async (token: string, path: string, method = 'GET') =>
       (await ask(path, token === '' ? {} : { authorization: `Bearer ${token}` }, method)).status;
     expect(await status('', '/kv/a', 'PUT')).toBe(401);
@@ -116,7 +116,7 @@ describe('tokens', () => {
     ['secret wirte', 'token 1 in'],
     ['a\nb read write', 'token 2 in'],
   ])('refuses a token file with %j', async (text, problem) => {
-    door = await openDoor();
+    server = await startServer();
     writeFileSync(file, text);
     expect(() => readClientTokens(file)).toThrow(problem);
   });

@@ -3,19 +3,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
-import { openDoor, type TestDoor } from './open-door.ts';
+import { startServer, type TestServer } from './test-server.ts';
 
 describe('backup and restore of a running cluster', () => {
   let directory: string;
   let file: string;
-  let source: TestDoor;
-  let target: TestDoor;
+  let source: TestServer;
+  let target: TestServer;
   let errors: string;
   beforeEach(async () => {
     directory = mkdtempSync(join(tmpdir(), 'actorum-backup-'));
     file = join(directory, 'backup.jsonl');
-    source = await openDoor();
-    target = await openDoor();
+    source = await startServer();
+    target = await startServer();
     errors = '';
     vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     vi.spyOn(process.stderr, 'write').mockImplementation((text) => {
@@ -29,7 +29,7 @@ describe('backup and restore of a running cluster', () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const contentOf = ({ node }: TestDoor) =>
+  const contentOf = ({ node }: TestServer) =>
     new Map([...node.items.values()].map(({ key, value }) => [key, value]).sort() as [string, unknown][]);
 
   it('copies all keys into an empty cluster', async () => {

@@ -1,16 +1,16 @@
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createRateLimit } from '../../src/server/access.ts';
-import { openDoor, type TestDoor } from './open-door.ts';
+import { startServer, type TestServer } from './test-server.ts';
 
 describe('the HTTP interface under bad input', () => {
-  let door: TestDoor;
-  afterEach(() => door.close());
+  let server: TestServer;
+  afterEach(() => server.close());
 
   /** Sends text, and returns everything that the node answers until it closes the connection. */
   function send(...parts: readonly string[]): Promise<string> {
     return new Promise((resolve) => {
-      const { hostname, port } = new URL(door.url);
+      const { hostname, port } = new URL(server.url);
       let text = '';
       const socket = connect(Number(port), hostname, () => {
         for (const part of parts) socket.write(part);
@@ -30,7 +30,7 @@ describe('the HTTP interface under bad input', () => {
   };
 
   it('answers text that is not HTTP, and headers that are too long', async () => {
-    door = await openDoor();
+    server = await startServer();
     expect(answerIn(await send('garbage\r\n\r\n'))).toMatchObject({ status: 400, body: { applied: false } });
     expect(answerIn(await send('\u0016\u0003\u0001\u0002\u0000\u0001'.repeat(20)))).toMatchObject({
       status: 400,
@@ -40,9 +40,9 @@ describe('the HTTP interface under bad input', () => {
   });
 
   it('refuses a body that is too large, with and without its length', async () => {
-    door = await openDoor({ limits: { bodyBytes: 1000 } });
+    server = await startServer({ limits: { bodyBytes: 1000 } });
     const put = (body: string | ReadableStream, more: object = {}) =>
-      fetch(`${door.url}/kv/a`, { method: 'PUT', body, ...more });
+      fetch(`${server.url}/kv/a`, { method: 'PUT', body, ...more });
     const known = await put('x'.repeat(5_000_000));
     expect([known.status, await known.json()]).toEqual([
       413,
@@ -51,11 +51,11 @@ describe('the HTTP interface under bad input', () => {
     const stream = new Blob(['x'.repeat(2000)]).stream();
     expect((await put(stream, { duplex: 'half' })).status).toBe(413);
     expect((await put(JSON.stringify('x'.repeat(998)))).status).toBe(200);
-    expect(door.node.requests).toHaveLength(1);
+    expect(server.node.requests).toHaveLength(1);
   });
 
   it('closes the connections of clients that do not finish a request, or never start one', async () => {
-    door = await openDoor({ limits: { headersMs: 100, requestMs: 200 } });
+    server = await startServer({ limits: { headersMs: 100, requestMs: 200 } });
     const slow = await Promise.all([
       send('GET /kv/a HTTP/1.1\r\nHost: a\r\n'),
       send('PUT /kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\n123'),
@@ -67,13 +67,13 @@ describe('the HTTP interface under bad input', () => {
         body: { code: 12, text: 'the request did not arrive in time', applied: false },
       });
     }
-    expect(door.node.requests).toEqual([]);
+    expect(server.node.requests).toEqual([]);
   });
 
   it('answers unknown paths and methods with JSON', async () => {
-    door = await openDoor();
+    server = await startServer();
     const ask = async (path: string, method = 'GET') => {
-      const response = await fetch(`${door.url}${path}`, { method });
+      const response = await fetch(`${server.url}${path}`, { method });
       return { status: response.status, body: await response.json(), allow: response.headers.get('allow') };
     };
     for (const path of ['/', '/nothing', '/kvx', '/KV/a', '/__proto__']) {
@@ -86,19 +86,19 @@ describe('the HTTP interface under bad input', () => {
   });
 
   it('answers 429 while too many requests are open', async () => {
-    door = await openDoor({ limits: { openRequests: 1 } });
+    server = await startServer({ limits: { openRequests: 1 } });
     let release = () => {};
-    door.node.gate = new Promise((resolve) => {
+    server.node.gate = new Promise((resolve) => {
       release = resolve;
     });
-    const first = fetch(`${door.url}/kv/a`);
-    while (door.node.requests.length === 0) await new Promise(setImmediate);
-    const response = await fetch(`${door.url}/kv/a`);
+    const first = fetch(`${server.url}/kv/a`);
+    while (server.node.requests.length === 0) await new Promise(setImmediate);
+    const response = await fetch(`${server.url}/kv/a`);
     expect([response.status, await response.json()]).toMatchObject([429, { code: 11, applied: false }]);
     expect(response.headers.get('retry-after')).toBe('1');
     release();
     expect((await first).status).toBe(404);
-    expect((await fetch(`${door.url}/kv/a`)).status).toBe(404);
+    expect((await fetch(`${server.url}/kv/a`)).status).toBe(404);
   });
 
   it('limits the requests of each address in each second', () => {

@@ -1,17 +1,17 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { openDoor, type TestDoor } from './open-door.ts';
+import { startServer, type TestServer } from './test-server.ts';
 
 describe('/kv', () => {
-  let door: TestDoor;
+  let server: TestServer;
   beforeAll(async () => {
-    door = await openDoor();
+    server = await startServer();
   });
-  afterAll(() => door.close());
+  afterAll(() => server.close());
 
   type Headers = { readonly [name: string]: string };
 
   async function ask(method: string, path: string, body?: unknown, headers: Headers = {}) {
-    const response = await fetch(`${door.url}${path}`, {
+    const response = await fetch(`${server.url}${path}`, {
       method,
       headers,
       ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
@@ -47,7 +47,7 @@ describe('/kv', () => {
     'stores %s',
     async (value) => {
       expect((await ask('PUT', '/kv/any', value)).status).toBe(200);
-      const response = await fetch(`${door.url}/kv/any`);
+      const response = await fetch(`${server.url}/kv/any`);
       expect([response.status, await response.text()]).toEqual([200, value]);
       expect(response.headers.get('content-type')).toMatch(/^application\/json/);
     },
@@ -67,7 +67,7 @@ describe('/kv', () => {
     'é'.repeat(512),
   ])('keeps the key %j', async (key) => {
     expect((await ask('PUT', `/kv/${encodeURIComponent(key)}`, JSON.stringify(key))).status).toBe(200);
-    expect(door.node.get(key)?.value).toBe(key);
+    expect(server.node.get(key)?.value).toBe(key);
     expect((await ask('GET', `/kv/${encodeURIComponent(key)}`)).body).toBe(key);
   });
 
@@ -107,7 +107,7 @@ describe('/kv', () => {
     await ask('PUT', '/kv/seen', 1);
     const { body } = await ask('GET', '/kv/seen', undefined, { 'Actorum-Index': '3' });
     expect(body).toBe(1);
-    expect(door.node.requests.at(-1)).toEqual({
+    expect(server.node.requests.at(-1)).toEqual({
       type: 'ryw_read',
       key: 'seen',
       lastWriteIndex: 3,
@@ -126,7 +126,9 @@ describe('/kv', () => {
   it('passes on the number of a repeatable request, and what the client no longer repeats', async () => {
     const headers = { 'Idempotency-Key': 'client-a-17', 'Idempotency-Floor': '12' };
     await ask('PUT', '/kv/once', 1, headers);
-    expect(door.node.requests.at(-1)).toMatchObject({ once: { series: 'client-a-', number: 17, floor: 12 } });
+    expect(server.node.requests.at(-1)).toMatchObject({
+      once: { series: 'client-a-', number: 17, floor: 12 },
+    });
   });
 
   it('lists keys in pages, in the order of their bytes', async () => {
@@ -150,12 +152,12 @@ describe('/kv', () => {
     expect((await ask('GET', '/kv?prefix=none')).body).toEqual({
       items: [],
       next: null,
-      index: door.node.index,
+      index: server.node.index,
     });
   });
 
   it('ends a page early when its values are large', async () => {
-    for (let count = 0; count < 7; count += 1) door.node.write(`large/${count}`, 'x'.repeat(1_000_000));
+    for (let count = 0; count < 7; count += 1) server.node.write(`large/${count}`, 'x'.repeat(1_000_000));
     const { body } = await ask('GET', '/kv?prefix=large/');
     expect(body.items).toHaveLength(5);
     expect(body.next).toBe('large/4');
@@ -181,13 +183,13 @@ describe('/kv', () => {
     ['GET', '/kv?limit=1001', undefined, {}, 'from 1 to 1000'],
     ['GET', '/kv?prefix=a&prefix=b', undefined, {}, 'prefix is given twice'],
   ] as const)('%s %.20s with a mistake is refused (%#)', async (method, path, body, headers, text) => {
-    const before = door.node.requests.length;
+    const before = server.node.requests.length;
     const answer = await ask(method, path, body, headers);
     expect([answer.status, answer.body]).toEqual([
       400,
       { code: 12, text: expect.stringContaining(text), applied: false },
     ]);
-    expect(door.node.requests).toHaveLength(before);
+    expect(server.node.requests).toHaveLength(before);
   });
 
   it.each([
@@ -197,7 +199,7 @@ describe('/kv', () => {
     [12, 400, false],
     [14, 409, false],
   ])('answers error %i of the cluster with %i', async (code, status, applied) => {
-    door.node.failures = [{ code, text: 'why' }];
+    server.node.failures = [{ code, text: 'why' }];
     const answer = await ask('PUT', '/kv/a', 1);
     expect([answer.status, answer.body]).toEqual([status, { code, text: 'why', applied }]);
     expect(answer.headers.has('retry-after')).toBe(status === 503);

@@ -1,43 +1,43 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { createLogger } from '../../src/host/log.ts';
 import { RequestLog } from '../../src/server/request-log.ts';
-import { openDoor, type TestDoor } from './open-door.ts';
+import { startServer, type TestServer } from './test-server.ts';
 
 describe('the HTTP interface for operators', () => {
-  let door: TestDoor;
-  afterEach(() => door.close());
+  let server: TestServer;
+  afterEach(() => server.close());
 
   async function ask(path: string, body?: unknown) {
     const response = await fetch(
-      `${door.url}${path}`,
+      `${server.url}${path}`,
       body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) },
     );
     return { status: response.status, body: await response.json() };
   }
 
   it('is healthy until the node fails, and ready while a leader answers', async () => {
-    door = await openDoor();
+    server = await startServer();
     expect(await ask('/health')).toMatchObject({ status: 200, body: { node: 'n1', leader: 'n1' } });
     expect(await ask('/ready')).toMatchObject({ status: 200 });
-    door.node.failures = [{ code: 11, text: 'there is no leader' }];
+    server.node.failures = [{ code: 11, text: 'there is no leader' }];
     expect(await ask('/ready')).toEqual({
       status: 503,
       body: { code: 11, text: 'there is no leader', applied: false },
     });
-    door.node.state = { failure: 'the disk is full' };
+    server.node.state = { failure: 'the disk is full' };
     for (const path of ['/health', '/ready']) {
       expect(await ask(path)).toMatchObject({ status: 503, body: { text: 'the disk is full' } });
     }
   });
 
   it('shows and changes the members and the leader', async () => {
-    door = await openDoor();
+    server = await startServer();
     expect((await ask('/members')).body).toEqual({ leader: 'n1', voters: ['n1'], learners: [], index: 1 });
     expect((await ask('/members?progress=true')).body).toMatchObject({ match: { n1: 7 } });
     expect(await ask('/members', { learners: ['n3', 'n2'], if_index: 4 })).toMatchObject({
       body: { index: 9 },
     });
-    expect(door.node.requests.at(-1)).toEqual({
+    expect(server.node.requests.at(-1)).toEqual({
       type: 'change_members',
       add: [],
       learners: ['n2', 'n3'],
@@ -45,17 +45,17 @@ describe('the HTTP interface for operators', () => {
       ifIndex: 4,
     });
     expect((await ask('/leader', { to: 'n2' })).status).toBe(200);
-    expect(door.node.requests.at(-1)).toEqual({ type: 'transfer_leadership', to: 'n2' });
+    expect(server.node.requests.at(-1)).toEqual({ type: 'transfer_leadership', to: 'n2' });
     for (const body of [{}, [], { add: 'n2' }, { add: ['n2'], remove: ['n2'] }]) {
       expect(await ask('/members', body)).toMatchObject({ status: 400, body: { code: 12 } });
     }
   });
 
   it('has metrics that Prometheus reads', async () => {
-    door = await openDoor();
+    server = await startServer();
     await ask('/kv/a');
-    door.node.syncs.next(7);
-    const response = await fetch(`${door.url}/metrics`);
+    server.node.syncs.next(7);
+    const response = await fetch(`${server.url}/metrics`);
     expect(response.headers.get('content-type')).toContain('text/plain');
     const text = await response.text();
     expect(text).toContain('actorum_raft_is_leader 1\n');
@@ -67,11 +67,11 @@ describe('the HTTP interface for operators', () => {
   });
 
   it('logs requests that fail', async () => {
-    door = await openDoor();
-    door.node.failures = [{ code: 0, text: 'no answer in time' }];
+    server = await startServer();
+    server.node.failures = [{ code: 0, text: 'no answer in time' }];
     await ask('/kv/a%0Ab');
     await ask('/health');
-    expect(door.logged).toEqual([
+    expect(server.logged).toEqual([
       expect.stringMatching(
         /^actorum warn: GET \/kv\/a%0Ab answered 504 after [\d.]+ ms: no answer in time\n$/,
       ),
@@ -94,19 +94,19 @@ describe('the HTTP interface for operators', () => {
   });
 
   it('finishes what is under way when it closes, and is not ready meanwhile', async () => {
-    door = await openDoor({ limits: { drainMs: 60_000 } });
+    server = await startServer({ limits: { drainMs: 60_000 } });
     let release = () => {};
-    door.node.gate = new Promise((resolve) => {
+    server.node.gate = new Promise((resolve) => {
       release = resolve;
     });
-    const slow = fetch(`${door.url}/kv/a`, { method: 'PUT', body: '1' });
-    while (door.node.requests.length === 0) await new Promise(setImmediate);
-    const closed = door.close();
-    const late = await fetch(`${door.url}/ready`);
+    const slow = fetch(`${server.url}/kv/a`, { method: 'PUT', body: '1' });
+    while (server.node.requests.length === 0) await new Promise(setImmediate);
+    const closed = server.close();
+    const late = await fetch(`${server.url}/ready`);
     expect([late.status, late.headers.get('connection')]).toEqual([503, 'close']);
     release();
     expect((await slow).status).toBe(200);
     await closed;
-    await expect(fetch(`${door.url}/health`)).rejects.toThrow();
+    await expect(fetch(`${server.url}/health`)).rejects.toThrow();
   });
 });

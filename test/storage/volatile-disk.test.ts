@@ -4,7 +4,7 @@ import type { Json } from '../../machines/json.ts';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { StateItem } from '../../machines/raft/types.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
-import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 
 const at = (index: number) => ({ index, term: 1, membership: membershipOf(['n1']) });
 
@@ -54,7 +54,7 @@ describe('a disk in memory', () => {
   it('shows each reader the checkpoint that was current at its start, in order, whatever is written later', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.integer({ min: 1, max: 200 }), (steps, maxBytes) => {
-        const disk = new PassingDisk();
+        const disk = new VolatileDisk();
         let state = new Map<string, Json>();
         let index = 0;
         const open: {
@@ -100,7 +100,7 @@ describe('a disk in memory', () => {
   });
 
   it('stores only checkpoints, and completes every sync at once', () => {
-    const disk = new PassingDisk();
+    const disk = new VolatileDisk();
     disk.write({ type: 'persist', hardState: { term: 1, votedFor: 'n1' }, log: { from: 1, entries: [] } });
     disk.write({ type: 'store', changes: [['l"a"', '[1]']], counters: {} });
     const told: unknown[] = [];

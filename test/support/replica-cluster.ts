@@ -7,9 +7,9 @@ import { peerMessage } from '../../src/protocol/peer-messages.ts';
 import { isTombstone } from '../../src/replica/gossip/items.ts';
 import { StoreReplica } from '../../src/replica/gossip/store-replica.ts';
 import { Streams } from '../../src/replica/replica.ts';
-import { type CellStep, listen } from '../../src/runtime/chart-actor.ts';
+import { type ActorStep, listen } from '../../src/runtime/chart-actor.ts';
 import type { Timers } from '../../src/runtime/ports.ts';
-import { PassingDisk } from '../../src/storage/volatile-disk.ts';
+import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
 import { Dice } from '../../src/util/prng.ts';
 import { StoreDisk } from './store-disk.ts';
@@ -52,7 +52,7 @@ export class ReplicaCluster {
   /** Called with every message when it is sent. */
   onSend: (sent: Sent) => void = () => {};
   /** Called with every step of every cell before its effects are executed. */
-  onStep: (node: string, step: CellStep) => void = () => {};
+  onStep: (node: string, step: ActorStep) => void = () => {};
   /** Called after each turn of a node. */
   onTurn: (node: string) => void = () => {};
   readonly #options: Required<ClusterOptions>;
@@ -113,7 +113,7 @@ export class ReplicaCluster {
         nowMs: () => this.schedule.nowMs,
         wallMs: () => START_MS + this.schedule.nowMs + (this.offsetsMs.get(name) ?? 0),
         timers: this.#timers(name),
-        disk: hasDisk ? this.disk(name) : new PassingDisk(),
+        disk: hasDisk ? this.disk(name) : new VolatileDisk(),
         wire: { send: (src, dest, body) => this.#send(src, dest, body as Body) },
       },
       {

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { Subject } from 'rxjs';
 import { describe, expect, it, vi } from 'vitest';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { Cell, type CellStep } from '../../src/runtime/chart-actor.ts';
+import { type ActorStep, Cell } from '../../src/runtime/chart-actor.ts';
 import { createGate } from '../../src/runtime/step.ts';
 import { boundedFields } from '../../src/trace/bound.ts';
 import type { StepRecord, TraceRecord } from '../../src/trace/format.ts';
@@ -20,7 +20,7 @@ const EVENTS = [
 
 /** A raft cell with a tracer. `takes` returns false for records that are dropped. */
 function watched(takes: (count: number) => boolean = () => true) {
-  const steps = new Subject<CellStep>();
+  const steps = new Subject<ActorStep>();
   const records: TraceRecord[] = [];
   let count = 0;
   const tracer = new Tracer(
@@ -79,13 +79,13 @@ describe('a tracer', () => {
   });
 
   it('gets no steps of an actor without subscribers, and all steps when there is one', () => {
-    const steps = new Subject<CellStep>();
+    const steps = new Subject<ActorStep>();
     const tell = vi.spyOn(steps, 'next');
     const cell = new Cell('raft', gate, steps);
     cell.start({ id: 'n1', voters: ['n1', 'n2', 'n3'], seed: 1 });
     cell.inbox.next({ type: 'election.timeout' });
     expect(tell).not.toHaveBeenCalled();
-    const seen: CellStep[] = [];
+    const seen: ActorStep[] = [];
     steps.subscribe((step) => seen.push(step));
     cell.inbox.next({ type: 'turn.ended' });
     expect(seen).toMatchObject([

@@ -3,7 +3,7 @@ import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossi
 import type { Content, GossipMessage, MessageOf } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { Item } from '../../../machines/store/items.ts';
-import { Cell, type CellStep, emit, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, Cell, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createGate } from '../../runtime/step.ts';
 import { answer, itemBytes, MESSAGE_BYTES, opening } from './comparison.ts';
@@ -81,7 +81,7 @@ export class Gossip {
   /** The disk has failed: this node sends nothing more. */
   #stopped = false;
 
-  constructor(host: GossipHost, steps: Subject<CellStep>) {
+  constructor(host: GossipHost, steps: Subject<ActorStep>) {
     this.#host = host;
     this.#epoch = host.epoch;
     for (const name of host.cluster) {

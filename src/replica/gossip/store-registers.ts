@@ -13,7 +13,7 @@ import { isAlone, type Owner, raisedFloor } from '../../../machines/register/own
 import { type SiblingsEffect, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import { NO_VERSIONS, read, type Version, type Versions } from '../../../machines/register/versions.ts';
 import type { Item } from '../../../machines/store/items.ts';
-import { type CellStep, emit } from '../../runtime/chart-actor.ts';
+import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createGate, type Gate } from '../../runtime/step.ts';
 import type { Gossip } from './gossip.ts';
 
@@ -43,7 +43,7 @@ const [deletedVersions, settledVersions, conflictedVersions] = (
 export class StoreRegisters {
   readonly #gossip: Gossip;
   readonly #keepFloor: (floor: number) => void;
-  readonly #steps: Subject<CellStep>;
+  readonly #steps: Subject<ActorStep>;
   #owner: Owner;
   /** The random state for the gaps between event numbers. */
   #random: number;
@@ -58,7 +58,7 @@ export class StoreRegisters {
     owner: Owner,
     keepFloor: (floor: number) => void,
     seed: number,
-    steps: Subject<CellStep>,
+    steps: Subject<ActorStep>,
   ) {
     this.#gossip = gossip;
     this.#keepFloor = keepFloor;

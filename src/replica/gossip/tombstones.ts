@@ -6,7 +6,7 @@ import {
   tombstoneMachine,
 } from '../../../machines/gossip/tombstone.machine.ts';
 import type { Item } from '../../../machines/store/items.ts';
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { createGate } from '../../runtime/step.ts';
 import { type Items, readItem } from './items.ts';
 
@@ -90,7 +90,7 @@ type TombstonesHost = {
   isPast(item: Item): boolean;
   /** The item was removed. */
   onDrop(item: Item): void;
-  onStep(step: CellStep): void;
+  onStep(step: ActorStep): void;
 };
 
 type State = 'held' | 'ripe' | 'condemned';

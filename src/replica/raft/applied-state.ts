@@ -5,7 +5,7 @@ import { REPEATED_BYTES } from '../../../machines/raft/settings.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
-import type { Registers } from './state-machine.ts';
+import type { ReplicatedState } from './state-machine.ts';
 
 /** How much of a checkpoint is read at a time, in bytes. */
 const CHUNK_BYTES = 1024 * 1024;
@@ -29,7 +29,7 @@ const MAX_EMPTY_CHUNKS = 25;
 
 /** The registers and their checkpoints: writes checkpoints, restores them, and reads chunks of them for followers. */
 export class AppliedState {
-  readonly registers: Registers;
+  readonly registers: ReplicatedState;
   readonly #disk: Disk;
   readonly #host: AppliedStateHost;
   /**
@@ -45,7 +45,7 @@ export class AppliedState {
   /** The index of the checkpoint that the registers were last restored from; 0 for none. */
   #restoredIndex = 0;
 
-  constructor(registers: Registers, disk: Disk, host: AppliedStateHost) {
+  constructor(registers: ReplicatedState, disk: Disk, host: AppliedStateHost) {
     this.registers = registers;
     this.#disk = disk;
     this.#host = host;

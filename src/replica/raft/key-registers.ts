@@ -3,7 +3,7 @@ import { invariant } from '../../../machines/assert.ts';
 import { canonical } from '../../../machines/json.ts';
 import type { Operation, Outcome } from '../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
-import { type CellStep, emit } from '../../runtime/chart-actor.ts';
+import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createGate } from '../../runtime/step.ts';
 import type { ActorStore, ActorType } from '../actor-type.ts';
 
@@ -21,9 +21,9 @@ const present = gate.machine.resolveState({
 export class KeyRegisters implements ActorType<Operation> {
   readonly operations = ['read', 'write', 'cas', 'delete'] as const;
   readonly #store: ActorStore;
-  readonly #steps: Subject<CellStep> | undefined;
+  readonly #steps: Subject<ActorStep> | undefined;
 
-  constructor(store: ActorStore, steps?: Subject<CellStep>) {
+  constructor(store: ActorStore, steps?: Subject<ActorStep>) {
     this.#store = store;
     this.#steps = steps;
   }

@@ -10,7 +10,7 @@ import type {
 } from '../../../machines/raft/events.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../machines/raft/terms.ts';
-import { Cell, type CellStep, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, Cell, listen } from '../../runtime/chart-actor.ts';
 import { PersistFirst, type PersistFirstHost } from '../../runtime/persist-first.ts';
 import type { Disk, DiskFailure } from '../../runtime/ports.ts';
 import { createGate } from '../../runtime/step.ts';
@@ -43,7 +43,7 @@ export class RaftCore {
   /** The cell has taken an event since the last turn ended. */
   #isOpen = false;
 
-  constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<CellStep>, gate = raftGate) {
+  constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<ActorStep>, gate = raftGate) {
     this.#id = id;
     this.#host = host;
     this.cell = new Cell('raft', gate, steps);

@@ -26,7 +26,7 @@ import { firstIncarnation, hasEarlierIncarnation, raftInput, refusalFor } from '
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { Readers, type ReadRequest, Sessions } from './readers.ts';
 import { Requests } from './requests.ts';
-import { Registers } from './state-machine.ts';
+import { ReplicatedState } from './state-machine.ts';
 
 /** How many clients a node remembers by name; a session takes about a hundred bytes. */
 const MAX_SESSIONS = 100_000;
@@ -45,7 +45,7 @@ export class RaftReplica {
     readonly term: number;
     readonly requests: readonly OwnerRequest[];
   }>();
-  readonly registers: Registers;
+  readonly registers: ReplicatedState;
   readonly sessions: Sessions;
   readonly readers: Readers;
   readonly requests: Requests;
@@ -82,7 +82,7 @@ export class RaftReplica {
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Replies of lin-kv contain no index, so there is nothing to remember for a client.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
-    this.registers = new Registers(steps, membershipOf(this.#input.voters), options.solution);
+    this.registers = new ReplicatedState(steps, membershipOf(this.#input.voters), options.solution);
     this.#state = new AppliedState(this.registers, ports.disk, {
       onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
       endTurn: () => this.endTurn(),

@@ -11,7 +11,7 @@ import {
 import type { SettledRead, Submission } from '../../../machines/requests/events.ts';
 import { type RywReadEffect, rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
-import { Cell, type CellStep, emit, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, Cell, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createGate } from '../../runtime/step.ts';
 
@@ -34,7 +34,7 @@ const MAX_NAME_LENGTH = 256;
  */
 export class Sessions {
   readonly #capacity: number;
-  readonly #steps: Subject<CellStep> | undefined;
+  readonly #steps: Subject<ActorStep> | undefined;
   /** In order of last use, the least recently used first. */
   readonly #shown = new Map<string, number>();
   #forgottenIndex = 0;
@@ -43,7 +43,7 @@ export class Sessions {
    * @param capacity how many clients are remembered; with 0 all clients share one index
    * @param steps emits each step; costs nothing without an observer
    */
-  constructor(capacity: number, steps?: Subject<CellStep>) {
+  constructor(capacity: number, steps?: Subject<ActorStep>) {
     this.#capacity = capacity;
     this.#steps = steps;
   }
@@ -144,11 +144,11 @@ type Reader = { readonly cell: Cell<typeof rywReadMachine>; readonly request: Re
 /** The reads by token that wait at this node. Each has a cell, which is removed when the read ends. */
 export class Readers {
   readonly #host: ReadersHost;
-  readonly #steps: Subject<CellStep>;
+  readonly #steps: Subject<ActorStep>;
   readonly #waiting = new Map<number, Reader>();
   #nextNumber = 1;
 
-  constructor(host: ReadersHost, steps: Subject<CellStep>) {
+  constructor(host: ReadersHost, steps: Subject<ActorStep>) {
     this.#host = host;
     this.#steps = steps;
   }

@@ -18,7 +18,7 @@ import {
 import type { RequestEvent, Result, SettledRead, Submission } from '../../../machines/requests/events.ts';
 import { outcomeMessages, requestMessages } from '../../../machines/requests/forwarding.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
-import { type CellStep, emit } from '../../runtime/chart-actor.ts';
+import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createGate } from '../../runtime/step.ts';
 import { Incarnation } from './incarnation.ts';
 import { LeaderLink, type LeaderLinkSettings, largeBytes } from './leader-link.ts';
@@ -86,7 +86,7 @@ export type RequestsHost = {
 export class Requests {
   readonly #host: RequestsHost;
   readonly #settings: RequestsSettings;
-  readonly #steps: Subject<CellStep> | undefined;
+  readonly #steps: Subject<ActorStep> | undefined;
   /** In the order of their numbers. */
   #open: readonly Snapshot[] = [];
   #nextNumber = 1;
@@ -109,7 +109,7 @@ export class Requests {
   constructor(
     host: RequestsHost,
     settings: Pick<RequestsSettings, 'id' | 'incarnation'> & Partial<RequestsSettings>,
-    steps?: Subject<CellStep>,
+    steps?: Subject<ActorStep>,
   ) {
     this.#host = host;
     this.#settings = { ...LIMITS, ...settings };
@@ -338,10 +338,10 @@ export class Requests {
   }
 
   #report(
-    event: CellStep['event'],
+    event: ActorStep['event'],
     before: Snapshot | null,
     snapshot: Snapshot,
-    effects: CellStep['effects'],
+    effects: ActorStep['effects'],
   ): void {
     if (!this.#steps?.observed) return;
     const cell = `request ${snapshot.context.first}`;

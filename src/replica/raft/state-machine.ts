@@ -16,7 +16,7 @@ import { membersReply } from '../../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Checkpoint, Membership, StateItem } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { StateChange } from '../../runtime/ports.ts';
 import type { ActorStore, ActorType, Stored } from '../actor-type.ts';
 import { type Solution, solutionActors } from '../handler.ts';
@@ -47,7 +47,7 @@ export type RegisterChange = {
   readonly emitted?: string | undefined;
 };
 
-/** The part of a node that runs durable actors. `Registers` only copies their data. */
+/** The part of a node that runs durable actors. `ReplicatedState` only copies their data. */
 export type ActorHooks = {
   /** Called before the first entry of each term is applied. */
   onTerm(term: number): void;
@@ -62,7 +62,7 @@ export type ActorHooks = {
  * The state machine that the log drives: a register for each key, and the data of durable actors. Registers are virtual:
  * between operations a register is only its data, and its chart is created for each operation. So a million fit into memory.
  */
-export class Registers {
+export class ReplicatedState {
   #stored = new Map<string, Stored>();
   #origins = new Origins();
   /** The idempotency records of keys and actors. */
@@ -85,7 +85,7 @@ export class Registers {
    * @param membership the members before the first entry
    * @param solution applies the calls in the log
    */
-  constructor(steps?: Subject<CellStep>, membership: Membership = membershipOf([]), solution?: Solution) {
+  constructor(steps?: Subject<ActorStep>, membership: Membership = membershipOf([]), solution?: Solution) {
     this.#membership = membership;
     const store: ActorStore = {
       get: (name) => this.#stored.get(name),

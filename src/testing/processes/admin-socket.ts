@@ -10,7 +10,7 @@ import type { Network } from './network.ts';
  *
  * @throws Error if the address cannot be used; the message says why
  */
-export async function openDoor(
+export async function startServer(
   address: Address,
   network: Network,
   nodes: readonly string[],

@@ -9,7 +9,7 @@ import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
-import { openDoor } from './admin-socket.ts';
+import { startServer } from './admin-socket.ts';
 import { Client, ClientRunner } from './clients.ts';
 import { Cluster, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
@@ -169,7 +169,7 @@ export class Run {
     const { listen } = this.#host;
     const all = this.#cluster.members.map(({ id }) => id);
     try {
-      if (listen) this.#door = await openDoor(listen, this.network, all, (text) => this.#tell(text));
+      if (listen) this.#door = await startServer(listen, this.network, all, (text) => this.#tell(text));
       await this.#loadAndFaults(runner);
       // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
       if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);

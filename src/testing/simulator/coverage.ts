@@ -1,4 +1,4 @@
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { spellNemesis } from '../faults/grammar.ts';
 import type { SimulationOptions } from './options.ts';
 
@@ -12,7 +12,7 @@ export class Coverage {
   readonly #reached = new Map<string, Map<string, string>>();
 
   /** @param faults returns the active faults */
-  step({ chart, event, before, snapshot }: CellStep, faults: () => readonly string[]): void {
+  step({ chart, event, before, snapshot }: ActorStep, faults: () => readonly string[]): void {
     const [from, to] = [stateOf(before), stateOf(snapshot)];
     const events = this.#reached.get(to) ?? new Map<string, string>();
     if (events.get(event.type) !== chart) {

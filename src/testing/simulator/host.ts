@@ -7,7 +7,7 @@ import { SOLUTIONS } from '../../maelstrom/handlers/index.ts';
 import { Node } from '../../maelstrom/node.ts';
 import { createReceiver, type Handed, type Line, type Receiver } from '../../protocol/receiver.ts';
 import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
-import { type CellStep, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, listen } from '../../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Restored } from '../../runtime/ports.ts';
 import { StorageError } from '../../storage/storage-error.ts';
 import { Dice } from '../../util/prng.ts';
@@ -28,7 +28,7 @@ export const DEFAULT_STORE = { mode: 'lww', gossipIntervalMs: 500, tombstoneGrac
 /** Is told what the nodes do. */
 export type HostWatcher = {
   /** Called for every step of every cell. */
-  onStep?(host: SimulatedHost, step: CellStep): void;
+  onStep?(host: SimulatedHost, step: ActorStep): void;
   /** Called when a node has become the leader. */
   onElection?(host: SimulatedHost, term: number): void;
   /** Called when a node takes a checkpoint of everything that it has applied so far. */

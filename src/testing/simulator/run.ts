@@ -1,7 +1,7 @@
 import { InvariantViolation } from '../../../machines/assert.ts';
 import { hasLog } from '../../../machines/operations.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
 import { Dice } from '../../util/prng.ts';
@@ -51,7 +51,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** All other dice of the run are forks of these. */
   readonly dice: Dice;
   /** Called for each step of a chart, before the invariants are checked. */
-  onWatch: ((host: SimulatedHost, step: CellStep) => void) | null = null;
+  onWatch: ((host: SimulatedHost, step: ActorStep) => void) | null = null;
   protected recoveryMs: number | null = null;
   protected readonly workload: Workload;
   readonly #trace = new Trace();
@@ -169,7 +169,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** Called when an operation has ended. */
   protected onEnd(_ended: EndedCall): void {}
 
-  onStep(host: SimulatedHost, step: CellStep): void {
+  onStep(host: SimulatedHost, step: ActorStep): void {
     const { name } = host;
     this.onWatch?.(host, step);
     this.#trace.step(this.schedule.nowMs, name, step.cell, step.event.type);

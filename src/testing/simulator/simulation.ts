@@ -4,7 +4,7 @@ import type { Json } from '../../../machines/json.ts';
 import { membershipOf, membersOf } from '../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { SOLUTIONS } from '../../maelstrom/handlers/index.ts';
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/html/numbers.ts';
 import { someFault } from '../faults/grammar.ts';
@@ -202,7 +202,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     this.#invariants.forget(host.name, host.witness.durableTerm);
   }
 
-  override onStep(host: SimulatedHost, step: CellStep): void {
+  override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
     if (step.cell !== 'raft') return;
     const snapshot = step.snapshot as RaftSnapshot;

@@ -5,7 +5,7 @@ import { read, type Slot, type Versions } from '../../../machines/register/versi
 import type { Item } from '../../../machines/store/items.ts';
 import { isTombstone } from '../../replica/gossip/items.ts';
 import type { StoreReplica } from '../../replica/gossip/store-replica.ts';
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/html/numbers.ts';
 import type { Figure } from '../workloads/workload.ts';
@@ -81,7 +81,7 @@ export class StoreRun extends LeaderlessRun<StoreStats> implements ClusterWatche
     ];
   }
 
-  override onStep(host: SimulatedHost, step: CellStep): void {
+  override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
     this.#invariants.check(host.name, step);
   }
@@ -164,7 +164,7 @@ export class StoreInvariants {
   }
 
   /** @throws InvariantViolation that names the property that does not hold */
-  check(node: string, { cell, event, snapshot }: CellStep): void {
+  check(node: string, { cell, event, snapshot }: ActorStep): void {
     const { versions } = (snapshot as { readonly context: Context }).context;
     if (versions === undefined || event.type === 'versions.read') return;
     this.checks += 1;

@@ -1,5 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
-import type { Registers } from '../../replica/raft/state-machine.ts';
+import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
 import { ChangeStreams, type EventSink } from '../../server/change-streams.ts';
 import { ClusterNode } from '../../server/node.ts';
 import type { Dice } from '../../util/prng.ts';
@@ -16,7 +16,7 @@ const BREAKS = 0.2;
 const BUFFERED = 3;
 
 /** The streams of a node in one of its lives. */
-type Server = { readonly life: number; readonly streams: ChangeStreams; readonly registers: Registers };
+type Server = { readonly life: number; readonly streams: ChangeStreams; readonly registers: ReplicatedState };
 type Subscriber = {
   readonly key: string;
   after: number;

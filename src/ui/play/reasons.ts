@@ -2,7 +2,7 @@ import type { AnyStateNode, AnyTransitionDefinition, SnapshotFrom } from 'xstate
 import type { RaftEvent } from '../../../machines/raft/events.ts';
 import { entryAt, isUpToDate } from '../../../machines/raft/log.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { valueText } from '../../util/html/messages.ts';
 import { SENTENCES } from './sentences.ts';
 
@@ -25,7 +25,7 @@ export function sentenceOf({ state, event, guard }: Rule): string | undefined {
 }
 
 /** The transitions of one step of the raft chart, in their order. */
-export function reasonsOf(node: string, step: CellStep): Reason[] {
+export function reasonsOf(node: string, step: ActorStep): Reason[] {
   const [before, after] = [step.before as Snapshot | null, step.snapshot as Snapshot];
   if (before === null) return [];
   const event = step.event as RaftEvent;

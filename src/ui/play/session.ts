@@ -1,6 +1,6 @@
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { RaftEffect } from '../../../machines/raft/events.ts';
-import type { CellStep } from '../../runtime/chart-actor.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { SimulatedHost } from '../../testing/simulator/host.ts';
 import { readMoves } from '../../testing/simulator/moves.ts';
 import type { Transit } from '../../testing/simulator/network.ts';
@@ -26,7 +26,7 @@ export type Seen = {
   /** When each running timer was set, and when it expires. */
   readonly timers: Map<string, { readonly setMs: number; readonly dueMs: number }>;
   /** The latest step that changed the state, and its reason. */
-  change: CellStep & { readonly note?: Note };
+  change: ActorStep & { readonly note?: Note };
   /** The latest transition, routine included. */
   latest: (() => Note) | null;
   /** Its last commit index, which pictures still show while the node is down. */
@@ -134,7 +134,7 @@ export class Session {
     return isNew ? 'stored' : body.round === 0 ? '' : 'you do';
   }
 
-  #noteStep(node: string, step: CellStep): void {
+  #noteStep(node: string, step: ActorStep): void {
     const atMs = this.nowMs;
     if (step.before === null)
       this.seen.set(node, { timers: new Map(), change: step, latest: null, commitIndex: 0 });

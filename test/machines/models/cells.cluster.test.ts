@@ -5,7 +5,7 @@ import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.mac
 import type { RestoredState } from '../../../machines/raft/context.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
-import type { CellStep } from '../../../src/runtime/chart-actor.ts';
+import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import type { Step } from '../../../src/runtime/step.ts';
 import { type Look, type Reference, stageOf } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
@@ -18,16 +18,16 @@ import { requestReference } from './request.model.ts';
 const NODES = ['n1', 'n2', 'n3'];
 const IO_INPUT = { workload: 'ryw-kv' } as const;
 
-type Judge = (step: CellStep) => void;
+type Judge = (step: ActorStep) => void;
 
 /**
- * Compares each step of a real cell with the reference of its chart. A `CellStep` is untyped, so the caller
+ * Compares each step of a real cell with the reference of its chart. An `ActorStep` is untyped, so the caller
  * has to pass the matching reference.
  */
 function watch<M extends AnyStateMachine>(
   reference: Reference<M>,
   input: InputFrom<M>,
-  first: Pick<CellStep, 'snapshot' | 'effects'>,
+  first: Pick<ActorStep, 'snapshot' | 'effects'>,
 ): Judge {
   const judge = reference(input, first as Step<M>);
   let before = first.snapshot;
@@ -50,7 +50,7 @@ class Witness {
   readonly visited = new Map<string, number>();
   #judges = new Map<string, Judge>();
 
-  see(node: string, step: CellStep, restored: RestoredState | undefined): void {
+  see(node: string, step: ActorStep, restored: RestoredState | undefined): void {
     const { cell, chart, snapshot, event } = step;
     if (!WATCHED.includes(chart)) return;
     const { value } = snapshot as { readonly value: string | object };
@@ -73,7 +73,7 @@ class Witness {
     for (const name of [...this.#judges.keys()]) if (name.startsWith(`${node} `)) this.#judges.delete(name);
   }
 
-  #begin(id: string, step: CellStep, restored: RestoredState | undefined): Judge {
+  #begin(id: string, step: ActorStep, restored: RestoredState | undefined): Judge {
     if (step.chart === requestMachine.id) {
       const { context } = step.snapshot as SnapshotFrom<typeof requestMachine>;
       return watch(requestReference, { first: context.first, requests: [] }, step);
@@ -143,7 +143,7 @@ type Happening = typeof happening extends fc.Arbitrary<infer T> ? T : never;
 
 function play(happenings: readonly Happening[], witness: Witness): void {
   let running: ScriptedCluster | null = null;
-  const onStep = (name: string, step: CellStep) => {
+  const onStep = (name: string, step: ActorStep) => {
     witness.see(name, step, running?.host(name).restored);
   };
   const cluster = new ScriptedCluster({ nodes: NODES, onStep }, () => {});

@@ -7,7 +7,7 @@ import type {
   RywReadInput,
 } from '../../../machines/session/ryw-read.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
-import type { CellStep } from '../../../src/runtime/chart-actor.ts';
+import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { type Model, type Path, pathsOf, stageOf } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
@@ -55,7 +55,7 @@ class OneRead {
   readonly #node: string;
   readonly #preferFollower: boolean;
   readonly #cluster: ScriptedCluster;
-  #watch: ((step: CellStep) => void) | null = null;
+  #watch: ((step: ActorStep) => void) | null = null;
   #lastIndex = 1;
   readonly #written: { readonly index: number; readonly value: string }[] = [];
 
@@ -139,7 +139,7 @@ class OneRead {
     this.#cluster.advance(2);
   }
 
-  #see({ event, snapshot, effects }: CellStep): void {
+  #see({ event, snapshot, effects }: ActorStep): void {
     this.seen.push(event as RywReadEvent);
     this.effects.push(...(effects as RywReadEffect[]));
     this.snapshot = snapshot as SnapshotFrom<Machine>;

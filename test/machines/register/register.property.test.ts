@@ -8,7 +8,7 @@ import {
   type ReadOperation,
 } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
-import { Registers } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 9 });
@@ -113,7 +113,7 @@ describe('the registers', () => {
   it('behave like a map, and apply each request once, however often it is in the log', () => {
     fc.assert(
       fc.property(entries, (log) => {
-        const registers = new Registers();
+        const registers = new ReplicatedState();
         const reference = new Reference();
         const applied = new Set<string>();
         const changed = new Map<string, Json | undefined>();
@@ -145,8 +145,8 @@ describe('the registers', () => {
   it('are the same after a checkpoint, however many were taken', () => {
     fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
-        const registers = new Registers();
-        let restored = new Registers();
+        const registers = new ReplicatedState();
+        let restored = new ReplicatedState();
         const items = new Map<string, Json>();
         for (const [i, entry] of log.entries()) {
           const index = i + 1;
@@ -156,7 +156,7 @@ describe('the registers', () => {
             if (value === undefined) items.delete(key);
             else items.set(key, JSON.parse(JSON.stringify(value)));
           }
-          restored = new Registers();
+          restored = new ReplicatedState();
           // A disk returns the items in the order of their keys.
           const sorted = [...items].sort(([a], [b]) => (a < b ? -1 : 1));
           restored.restore({ index, term: 1, membership: registers.membership }, sorted);
@@ -169,7 +169,7 @@ describe('the registers', () => {
   it('have the same state when the same log is applied in different parts', () => {
     fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
-        const [whole, pieces] = [new Registers(), new Registers()];
+        const [whole, pieces] = [new ReplicatedState(), new ReplicatedState()];
         const results = whole.apply(1, log);
         const parts = [];
         for (let from = 0; from < log.length; from += size) {

@@ -1,28 +1,28 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { changeMembers, fetchMembers, transferLeadership } from '../../../src/maelstrom/admin/changes.ts';
 import { connectHttp } from '../../../src/maelstrom/admin/http-transport.ts';
-import { openDoor, type TestDoor } from '../../server/open-door.ts';
+import { startServer, type TestServer } from '../../server/test-server.ts';
 
 describe('admin requests over HTTP', () => {
-  let door: TestDoor;
-  afterEach(() => door.close());
+  let server: TestServer;
+  afterEach(() => server.close());
 
   it('show and change the members of a cluster', async () => {
-    door = await openDoor({ tokens: [{ text: 'secret', rights: 'admin' }] });
-    const transport = await connectHttp({ url: door.url, token: 'secret' });
+    server = await startServer({ tokens: [{ text: 'secret', rights: 'admin' }] });
+    const transport = await connectHttp({ url: server.url, token: 'secret' });
     expect(await fetchMembers(transport)).toMatchObject({ voters: ['n1'], outgoing: [], match: { n1: 7 } });
     // The first attempt fails for a reason that passes.
-    door.node.failures = [{ code: 11, text: 'another change is in progress' }];
+    server.node.failures = [{ code: 11, text: 'another change is in progress' }];
     await transferLeadership(transport, 'n1', { pollMs: 1 });
-    expect(door.node.requests.at(-1)).toEqual({ type: 'transfer_leadership', to: 'n1' });
+    expect(server.node.requests.at(-1)).toEqual({ type: 'transfer_leadership', to: 'n1' });
     expect(await changeMembers(transport, { add: ['n1'] })).toMatchObject({ voters: ['n1'] });
-    const stranger = await connectHttp({ url: door.url, token: 'wrong' });
+    const stranger = await connectHttp({ url: server.url, token: 'wrong' });
     await expect(fetchMembers(stranger)).rejects.toThrow('the token is unknown');
   });
 
   it('need a node at the address', async () => {
-    door = await openDoor();
-    await door.close();
-    await expect(connectHttp({ url: door.url })).rejects.toThrow('ECONNREFUSED');
+    server = await startServer();
+    await server.close();
+    await expect(connectHttp({ url: server.url })).rejects.toThrow('ECONNREFUSED');
   });
 });

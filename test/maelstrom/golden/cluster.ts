@@ -1,6 +1,6 @@
 import type { Workload } from '../../../machines/operations.ts';
 import type { StoreOptions } from '../../../src/replica/replica.ts';
-import type { CellStep } from '../../../src/runtime/chart-actor.ts';
+import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { DEFAULT_STORE, SimulatedHost } from '../../../src/testing/simulator/host.ts';
 import { type Body, Network } from '../../../src/testing/simulator/network.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
@@ -19,7 +19,7 @@ type ClusterOptions = {
   readonly rywWaitMs?: number;
   readonly store?: Omit<StoreOptions, 'life'>;
   /** Called with every step of every cell. */
-  readonly onStep?: (name: string, step: CellStep) => void;
+  readonly onStep?: (name: string, step: ActorStep) => void;
 };
 
 /**

@@ -5,7 +5,7 @@ import type { Entry } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
-import { Registers } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../../src/runtime/ports.ts';
 
 // A fixed seed gives the same cases in every run.
@@ -66,7 +66,7 @@ class CheckpointDisk implements Disk {
 
 function stateOn(disk: Disk) {
   const told: (number | DiskFailure)[] = [];
-  const registers = new Registers(undefined, membership);
+  const registers = new ReplicatedState(undefined, membership);
   const state = new AppliedState(registers, disk, {
     onCheckpoint: (index) => told.push(index),
     endTurn: () => {},

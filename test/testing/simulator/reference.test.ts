@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import { Registers } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import { Reference } from '../../../src/testing/simulator/reference.ts';
 
 type From = Pick<Entry, 'origin' | 'number'>;
@@ -57,7 +57,7 @@ describe('the reference and the registers', () => {
     ],
     ['a change of membership, which begins no life', [members(origin(2, 1)), write(2, origin(1, 9))], 2],
   ])('agree on %s', (_what, entries, value) => {
-    const [registers, reference] = [new Registers(), new Reference()];
+    const [registers, reference] = [new ReplicatedState(), new Reference()];
     registers.apply(1, entries);
     for (const entry of entries) reference.apply(entry);
     expect(registers.serve('x').value).toBe(value ?? null);

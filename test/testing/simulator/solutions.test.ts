@@ -4,7 +4,7 @@ import { SOLUTIONS } from '../../../src/maelstrom/handlers/index.ts';
 import { Gossip } from '../../../src/replica/gossip/gossip.ts';
 import { StoreJournal } from '../../../src/replica/gossip/store-journal.ts';
 import type { LeaderlessSolution, LogSolution } from '../../../src/replica/handler.ts';
-import { Registers } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import {
   CALM,
@@ -125,8 +125,8 @@ describe('the simulator finds', () => {
   });
 
   it('checkpoints without the messages of kafka', () => {
-    const { takeChanges } = Registers.prototype;
-    vi.spyOn(Registers.prototype, 'takeChanges').mockImplementation(function (this: Registers) {
+    const { takeChanges } = ReplicatedState.prototype;
+    vi.spyOn(ReplicatedState.prototype, 'takeChanges').mockImplementation(function (this: ReplicatedState) {
       return takeChanges.call(this).filter(([name]) => !name.includes('message'));
     });
     expect(firstFailure('kafka')).toContain('the result of the committed log');

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { TraceRecord } from '../../../src/trace/format.ts';
 import { findNodes, joinMessages } from '../../../src/ui/inspect/cluster.ts';
-import { openDoor, type TestDoor } from '../../server/open-door.ts';
+import { startServer, type TestServer } from '../../server/test-server.ts';
 
 const body = { type: 'vote.request', term: 2 };
 
@@ -44,18 +44,18 @@ describe('the messages of a running cluster', () => {
 });
 
 describe('following a running cluster', () => {
-  let door: TestDoor;
-  afterEach(() => door.close());
+  let server: TestServer;
+  afterEach(() => server.close());
 
   it('shows what its nodes do, and when they end', async () => {
-    door = await openDoor({ tokens: [{ text: 'secret', rights: 'admin' }] });
-    const found = await findNodes([{ url: door.url, token: 'secret' }]);
+    server = await startServer({ tokens: [{ text: 'secret', rights: 'admin' }] });
+    const found = await findNodes([{ url: server.url, token: 'secret' }]);
     expect(found.header.nodes).toEqual(['n1']);
     const stopping = new AbortController();
     const records: TraceRecord[] = [];
     const following = found.follow((record) => {
       records.push(record);
-      if (record.kind === 'receive') void door.close();
+      if (record.kind === 'receive') void server.close();
       if (record.kind === 'fault') stopping.abort();
       return true;
     }, stopping.signal);
@@ -67,8 +67,8 @@ describe('following a running cluster', () => {
   });
 
   it('needs a node at each address', async () => {
-    door = await openDoor();
-    door.node.state = { failure: 'the disk is full' };
-    await expect(findNodes([{ url: door.url }])).rejects.toThrow('no healthy node answers');
+    server = await startServer();
+    server.node.state = { failure: 'the disk is full' };
+    await expect(findNodes([{ url: server.url }])).rejects.toThrow('no healthy node answers');
   });
 });

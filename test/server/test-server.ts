@@ -1,15 +1,15 @@
 import { createLogger } from '../../src/host/log.ts';
-import { type HttpDoor, type HttpOptions, openHttp } from '../../src/server/http.ts';
+import { type HttpOptions, type HttpServer, openHttp } from '../../src/server/http.ts';
 import { MemoryNode } from './memory-node.ts';
 
 /** The HTTP interface of a node in memory, and what it has logged. */
-export type TestDoor = HttpDoor & { readonly node: MemoryNode; readonly logged: string[] };
+export type TestServer = HttpServer & { readonly node: MemoryNode; readonly logged: string[] };
 
-export async function openDoor(options: Partial<HttpOptions> = {}): Promise<TestDoor> {
+export async function startServer(options: Partial<HttpOptions> = {}): Promise<TestServer> {
   const node = new MemoryNode();
   const logged: string[] = [];
   const log = createLogger('info', (line) => logged.push(line));
-  const door = await openHttp({
+  const server = await openHttp({
     node,
     host: '127.0.0.1',
     port: 0,
@@ -17,5 +17,5 @@ export async function openDoor(options: Partial<HttpOptions> = {}): Promise<Test
     ...options,
     limits: { drainMs: 0, ...options.limits },
   });
-  return { ...door, node, logged };
+  return { ...server, node, logged };
 }
