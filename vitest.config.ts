@@ -43,7 +43,7 @@ export default defineConfig({
   test: {
     projects: (isQuick ? [shared] : [shared, isolated]).map((test) => ({ test })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
-    globalSetup: ['test/build-once.ts'],
-    reporters: ['default', './test/closing-line.ts'],
+    globalSetup: ['test/support/build-once.ts'],
+    reporters: ['default', './test/support/closing-line.ts'],
   },
 });

@@ -76,7 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/quorum.ts',
     search: 'return Math.floor(size / 2) + 1;',
     replace: 'return Math.ceil(size / 2);',
-    test: 'test/machines/quorum.property.test.ts',
+    test: 'test/machines/raft/quorum.property.test.ts',
     title: 'are the smallest sets of which any two have a common member',
   },
   {
@@ -92,7 +92,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/progress.ts',
     search: 'const ackedRound = Math.max(before.ackedRound, answer.round);',
     replace: 'const ackedRound = before.sentRound;',
-    test: 'test/machines/progress.property.test.ts',
+    test: 'test/machines/raft/progress.property.test.ts',
     title:
       'never decreases, never exceeds the truth, and does not depend on the order and number of responses',
   },
@@ -118,7 +118,7 @@ export const MUTANTS: readonly Mutant[] = [
     search:
       'isConfirmed = isQuorum(membership, (voter) => voter === settings.id || (isCounted && voter === node));',
     replace: 'isConfirmed = node !== settings.id;',
-    test: 'test/machines/paper/thesis-6-4-reads.test.ts',
+    test: 'test/machines/raft/paper/thesis-6-4-reads.test.ts',
     title:
       'a read that is forwarded by a follower of five, or by a node without a vote, needs more responses',
   },
@@ -160,7 +160,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/proposals.ts',
     search: 'entries.filter((entry) => !held.has(entry.number));',
     replace: 'entries.filter((entry) => entry.number > 0);',
-    test: 'test/machines/paper/8-clients.test.ts',
+    test: 'test/machines/raft/paper/8-clients.test.ts',
     title: 'a request that is in the log is not appended again',
   },
   {
@@ -168,7 +168,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/proposals.ts',
     search: 'for (const one of held) number = Math.max(number, one);',
     replace: '',
-    test: 'test/machines/paper/8-clients.test.ts',
+    test: 'test/machines/raft/paper/8-clients.test.ts',
     title: 'a request that is in the log is not appended again',
   },
   {
@@ -176,7 +176,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/progress.ts',
     search: 'Math.max(verified + 1, Math.min(rejected, nextToTry(log, conflict)))',
     replace: 'Math.min(rejected, nextToTry(log, conflict))',
-    test: 'test/machines/progress.property.test.ts',
+    test: 'test/machines/raft/progress.property.test.ts',
     title: 'ignores a late response: the next index stays above the last matching one',
   },
   {
@@ -424,7 +424,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/changes.ts',
     search: 'known.match >= unconfirmed.writtenIndex',
     replace: 'known.match >= 0',
-    test: 'test/machines/paper/thesis-3-10-transfer.test.ts',
+    test: 'test/machines/raft/paper/thesis-3-10-transfer.test.ts',
     title: 'stays if a majority lacks entries that the leader had written by the last check',
   },
   {
@@ -667,7 +667,7 @@ export const MUTANTS: readonly Mutant[] = [
     search:
       'return outgoing.length === 0 ? byVoters : Math.min(byVoters, reachedByMajority(outgoing.map(reached)));',
     replace: 'return byVoters;',
-    test: 'test/machines/paper/thesis-4-3-joint-consensus.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-3-joint-consensus.test.ts',
     title: 'a majority of the new voters alone does not commit',
   },
   {
@@ -675,7 +675,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/membership.ts',
     search: 'return isMajority(voters, agrees) && (outgoing.length === 0 || isMajority(outgoing, agrees));',
     replace: 'return isMajority(voters, agrees);',
-    test: 'test/machines/paper/thesis-4-3-joint-consensus.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-3-joint-consensus.test.ts',
     title: 'elects a leader only with both majorities',
   },
   {
@@ -683,7 +683,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/membership.ts',
     search: 'return isMajority(voters, agrees) && (outgoing.length === 0 || isMajority(outgoing, agrees));',
     replace: 'return isMajority(union(voters, outgoing), agrees);',
-    test: 'test/machines/membership.property.test.ts',
+    test: 'test/machines/raft/membership.property.test.ts',
     title: 'shares a node with every quorum of the old one and of the new one',
   },
   {
@@ -692,7 +692,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'return reachedByQuorum(membership, durableIndex);',
     replace:
       'return reachedByQuorum({ ...membership, voters: [settings.id, ...Object.keys(progress)] }, durableIndex);',
-    test: 'test/machines/paper/thesis-4-2-members.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-2-members.test.ts',
     title: 'does not count, however many learners there are: a majority of the voters commits without them',
   },
   {
@@ -700,7 +700,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/objections.ts',
     search: 'if (termAt(log, commitIndex) !== term) {',
     replace: 'if (termAt(log, commitIndex) > term) {',
-    test: 'test/machines/paper/thesis-4-1-safety.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-1-safety.test.ts',
     title:
       'a change is refused before the leader has committed an entry of its own term (the correction of 2015)',
   },
@@ -709,7 +709,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/objections.ts',
     search: 'if (index > commitIndex) return refuseForNow(',
     replace: 'if (index < 0) return refuseForNow(',
-    test: 'test/machines/paper/thesis-4-1-safety.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-1-safety.test.ts',
     title: 'one change at a time',
   },
   {
@@ -717,7 +717,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/changes.ts',
     search: 'return isJoint(context.membership) && isMembershipCommitted(context);',
     replace: 'return isJoint(context.membership);',
-    test: 'test/machines/paper/thesis-4-3-joint-consensus.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-3-joint-consensus.test.ts',
     title: 'cannot be ended by a leader whose joint entry never reached both majorities',
   },
   {
@@ -725,7 +725,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/membership.ts',
     search: 'changed = memberships.filter(({ index }, i) => i === 0 || index <= keptThrough);',
     replace: 'changed = memberships.slice();',
-    test: 'test/machines/paper/thesis-4-1-safety.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-1-safety.test.ts',
     title: 'the previous membership applies again when the entry of a later one is truncated',
   },
   {
@@ -733,7 +733,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/changes.ts',
     search: 'return isChangeOver(context) && !isVoter(context.membership, context.settings.id);',
     replace: 'return isChangeOver(context) && context.membership.voters.length === 0;',
-    test: 'test/machines/paper/thesis-4-2-members.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-2-members.test.ts',
     title: 'leads until the membership without it is committed',
   },
   {
@@ -742,7 +742,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'const plan = planTurn({ ...context, ...markHeartbeat(context), log }, true);',
     replace:
       'const plan = planTurn({ ...context, ...markHeartbeat(context), log, peers: cluster.peers }, true);',
-    test: 'test/machines/paper/thesis-4-2-members.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-2-members.test.ts',
     title: 'learn of their removal from a last message, and do not campaign',
   },
   {
@@ -750,7 +750,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/raft.actions.ts',
     search: 'mayCampaign: guard(election.mayCampaign),',
     replace: 'mayCampaign: guard(() => true),',
-    test: 'test/machines/paper/thesis-4-2-members.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-2-members.test.ts',
     title: 'does not campaign, neither without a leader nor on request',
   },
   {
@@ -758,7 +758,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/changes.ts',
     search: 'return latest === undefined || by.number > latest;',
     replace: 'return latest === undefined || by.number >= latest;',
-    test: 'test/machines/paper/thesis-4-1-safety.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-1-safety.test.ts',
     title: 'a repeated request gets no second reply, whatever the first one was',
   },
   {
@@ -766,7 +766,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/objections.ts',
     search: 'if (known.match >= needed) continue;',
     replace: 'if (known.match >= 0) continue;',
-    test: 'test/machines/paper/thesis-4-2-members.test.ts',
+    test: 'test/machines/raft/paper/thesis-4-2-members.test.ts',
     title: 'cannot become a voter while it is far behind, and the error says how far',
   },
   {
@@ -918,7 +918,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/checkpoints.ts',
     search: 'const due = checkpointAt(log, memberships, commitIndex);',
     replace: 'const due = checkpointAt(log, memberships, commitIndex - 1);',
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: 'each node, also a follower, takes its own snapshot of the entries that it has applied',
   },
   {
@@ -926,7 +926,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/checkpoints.ts',
     search: 'return from - 1;',
     replace: 'return lastIndex(log);',
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: 'keeps all uncommitted entries',
   },
   {
@@ -934,7 +934,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/checkpoints.ts',
     search: 'return compactThrough === 0 ? [] : ',
     replace: 'return compactThrough >= 0 ? [] : ',
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: 'when the snapshot is durable, and not before',
   },
   {
@@ -942,7 +942,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/raft.machine.ts',
     search: "'persistSnapshot',\n          'acknowledgeSnapshot',",
     replace: "'acknowledgeSnapshot',\n          'persistSnapshot',",
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title:
       '7 and 8: any other log is discarded, and the state is replaced by the snapshot, which is durable by then',
   },
@@ -951,7 +951,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/snapshot-receiver.ts',
     search: 'return incoming.index === index && incoming.term === term;',
     replace: 'return incoming.index > 0 && index > 0 && term > 0;',
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: '5: chunks of a later snapshot replace those of an earlier one, and never the reverse',
   },
   {
@@ -959,7 +959,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/snapshot-receiver.ts',
     search: 'return after === null && (checkpoint.index > incoming.index || term > incoming.leaderTerm);',
     replace: 'return after === null && term > 0;',
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: '5: chunks of a later snapshot replace those of an earlier one, and never the reverse',
   },
   {
@@ -968,7 +968,7 @@ export const MUTANTS: readonly Mutant[] = [
     search:
       'return event.next === null && context.snapshots.checkpointing === null && isExpected(context, event);',
     replace: 'return event.next === null && isExpected(context, event);',
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: 'waits while a checkpoint of the state that it replaces',
   },
   {
@@ -976,7 +976,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/checkpoints.ts',
     search: 'if (firstMissing >= earliest) from = firstMissing;',
     replace: 'if (firstMissing < earliest) from = firstMissing;',
-    test: 'test/machines/paper/7-snapshots.test.ts',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: 'keeps the log after the snapshot that is being sent, so that the follower can continue from it',
   },
   {
@@ -984,7 +984,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/log.ts',
     search: 'return log.entries.slice(from - index - 1, to - index);',
     replace: 'return log.entries.slice(from - 1, to);',
-    test: 'test/machines/log.property.test.ts',
+    test: 'test/machines/raft/log.property.test.ts',
     title: 'has the same entries as an array, and older versions stay valid after later changes',
   },
   // `actorum sim` finds these by its default options.

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be installed';
-const TSC = resolve('node_modules/typescript/bin/tsc');
+const TSC = resolve('node_modules/@typescript/native/bin/tsc');
 
 /** A program that uses every entry point of the package. */
 const USE = `import { accelerate } from 'actorum/accelerate';

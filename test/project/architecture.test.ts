@@ -4,26 +4,16 @@ import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, StateMachine, setup } from 'xstate';
 import { catalogue } from '../../machines/index.ts';
 import { type ChartFault, chartFaults } from './architecture/chart-rules.ts';
-import { circleViolations, KNOWN_CIRCLES } from './architecture/circles.ts';
 import { codeViolations, mirrorViolations } from './architecture/code-rules.ts';
-import { importViolations } from './architecture/imports.ts';
-import { importsOf, lineAt, readSources, type Source, sourceOf } from './architecture/sources.ts';
+import { lineAt, readSources, type Source, sourceOf } from './architecture/sources.ts';
 import { report, type Violation } from './architecture/violation.ts';
 
-/** Checks the rules of docs/architecture.md that a program can check. */
+/** Checks the rules of docs/architecture.md that a program can check. imports.test.ts checks imports. */
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const sources = readSources(ROOT, ['machines', 'src']);
 
 describe('the source code', () => {
-  it('has only allowed imports in every folder', () => {
-    expect(report(importViolations(sources))).toBe('');
-  });
-
-  it('has no import circles, not even for types', () => {
-    expect(report(circleViolations(sources, KNOWN_CIRCLES))).toBe('');
-  });
-
   it('follows the rules that can be checked with regular expressions', () => {
     expect(report(codeViolations(sources))).toBe('');
   });
@@ -67,43 +57,10 @@ describe('the rules', () => {
   /** The violations in a snippet as `line rule`. */
   function broken(file: string, ...lines: string[]): string[] {
     const source = sourceOf(file, `${lines.join('\n')}\n`);
-    return [...importViolations([source]), ...codeViolations([source])].map(
-      ({ rule, line }) => `${line} ${rule}`,
-    );
+    return codeViolations([source]).map(({ rule, line }) => `${line} ${rule}`);
   }
 
   it.each([
-    ['machines/raft/log.ts', "import { Subject } from 'rxjs';", '1 Allowed imports'],
-    [
-      'machines/raft/log.ts',
-      "import type { Cell } from '../../src/runtime/chart-actor.ts';",
-      '1 Allowed imports',
-    ],
-    ['machines/raft/log.ts', "import { readFileSync } from 'node:fs';", '1 Allowed imports'],
-    [
-      'src/testing/histories/search.ts',
-      "import type { Json } from '../../machines/json.ts';",
-      '1 Allowed imports',
-    ],
-    ['src/maelstrom/node.ts', "import { wallMs } from '../host/clock.ts';", '1 Allowed imports'],
-    [
-      'src/storage/files/lmdb-engine.ts',
-      "import type { Entry } from '../../machines/raft/events.ts';",
-      '1 Allowed imports',
-    ],
-    [
-      'src/protocol/codec.ts',
-      "import { raftMachine } from '../../machines/raft/raft.machine.ts';",
-      '1 Allowed imports',
-    ],
-    ['src/protocol/codec.ts', "export { raftMachine } from '../../machines/index.ts';", '1 Allowed imports'],
-    ['src/testing/simulator/network.ts', "import { wallMs } from '../host/clock.ts';", '1 Allowed imports'],
-    ['src/testing/processes/report.ts', "import { Node } from '../actors/node.ts';", '1 Allowed imports'],
-    ['src/charts/mermaid.ts', "import 'node:child_process';", '1 Allowed imports'],
-    ['src/charts/mermaid.ts', "const late = import('valibot');", '1 Allowed imports'],
-    ['src/charts/mermaid.ts', 'const late = import(name);', '1 Allowed imports'],
-    ['src/attic/box.ts', 'export const box = 1;', '1 Allowed imports'],
-    ['src/testing/histories/search.ts', "import {\n  a,\n} from '../host/clock.ts';", '1 Allowed imports'],
     ['machines/raft/log.ts', 'const now = Date.now();', '1 Pure chart'],
     ['machines/raft/log.ts', 'const now = performance.now();', '1 Pure chart'],
     ['machines/raft/log.ts', 'const draw = Math.random();', '1 Pure chart'],
@@ -114,7 +71,7 @@ describe('the rules', () => {
     ['src/testing/simulator/run.ts', "import { createActor } from 'xstate';", '1 One gate'],
     ['src/runtime/chart-actor.ts', 'const at = Date.now();', '1 Clocks only in src/host'],
     ['src/testing/simulator/run.ts', 'const timer = setTimeout(run, 5);', '1 Clocks only in src/host'],
-    ['src/harness/nemesis.ts', 'const draw = Math.random();', '1 Randomness only in src/host'],
+    ['src/testing/processes/nemesis.ts', 'const draw = Math.random();', '1 Randomness only in src/host'],
     ['src/cli/node.ts', 'const seed = randomBytes(4);', '1 Randomness only in src/host'],
     ['src/maelstrom/node.ts', "process.stdout.write('hello');", '1 Stdout only for the protocol'],
     ['src/testing/simulator/run.ts', "console.log('hello');", '1 Stdout only for the protocol'],
@@ -129,51 +86,24 @@ describe('the rules', () => {
   it.each([
     ['machines/raft/log.ts', '// Only other code uses Date.now(), Math.random() and await.'],
     ['machines/raft/log.ts', "const text = 'no Date, no Promise';"],
-    ['machines/raft/log.ts', "import { setup } from 'xstate';"],
-    ['src/protocol/codec.ts', "import type { raftMachine } from '../../machines/raft/raft.machine.ts';"],
-    ['src/protocol/codec.ts', "import { type A, type B } from '../../machines/index.ts';"],
     ['src/runtime/step.ts', 'const next = machine.transition(snapshot, event, scope);'],
     ['src/host/clock.ts', "import { performance } from 'node:perf_hooks';"],
-    ['src/harness/client.ts', 'const timer = setTimeout(run, 5);'],
-    ['src/cli/charts.ts', "import { UsageError } from '../cli/usage.ts';"],
+    ['src/testing/processes/client.ts', 'const timer = setTimeout(run, 5);'],
+    ['src/cli/sim.ts', "process.stdout.write('hello');"],
     ['src/host/log.ts', 'const first = await Promise.any(all);'],
   ])('accept in %s: %s', (file, snippet) => {
     expect(broken(file, snippet)).toEqual([]);
   });
 
-  it('report the file, the line, the rule and what to do', () => {
-    const source = sourceOf('src/testing/simulator/run.ts', "\nimport { wallMs } from '../host/clock.ts';\n");
-    expect(report(importViolations([source]))).toBe(
-      'src/testing/simulator/run.ts:2: Allowed imports: src/testing/simulator/ may not import src/host/clock.ts: it may import machines/, src/replica/, src/maelstrom/handlers/, src/protocol/, src/testing/histories/, src/storage/, src/testing/faults/, src/testing/workloads/, src/util/, src/trace/, src/util/html/, src/testing/report/source.ts, src/host/command-line.ts, src/cli/observers.ts',
-    );
-  });
-
-  it('show the files of an import circle, and reject outdated entries of the list of known ones', () => {
-    const sources = [
-      sourceOf('src/a.ts', "import { b } from './b.ts';\n"),
-      sourceOf('src/b.ts', "\nimport type { C } from './kit/c.ts';\n"),
-      sourceOf('src/kit/c.ts', "export * from '../b.ts';\nimport { d } from './d.ts';\n"),
-      sourceOf('src/kit/d.ts', "import { posix } from 'node:path';\n"),
-    ];
-    expect(report(circleViolations(sources, []))).toBe(
-      'src/b.ts:2: No import circles: src/b.ts -> src/kit/c.ts -> src/b.ts: move the shared code, such as a type, into a file that imports none of them',
-    );
-    expect(circleViolations(sources, ['src/b.ts', 'src/kit/c.ts'])).toEqual([]);
-    const stale = circleViolations(sources, ['src/b.ts', 'src/kit/c.ts', 'src/kit/d.ts']);
-    expect(report(stale)).toContain('src/kit/d.ts is not part of an import circle');
-  });
-
   it('find a test outside the folders of the source files', () => {
-    const files = ['machines/raft/log.ts', 'src/host/lines.ts', 'src/cli/main.ts'];
-    const tests = [
-      'test/raft/log.test.ts',
+    const files = ['machines/raft/log.ts', 'src/host/lines.ts'];
+    const placed = [
       'test/machines/raft/log.test.ts',
       'test/host/lines.test.ts',
-      'test/main.test.ts',
+      'test/regressions/a.test.ts',
     ];
-    expect(mirrorViolations([...tests, 'test/paper/5-4.test.ts'], files)).toEqual([]);
-    const astray = mirrorViolations(['test/rafts/log.test.ts', 'test/log.test.ts'], files);
-    expect(astray.map(({ file }) => file)).toEqual(['test/rafts/log.test.ts', 'test/log.test.ts']);
+    const astray = ['test/raft/log.test.ts', 'test/src/host/lines.test.ts', 'test/log.test.ts'];
+    expect(mirrorViolations([...placed, ...astray], files).map(({ file }) => file)).toEqual(astray);
   });
 });
 
@@ -193,22 +123,6 @@ describe('reading a source', () => {
     ['return /`/.test(a)', 'return / /.test(a)'],
   ])('replaces comments and strings by spaces, and keeps all positions: %s', (text, blanked) => {
     expect(code(text)).toBe(blanked);
-  });
-
-  it('finds every kind of import, with its line', () => {
-    const source = sourceOf(
-      'a.ts',
-      "import a from 'a';\nimport {\n  b,\n} from \"b\";\nimport 'c';\nexport * from 'd';\nconst e = await import('e');\nimport type { F } from 'f';\nimport type, { g } from 'g';\nexport const text = \"from 'h'\";\n",
-    );
-    expect(importsOf(source).map(({ specifier, typeOnly, line }) => [specifier, typeOnly, line])).toEqual([
-      ['a', false, 1],
-      ['b', false, 2],
-      ['c', false, 5],
-      ['d', false, 6],
-      ['e', false, 7],
-      ['f', true, 8],
-      ['g', false, 9],
-    ]);
   });
 });
 

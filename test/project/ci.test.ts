@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { count } from '../closing-line.ts';
+import { count } from '../support/closing-line.ts';
 
 const CI = fileURLToPath(new URL('../../.ci/run', import.meta.url));
 

@@ -18,8 +18,6 @@ type CodeRule = {
 const inMachines = (file: string) => file.startsWith('machines/');
 const inSource = (file: string) => file.startsWith('src/');
 const everywhere = () => true;
-/** The command of a folder. It may import everything, as `src/maelstrom/` does. */
-export const COMMAND = /^src\/[^/]+\/command\.ts$/;
 
 const CLOCKS =
   /\bDate\b|\bperformance\b|\bhrtime\b|\b(?:set|clear)(?:Timeout|Interval|Immediate)\b|\bsetTimeout\b|\b(?:async|asap|animationFrame)Scheduler\b/g;
@@ -81,12 +79,11 @@ export const CODE_RULES: readonly CodeRule[] = [
   },
   {
     rule: 'Stdout only for the protocol',
-    holdsIn: (file) => inSource(file) && !COMMAND.test(file),
+    holdsIn: inSource,
     forbidden: /\bprocess\s*\.\s*stdout\b|\bconsole\s*\./g,
     instead: 'return the text, or take a writer: only a command writes to stdout',
     except: {
-      'src/cli/main.ts': 'it prints the help',
-      'src/maelstrom/': 'it has commands',
+      'src/cli/': 'it has the commands',
       'src/runtime/accelerate/accelerate.ts': 'it logs a warning on stderr, in other programs',
     },
   },
@@ -132,46 +129,25 @@ function unfinished({ file, text }: Source): Violation[] {
 
 /** Folders of test/ for one kind of test. The other folders mirror machines/ and src/. */
 const KINDS_OF_TESTS = [
-  'bench',
-  'paper',
-  'properties',
+  'end-to-end',
   'regressions',
-  'golden',
-  'process',
-  'models',
-  'mutants',
-];
-/** Tests of the repository as a whole. */
-const TESTS_OF_THE_REPOSITORY = [
-  'test/project/architecture.test.ts',
-  'test/project/ci.test.ts',
-  'test/project/documentation.test.ts',
-  'test/project/readme.test.ts',
+  'project',
+  'machines/models',
+  'machines/raft/paper',
+  'maelstrom/golden',
 ];
 
 /**
- * Checks that the tests of a file are under the same folders as the file.
+ * Checks that the tests of `src/a/` are in `test/a/`, and those of `machines/a/` in `test/machines/a/`.
  *
  * @param tests paths of the test files
  * @param files paths of the files of machines/ and src/
  */
 export function mirrorViolations(tests: readonly string[], files: readonly string[]): Violation[] {
-  const homes = new Set(KINDS_OF_TESTS.map((kind) => `test/${kind}`));
-  for (const file of files) {
-    const folder = posix.dirname(file);
-    homes.add(`test/${folder}`);
-    homes.add(`test/${inner(folder)}`);
-  }
-  const ofOneFile = new Set(files.map((file) => `test/${inner(file).replace(/\.ts$/, '.test.ts')}`));
-  return tests.flatMap((file) => {
-    if (homes.has(posix.dirname(file)) || ofOneFile.has(file) || TESTS_OF_THE_REPOSITORY.includes(file))
-      return [];
-    const text = `move it into the folder of test/ that has the name of the tested folder, or into one of ${KINDS_OF_TESTS.join(', ')}`;
-    return [{ rule: 'Tests mirror the folders', file, line: 1, text }];
-  });
-}
-
-/** A path without `machines/` or `src/`. */
-function inner(path: string): string {
-  return path.replace(/^(?:machines|src)\//, '');
+  const mirrored = files.map((file) => posix.dirname(file).replace(/^src\//, ''));
+  const homes = new Set([...KINDS_OF_TESTS, ...mirrored].map((folder) => `test/${folder}`));
+  const text = `move it into the folder of test/ that has the name of the tested folder, or into one of ${KINDS_OF_TESTS.join(', ')}`;
+  return tests
+    .filter((file) => !homes.has(posix.dirname(file)))
+    .map((file) => ({ rule: 'Tests mirror the folders', file, line: 1, text }));
 }

@@ -12,15 +12,6 @@ export type Source = {
   readonly code: string;
 };
 
-/** One import or re-export. */
-export type Import = {
-  /** The imported path, or null if it is computed. */
-  readonly specifier: string | null;
-  /** The import has only types, so it does not exist at run time. */
-  readonly typeOnly: boolean;
-  readonly line: number;
-};
-
 export function sourceOf(file: string, text: string): Source {
   return { file, text, code: blank(text) };
 }
@@ -41,30 +32,6 @@ export function lineAt(text: string, place: number): number {
   let line = 1;
   for (let at = text.indexOf('\n'); at >= 0 && at < place; at = text.indexOf('\n', at + 1)) line += 1;
   return line;
-}
-
-const STATIC = /\b(?:import|export)\b([^;'"]*?)\bfrom\s*(['"])/g;
-const BARE = /\bimport\s*(['"])/g;
-const DYNAMIC = /\bimport\s*\(\s*(['"])?/g;
-
-export function importsOf({ text, code }: Source): Import[] {
-  const found: Import[] = [];
-  const add = (match: RegExpExecArray, quote: string | undefined, typeOnly: boolean) => {
-    const start = match.index + match[0].length;
-    const specifier = quote === undefined ? null : text.slice(start, text.indexOf(quote, start));
-    found.push({ specifier, typeOnly, line: lineAt(text, match.index) });
-  };
-  for (const match of code.matchAll(STATIC)) add(match, match[2], isTypeOnly(match[1] ?? ''));
-  for (const match of code.matchAll(BARE)) add(match, match[1], false);
-  for (const match of code.matchAll(DYNAMIC)) add(match, match[1], false);
-  return found.sort((a, b) => a.line - b.line);
-}
-
-/** `type { A }`, `type * as A`, or `{ type A, type B }`. */
-function isTypeOnly(clause: string): boolean {
-  if (/^\s*type\b(?!\s*(?:,|from))/.test(clause)) return true;
-  const names = /^\s*\{([^}]*)\}\s*$/.exec(clause)?.[1];
-  return names?.split(',').every((name) => name.trim() === '' || /^\s*type\s/.test(name)) ?? false;
 }
 
 /** After one of these, a slash starts a regular expression. After a value, it is a division. */

@@ -1,0 +1,136 @@
+import type { IForbiddenRuleType } from 'dependency-cruiser';
+
+/** The folders of src/. Each imports only earlier ones, and machines/. */
+const LAYERS = [
+  'util',
+  'runtime',
+  'protocol',
+  'host',
+  'client',
+  'storage',
+  'replica',
+  'actors',
+  'transport',
+  'trace',
+  'maelstrom',
+  'server',
+  'testing',
+  'ui',
+  'cli',
+];
+
+/** The folders of src/testing/, in the same kind of order. */
+const TESTING = [
+  'histories',
+  'paths',
+  'faults',
+  'workloads',
+  'report',
+  'scenario',
+  'model-check',
+  'simulator',
+  'processes',
+];
+
+/** The folders of src/ui/, in the same kind of order. */
+const UI = ['charts', 'lab', 'inspect', 'play'];
+
+/** Code that runs in browsers, in the simulator, or in both. */
+const PORTABLE = [
+  '^src/(util|runtime|protocol|client|storage|replica|actors|trace|maelstrom/handlers)/',
+  '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
+  '^src/ui/(charts|lab|play|inspect/page)/',
+];
+
+/** Parts of those folders that run only in Node. */
+const NODE_ONLY = [
+  '^src/storage/files/',
+  '^src/actors/user-code\\.ts$',
+  '^src/testing/simulator/(remote/|worker-pool\\.ts$)',
+];
+
+const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
+
+/** Each folder of `parent` is listed, and imports none that comes later. */
+function ordered(name: string, parent: string, folders: readonly string[]): IForbiddenRuleType[] {
+  const within = (some: readonly string[]) => `^${parent}/(${some.join('|')})/`;
+  const comment = `the folders of ${parent}/ import only earlier ones: ${folders.join(', ')}`;
+  return [
+    ...folders.slice(0, -1).map((folder, i) => ({
+      name,
+      comment,
+      from: { path: within([folder]) },
+      to: { path: within(folders.slice(i + 1)) },
+    })),
+    {
+      name: 'known-folders',
+      comment: 'move the file, or give its folder a place in test/project/architecture/import-rules.ts',
+      from: {},
+      module: { path: `^${parent}/`, pathNot: within(folders), numberOfDependentsLessThan: 100 },
+    },
+  ];
+}
+
+/** The rules for dependency-cruiser. Imports of types count, unless a rule says otherwise. */
+export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
+  ...ordered('layers', 'src', LAYERS),
+  ...ordered('testing-layers', 'src/testing', TESTING),
+  ...ordered('ui-layers', 'src/ui', UI),
+  {
+    name: 'no-cycles',
+    comment: 'move the shared code, such as a type, into a file that imports none of them',
+    from: {},
+    to: { circular: true },
+  },
+  {
+    name: 'pure-charts',
+    comment: 'machines/ imports only xstate',
+    from: { path: '^machines/' },
+    to: { pathNot: ['^machines/', packages('xstate')] },
+  },
+  {
+    name: 'independent-checkers',
+    comment: 'the checkers of histories share no code with what they check, so one bug cannot hide in both',
+    from: { path: '^src/testing/histories/' },
+    to: { path: '^(src|machines)/', pathNot: '^src/testing/histories/' },
+  },
+  {
+    name: 'independent-client',
+    comment: 'the client is a library for other programs: it needs only rxjs, xstate and the type Json',
+    from: { path: '^src/client/' },
+    to: { pathNot: ['^src/client/', '^machines/json\\.ts$', packages('rxjs', 'xstate')] },
+  },
+  {
+    name: 'independent-accelerator',
+    comment: 'the accelerator works with any XState machine, and imports only xstate',
+    from: { path: '^src/runtime/accelerate/' },
+    to: { pathNot: ['^src/runtime/accelerate/', packages('xstate')] },
+  },
+  {
+    name: 'runs-no-chart',
+    comment: 'this folder may import types and pure functions from machines/, but no chart',
+    from: { path: '^src/(protocol|storage|testing/(workloads|processes))/' },
+    to: { path: '^machines/(index|.*\\.machine)\\.ts$', dependencyTypesNot: ['type-only'] },
+  },
+  ...[
+    { dependencyTypes: ['core' as const] },
+    { path: ['^src/(host|transport)/', ...NODE_ONLY], dependencyTypesNot: ['type-only' as const] },
+  ].map((to) => ({
+    name: 'portable',
+    comment: 'this code runs in browsers or in the simulator: reach Node through a port',
+    from: { path: PORTABLE, pathNot: NODE_ONLY },
+    to,
+  })),
+  {
+    name: 'listed-dependencies',
+    comment: 'add the package to package.json',
+    from: {},
+    to: { dependencyTypes: ['npm-no-pkg', 'npm-unknown', 'unknown', 'undetermined'] },
+  },
+  {
+    name: 'no-test-code',
+    comment: 'the product does not import its tests, scripts, benchmarks or examples',
+    from: { path: '^src/' },
+    to: { path: '^(test|scripts|bench|examples)/' },
+  },
+];

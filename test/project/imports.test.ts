@@ -1,0 +1,98 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { cruise, type ICruiseResult } from 'dependency-cruiser';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { IMPORT_RULES } from './architecture/import-rules.ts';
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+
+async function cruiseIn(baseDir: string): Promise<ICruiseResult['summary']> {
+  const { output } = await cruise(
+    ['machines', 'src'],
+    {
+      baseDir,
+      validate: true,
+      ruleSet: { forbidden: [...IMPORT_RULES] },
+      tsPreCompilationDeps: true,
+      doNotFollow: { path: 'node_modules' },
+      skipAnalysisNotInRules: true,
+    },
+    { exportsFields: ['exports'], conditionNames: ['import', 'node', 'default'], bustTheCache: true },
+  );
+  return (output as ICruiseResult).summary;
+}
+
+it('machines/ and src/ follow the import rules', async () => {
+  const { violations, totalCruised } = await cruiseIn(ROOT);
+  const lines = violations.map(({ rule, from, to, cycle }) => {
+    const path = [from, ...(cycle?.map(({ name }) => name) ?? [to])].join(' -> ');
+    return `${path}: ${rule.name}: ${IMPORT_RULES.find(({ name }) => name === rule.name)?.comment}`;
+  });
+  expect(lines).toEqual([]);
+  // Without a version of TypeScript that it supports, dependency-cruiser skips all .ts files.
+  expect(totalCruised).toBeGreaterThan(300);
+});
+
+describe('the import rules', () => {
+  /** A file, its text, and the rule that it breaks. */
+  const PLANTED: readonly (readonly [string, string, string | null])[] = [
+    ['src/util/up.ts', "import type { A } from '../runtime/a.ts';", 'layers'],
+    ['src/ui/play/up.tsx', "export const page = () => import('../../cli/a.ts') && <p />;", 'layers'],
+    ['src/cli/down.ts', "import '../runtime/a.ts'; import 'node:fs'; import 'listed';", null],
+    ['src/testing/faults/up.ts', "export * from '../simulator/a.ts';", 'testing-layers'],
+    ['src/ui/charts/up.ts', "import '../play/a.ts';", 'ui-layers'],
+    ['src/attic/box.ts', '', 'known-folders'],
+    ['src/testing/box.ts', '', 'known-folders'],
+    ['src/server/egg.ts', "import type { Hen } from './hen.ts';", 'no-cycles'],
+    ['machines/package.ts', "import 'listed';", 'pure-charts'],
+    ['machines/node.ts', "import 'node:fs';", 'pure-charts'],
+    ['machines/runtime.ts', "import type { A } from '../src/runtime/a.ts';", 'pure-charts'],
+    ['src/testing/histories/shared.ts', "import '../../../machines/json.ts';", 'independent-checkers'],
+    ['src/client/shared.ts', "import '../runtime/a.ts';", 'independent-client'],
+    ['src/runtime/accelerate/shared.ts', "import '../a.ts';", 'independent-accelerator'],
+    ['src/protocol/chart.ts', "import { a } from '../../machines/a.machine.ts';", 'runs-no-chart'],
+    ['src/protocol/type.ts', "import type { a } from '../../machines/a.machine.ts';", null],
+    ['src/replica/node.ts', "import 'node:fs';", 'portable'],
+    ['src/testing/simulator/host.ts', "import '../../host/a.ts';", 'portable'],
+    ['src/storage/files/node.ts', "import 'node:fs';", null],
+    ['src/cli/unlisted.ts', "import 'unlisted';", 'listed-dependencies'],
+    ['src/cli/absent.ts', "import 'absent';", 'listed-dependencies'],
+    ['src/cli/helper.ts', "import '../../test/a.ts';", 'no-test-code'],
+  ];
+  const FILES = {
+    ...Object.fromEntries(PLANTED),
+    ...Object.fromEntries(
+      ['runtime', 'host', 'cli', 'testing/simulator', 'ui/play'].map((folder) => [`src/${folder}/a.ts`, '']),
+    ),
+    'src/server/hen.ts': "import type { Egg } from './egg.ts';",
+    'machines/json.ts': '',
+    'machines/a.machine.ts': '',
+    'test/a.ts': '',
+    'node_modules/listed/index.js': '',
+    'node_modules/unlisted/index.js': '',
+    'package.json': '{ "dependencies": { "listed": "1" } }',
+  };
+
+  let found: ICruiseResult['summary']['violations'] = [];
+  beforeAll(async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'imports-'));
+    for (const [file, text] of Object.entries<string>(FILES)) {
+      mkdirSync(dirname(join(folder, file)), { recursive: true });
+      writeFileSync(join(folder, file), text);
+    }
+    found = (await cruiseIn(folder)).violations;
+    return () => rmSync(folder, { recursive: true });
+  });
+
+  it.each(PLANTED)('check %s: %s', (file, _, rule) => {
+    const broken = found.filter(({ from }) => from === file).map(({ rule }) => rule.name);
+    expect(broken).toEqual(rule === null ? [] : [rule]);
+  });
+
+  it('each have a planted violation', () => {
+    const planted = PLANTED.flatMap(([, , rule]) => rule ?? []);
+    expect(new Set(planted)).toEqual(new Set(IMPORT_RULES.map(({ name }) => name)));
+  });
+});
