@@ -3,18 +3,22 @@ import type { AnyMachineSnapshot, AnyStateMachine, EventObject } from 'xstate';
 import { catalogue } from '../machines/index.ts';
 import type { Log } from '../machines/raft/log.ts';
 import { encode } from '../src/protocol/codec.ts';
-import { createGate, type Gate, stepWithStockXState } from '../src/runtime/step.ts';
+import { createStepper, type Stepper, stepWithStockXState } from '../src/runtime/step.ts';
 import { SimulatedHost } from '../src/testing/simulator/host.ts';
 import { Network } from '../src/testing/simulator/network.ts';
 import { Schedule } from '../src/testing/simulator/schedule.ts';
 import { Trace } from '../src/testing/simulator/trace.ts';
-import { Dice } from '../src/util/prng.ts';
+import { Prng } from '../src/util/prng.ts';
 import { cpuUs, report, taskOf } from './child.ts';
 
 export type ChartsTask = { readonly isStock: boolean; readonly forMs: number };
 
 /** What one chart of one node went through: a snapshot, and all events after it. */
-type Life = { readonly chart: string; readonly first: AnyMachineSnapshot; readonly events: EventObject[] };
+type ChartRun = {
+  readonly chart: string;
+  readonly first: AnyMachineSnapshot;
+  readonly events: EventObject[];
+};
 
 const NODES = ['n1', 'n2', 'n3'];
 const ROUNDS = 40;
@@ -23,24 +27,24 @@ const BURST = 64;
 const LEAST_EVENTS = 500;
 
 /** Three nodes without faults. In every round clients write and read at the leader and at a follower, and 64 write at once. */
-function record(): Life[] {
-  const lives = new Map<string, Life>();
+function record(): ChartRun[] {
+  const runs = new Map<string, ChartRun>();
   const schedule = new Schedule();
-  const network = new Network(schedule, new Dice(1), new Trace());
+  const network = new Network(schedule, new Prng(1), new Trace());
   const hosts = NODES.map((name, place) => {
     const host = new SimulatedHost(name, NODES, {
       schedule,
-      dice: new Dice(place),
+      prng: new Prng(place),
       workload: 'lin-kv',
       rywWaitMs: 100,
       syncMs: () => 0,
       watcher: {
-        onStep: (_, { cell, chart, event, snapshot }) => {
-          const life = lives.get(`${name} ${cell}`);
-          if (life !== undefined) life.events.push(event);
+        onStep: (_, { actor, chart, event, snapshot }) => {
+          const run = runs.get(`${name} ${actor}`);
+          if (run !== undefined) run.events.push(event);
           else {
             const first = withOwnLog(snapshot as AnyMachineSnapshot);
-            lives.set(`${name} ${cell}`, { chart, first, events: [] });
+            runs.set(`${name} ${actor}`, { chart, first, events: [] });
           }
         },
       },
@@ -72,10 +76,10 @@ function record(): Life[] {
     for (let i = 0; i < BURST; i += 1) ask(leader, { type: 'write', value });
     advance(30);
   }
-  return [...lives.values()].filter(({ events }) => events.length >= LEAST_EVENTS);
+  return [...runs.values()].filter(({ events }) => events.length >= LEAST_EVENTS);
 }
 
-/** A log appends to an array that its snapshots share. A copy lets a life begin again. */
+/** A log appends to an array that its snapshots share. A copy lets a run begin again. */
 function withOwnLog(snapshot: AnyMachineSnapshot): AnyMachineSnapshot {
   const { log } = snapshot.context as { readonly log?: Log };
   if (log === undefined) return snapshot;
@@ -83,27 +87,27 @@ function withOwnLog(snapshot: AnyMachineSnapshot): AnyMachineSnapshot {
   return { ...snapshot, context } as AnyMachineSnapshot;
 }
 
-type Subject = Life & { readonly gate: Gate<AnyStateMachine> };
+type Subject = ChartRun & { readonly stepper: Stepper<AnyStateMachine> };
 
-/** Lives a life again. @returns its last snapshot */
-function replay({ first, events, gate }: Subject): AnyMachineSnapshot {
+/** Repeats a run. @returns its last snapshot */
+function replay({ first, events, stepper }: Subject): AnyMachineSnapshot {
   const { value, context } = withOwnLog(first);
-  let snapshot = gate.machine.resolveState({ value, context }) as AnyMachineSnapshot;
-  for (const event of events) snapshot = gate.step(snapshot, event).snapshot as AnyMachineSnapshot;
+  let snapshot = stepper.machine.resolveState({ value, context }) as AnyMachineSnapshot;
+  for (const event of events) snapshot = stepper.step(snapshot, event).snapshot as AnyMachineSnapshot;
   return snapshot;
 }
 
 const { isStock, forMs } = taskOf<ChartsTask>();
-const subjects = record().map((life): Subject => {
-  const found = catalogue.find(({ machine }) => machine.id === life.chart);
-  if (found === undefined) throw new Error(`there is no chart "${life.chart}"`);
-  const subject = { ...life, gate: createGate(found.machine as AnyStateMachine) };
+const subjects = record().map((run): Subject => {
+  const found = catalogue.find(({ machine }) => machine.id === run.chart);
+  if (found === undefined) throw new Error(`there is no chart "${run.chart}"`);
+  const subject = { ...run, stepper: createStepper(found.machine as AnyStateMachine) };
   const ends = [true, false].map((yes) => {
     stepWithStockXState(yes);
     const { value, context } = replay(subject);
     return { value, context };
   });
-  if (!isDeepStrictEqual(ends[0], ends[1])) throw new Error(`the chart "${life.chart}" has two outcomes`);
+  if (!isDeepStrictEqual(ends[0], ends[1])) throw new Error(`the chart "${run.chart}" has two outcomes`);
   return subject;
 });
 stepWithStockXState(isStock);

@@ -7,11 +7,11 @@ import { ownProgram } from '../src/testing/processes/program.ts';
 import { formatNumber, formatShare } from '../src/testing/processes/text.ts';
 import { median } from '../src/util/percentiles.ts';
 import { bundleOf, runBundle } from './bundle.ts';
-import { Subject } from './cell.ts';
 import type { FsyncRate, FsyncTask } from './durable/fsync.ts';
 import { measureRecovery, type RecoveryRow } from './durable/recovery.ts';
 import { measureSlowDisks, type SlowDiskRow } from './durable/slow-disks.ts';
 import { markdown, progress, runScript } from './script.ts';
+import { Subject } from './subject.ts';
 
 const HELP = `Usage: npm run bench:durable -- [options]
 

@@ -7,8 +7,8 @@ import { formatShare } from '../src/testing/processes/text.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
 import { rywKv } from '../src/testing/workloads/ryw-kv.ts';
 import type { Workload } from '../src/testing/workloads/workload.ts';
-import { type Figures, Subject } from './cell.ts';
 import { markdown, progress, runScript } from './script.ts';
+import { type Figures, Subject } from './subject.ts';
 import { createMixedWorkload, WORKLOADS, type WorkloadName } from './workloads.ts';
 
 const START = 'start';

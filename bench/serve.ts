@@ -6,7 +6,7 @@ import { numberOption, parseOptions } from '../src/host/command-line.ts';
 import { sleep } from '../src/testing/processes/sleep.ts';
 import { formatNumber } from '../src/testing/processes/text.ts';
 import { median } from '../src/util/percentiles.ts';
-import { Dice } from '../src/util/prng.ts';
+import { Prng } from '../src/util/prng.ts';
 import { cpuMsOf } from './cpu.ts';
 import { markdown, progress, runScript } from './script.ts';
 import { Connection, type Load, measureLoad } from './serve/load.ts';
@@ -94,8 +94,8 @@ async function repeat({ connections, forMs, kills, dir }: Options, _: string, se
     const etcd = await startEtcd(dataDir);
     if (etcd !== null) systems.push(etcd);
     else process.stderr.write('bench:serve: etcd is not installed (Debian: apt install etcd-server)\n');
-    const dice = new Dice(seed);
-    const key = () => `key-${dice.below(KEYS)}`;
+    const prng = new Prng(seed);
+    const key = () => `key-${prng.below(KEYS)}`;
     // V8 compiles the nodes' code while it runs.
     for (const system of systems) {
       progress(`${system.name}: warming up`);
@@ -119,7 +119,7 @@ async function repeat({ connections, forMs, kills, dir }: Options, _: string, se
       // The heartbeats of the other one would take processor time.
       await Promise.all(systems.map((one) => one.stop()));
       await Promise.all(NODES.map((node) => system.start(node)));
-      const outages = await measureOutages(system, kills, new Dice(seed));
+      const outages = await measureOutages(system, kills, new Prng(seed));
       rows.push({ system: system.name, medianMs: median(outages), maxMs: Math.max(...outages) });
     }
     return rows;
@@ -130,7 +130,7 @@ async function repeat({ connections, forMs, kills, dir }: Options, _: string, se
 }
 
 /** @returns for each kill of the leader, the time until a later write was acknowledged */
-async function measureOutages(system: System, kills: number, dice: Dice): Promise<number[]> {
+async function measureOutages(system: System, kills: number, prng: Prng): Promise<number[]> {
   const running = new Set(NODES);
   let writes = 0;
   /** Writes that began before the latest kill do not count. */
@@ -157,7 +157,7 @@ async function measureOutages(system: System, kills: number, dice: Dice): Promis
     await nextWrite();
     for (let kill = 1; kill <= kills; kill += 1) {
       progress(`${system.name}: kill ${kill} of ${kills}`);
-      await sleep(dice.between(500, 1000));
+      await sleep(prng.between(500, 1000));
       let leader: string | null = null;
       while (leader === null) leader = await system.leaderSeenBy(NODES[kill % NODES.length] as string);
       running.delete(leader);

@@ -1,4 +1,4 @@
-// npm run bench:sim: how many seconds of a cluster's life the simulator runs through in a second.
+// npm run bench:sim: how many virtual seconds the simulator runs through in a second.
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
@@ -12,7 +12,7 @@ import type { SimFigures, SimTask } from './sim-child.ts';
 const HELP = `Usage: npm run bench:sim -- [options]
 
 Measures the simulator with five nodes, twenty operations a second and now and then a fault. Every invariant is checked
-after every step, and the history is judged at the end. Measured in turns:
+after every step, and the history is checked at the end. Measured in turns:
 
   - one run in a process that has warmed up, accelerated and with stock XState, which must leave the same trace
   - "actorum sim --runs N" from its start to its end, with one process and with one for each core

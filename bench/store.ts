@@ -1,5 +1,5 @@
 // npm run bench:store: what a key of the conflict store takes, what an operation costs, and what a repair sends.
-import { MODES, type Mode } from '../machines/store/operations.ts';
+import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
 import { numberOption, oneOf, parseOptions } from '../src/host/command-line.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram } from '../src/testing/processes/program.ts';

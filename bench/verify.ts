@@ -1,5 +1,5 @@
 /**
- * How fast the judge is: `npx tsx bench/verify.ts [seed]`. The histories are linearizable by construction, and
+ * How fast the checker is: `npx tsx bench/verify.ts [seed]`. The histories are linearizable by construction, and
  * then the same with one late read of an older value: mostly illegal where values are unique, and often still
  * explicable where they are few. Then transactions: strict-serializable ones, and ones with snapshot isolation.
  */

@@ -1,7 +1,7 @@
 import type { Json } from '../src/testing/histories/index.ts';
 import { linKv, outcomeOf } from '../src/testing/workloads/lin-kv.ts';
 import type { Call, Clients, Outcome, Reply } from '../src/testing/workloads/workload.ts';
-import { Dice } from '../src/util/prng.ts';
+import { Prng } from '../src/util/prng.ts';
 
 /** One kind of operation at a time, so that each has a figure of its own. */
 
@@ -43,17 +43,17 @@ export function createWorkload(
   seed: number,
   round: number,
 ): Clients {
-  const dice = new Dice(seed);
+  const prng = new Prng(seed);
   if (name === 'echo')
     return clientsDoing(nodes, () => callOf('echo', null, { echo: ECHO_TEXT, key: undefined }));
   // Served by the node that is asked, once it has applied the client's token. The log is not empty, so 1 is shown.
   if (name === 'ryw_read') {
     const token = { prefer_follower: true, last_write_index: 1 };
-    return clientsDoing(nodes, () => callOf('ryw_read', dice.below(KEYS), token));
+    return clientsDoing(nodes, () => callOf('ryw_read', prng.below(KEYS), token));
   }
-  if (name === 'read') return clientsDoing(nodes, () => callOf('read', dice.below(KEYS)));
+  if (name === 'read') return clientsDoing(nodes, () => callOf('read', prng.below(KEYS)));
   if (name === 'write') {
-    return clientsDoing(nodes, () => callOf('write', dice.below(KEYS), { value: dice.below(KEYS) }));
+    return clientsDoing(nodes, () => callOf('write', prng.below(KEYS), { value: prng.below(KEYS) }));
   }
   // Each client counts up a key of its own, so that every cas succeeds.
   const counts: number[] = [];
@@ -69,5 +69,5 @@ export function createWorkload(
 /** What Maelstrom's clients do in a short run of lin-kv: a third each of reads, writes and cas, of few keys. */
 export function createMixedWorkload(nodes: readonly string[], count: number, seed: number): Clients {
   const mix = { read: 1, write: 1, cas: 1 };
-  return linKv.clients({ dice: new Dice(seed), count, nodes: () => nodes, mix });
+  return linKv.clients({ prng: new Prng(seed), count, nodes: () => nodes, mix });
 }

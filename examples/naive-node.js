@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // A first attempt at Maelstrom's lin-kv workload: each node keeps its own copy of the data and replicates nothing.
-// Judge it: npx actorum bench --bin examples/naive-node.js
+// Check it: npx actorum bench --bin examples/naive-node.js
 import { createInterface } from 'node:readline';
 
 const store = new Map();

@@ -282,6 +282,8 @@ export * as lamport from './clocks/lamport.ts';
 export * as trueTime from './clocks/true-time.ts';
 export * as versionVector from './clocks/version-vector.ts';
 export * as wall from './clocks/wall.ts';
+export type * from './conflict-store/items.ts';
+export * from './conflict-store/operations.ts';
 export type * from './durable/changes.ts';
 export type * from './durable/durable-actor.machine.ts';
 export type * from './gossip/gossip.machine.ts';
@@ -314,8 +316,6 @@ export type * from './requests/context.ts';
 export type * from './requests/events.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
-export type * from './store/items.ts';
-export * from './store/operations.ts';
 export {
   broadcastMachine,
   counterMachine,

@@ -94,7 +94,7 @@ function containsLong(value: Json): boolean {
  * The JSON text of a value in pieces, to be written one after the other.
  * @returns null if the value has no long string
  */
-export function spellInPieces(value: Json): Uint8Array[] | null {
+export function serializeInPieces(value: Json): Uint8Array[] | null {
   const strings: string[] = [];
   const text = JSON.stringify(takeOut(value, strings));
   if (strings.length === 0) return null;
@@ -147,7 +147,7 @@ const WRITTEN_BYTES = 1024 * 1024;
 function contentOf(string: string): Uint8Array {
   const known = written.find((one) => one.string === string);
   if (known !== undefined) return known.content;
-  const content = spellContent(string);
+  const content = serializeContent(string);
   let bytes = 0;
   written = [{ string, content }, ...written].filter((one) => {
     bytes += one.content.length;
@@ -156,7 +156,7 @@ function contentOf(string: string): Uint8Array {
   return content;
 }
 
-function spellContent(string: string): Uint8Array {
+function serializeContent(string: string): Uint8Array {
   const bytes = new Uint8Array(string.length);
   const isAscii = encoder.encodeInto(string, bytes).read === string.length;
   const isPlain = isAscii && !string.includes('"') && !string.includes('\\') && !hasControls(bytes);

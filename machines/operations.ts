@@ -1,6 +1,6 @@
+import type { StoreOperation, StoreOutcome } from './conflict-store/operations.ts';
 import type { Json } from './json.ts';
 import type { Membership } from './raft/types.ts';
-import type { StoreOperation, StoreOutcome } from './store/operations.ts';
 
 export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
 
@@ -65,7 +65,7 @@ export type TrailOperation = {
 };
 
 /** Reads the state of an actor. */
-export type LookOperation = OfActor & { readonly type: 'look' };
+export type ReadActorOperation = OfActor & { readonly type: 'look' };
 
 /** An actor of one of the user's machines, as clients see it. */
 export type ActorView = {
@@ -78,7 +78,7 @@ export type ActorView = {
 
 /** Forgets the names (`once`) that no request after this index has. The leader asks for it when they are old. */
 export type ForgetOperation = { readonly type: 'forget'; readonly through: number };
-/** A request of a workload that is not a key-value store. The solution of the workload interprets the body. */
+/** A request of a workload that is not a key-value store. The handler of the workload interprets the body. */
 export type CallOperation = { readonly type: 'call'; readonly body: JsonEvent };
 /** The outcome of a call: the body of its reply, or an error. */
 export type CallOutcome = Extract<Outcome, { type: 'call_ok' | 'error' }>;
@@ -130,7 +130,7 @@ export type OnceOperation = ChangeMembersOperation | TransferLeadershipOperation
 export type AdminOperation = MembersOperation | OnceOperation;
 
 /** Reads, which do not go through the log. */
-export type UnloggedOperation = ReadOperation | LookOperation | TrailOperation | MembersOperation;
+export type UnloggedOperation = ReadOperation | ReadActorOperation | TrailOperation | MembersOperation;
 
 /** All operations. The workload decides which of them a node accepts. */
 export type ClientOperation =

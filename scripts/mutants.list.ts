@@ -217,7 +217,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: "const index = outcome.type === 'ryw_read_ok' ? outcome.index : null;",
     replace: 'const index = null;',
     test: 'test/replica/raft/readers.property.test.ts',
-    title: 'end once each, never with a state older than their token, and leave no cell or timer',
+    title: 'end once each, never with a state older than their token, and leave no actor or timer',
   },
   {
     name: 'waiting read served one entry too early',
@@ -286,7 +286,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'consent of earlier incarnations counted',
     file: 'src/replica/gossip/gossip.ts',
-    search: 'if (outlivedBy !== null || isNewLife) this.#tombstones.startOver();',
+    search: 'if (outlivedBy !== null || isNewIncarnation) this.#tombstones.startOver();',
     replace: '',
     test: 'test/replica/gossip/tombstones.property.test.ts',
     title: 'never let deleted values return, and are removed in the end',
@@ -575,7 +575,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict store: event numbers used again after a restart',
-    file: 'src/replica/gossip/store-journal.ts',
+    file: 'src/replica/gossip/item-journal.ts',
     search: 'floor: counters.floor ?? 0,',
     replace: 'floor: 0,',
     test: 'test/replica/gossip/durable-store.property.test.ts',
@@ -583,7 +583,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict store: timestamps decrease after a restart',
-    file: 'src/replica/gossip/store-journal.ts',
+    file: 'src/replica/gossip/item-journal.ts',
     search: 'lastTs: counters.lastTs ?? null,',
     replace: 'lastTs: null,',
     test: 'test/replica/gossip/durable-store.property.test.ts',
@@ -591,7 +591,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict store: a start uses the number of an earlier one',
-    file: 'src/replica/gossip/store-journal.ts',
+    file: 'src/replica/gossip/item-journal.ts',
     search: 'epoch: Math.max(incarnation, (counters.epoch ?? 0) + 1),',
     replace: 'epoch: Math.min(incarnation, (counters.epoch ?? incarnation) + 1),',
     test: 'test/replica/gossip/durable-store.property.test.ts',

@@ -87,13 +87,13 @@ function inspect(copy: string, mutants: readonly Mutant[]): readonly Line[] {
     const name = `${mutant.test} ${mutant.title}`;
     const before = healthy.get(name) ?? runTest(copy, mutant);
     healthy.set(name, before);
-    const line = { mutant, ...judge(copy, mutant, before) };
+    const line = { mutant, ...runTests(copy, mutant, before) };
     progress('');
     return line;
   });
 }
 
-function judge(
+function runTests(
   copy: string,
   mutant: Mutant,
   before: Run,

@@ -4,7 +4,7 @@ import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { type Cluster, operationOf } from './task.ts';
 
 /**
- * Our own core: three raft cells, each with its outlet. No codec, no clients and no registers: what the peer's
+ * Our own core: three raft actors, each with its outlet. No codec, no clients and no registers: what the peer's
  * `RawNode` does with a storage in memory, and no more.
  */
 const NAMES = ['n1', 'n2', 'n3'] as const;
@@ -58,7 +58,7 @@ class Member {
   }
 }
 
-/** Three raft cells, of which the first leads. */
+/** Three raft actors, of which the first leads. */
 export function startActorum(): Cluster {
   let wire: Packet[] = [];
   const send = (packet: Packet) => {
@@ -79,8 +79,8 @@ export function startActorum(): Cluster {
 
   leader.core.tell({ type: 'election.timeout' });
   settle();
-  const { term } = leader.core.cell.snapshot.context;
-  if (!leader.core.cell.snapshot.matches({ leader: 'serving' })) throw new Error('n1 was to lead');
+  const { term } = leader.core.actor.snapshot.context;
+  if (!leader.core.actor.snapshot.matches({ leader: 'serving' })) throw new Error('n1 was to lead');
 
   return {
     commit(count, number) {

@@ -1,6 +1,6 @@
 import type { Program } from '../../src/testing/processes/program.ts';
-import { Subject } from '../cell.ts';
 import { progress } from '../script.ts';
+import { Subject } from '../subject.ts';
 
 /** What clients notice of slow disks. A disk is slowed down by a delay that is added to each of its syncs. */
 export type SlowDiskRow = {

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import type { Mode } from '../../machines/store/operations.ts';
+import type { Mode } from '../../machines/conflict-store/operations.ts';
 import type { Program } from '../../src/testing/processes/program.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 import { Speaker } from '../speaker.ts';
 
 /** A node of its own with so many keys: what it takes, and what an operation costs it. */
@@ -25,7 +25,7 @@ export type NodeRow = {
 /** A node with keys, each operation of which is timed. */
 export class FilledNode {
   readonly #node: Speaker;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #mode: Mode;
   /** How often each key was written: the context of its next write. */
   readonly #counts: Uint32Array;
@@ -33,7 +33,7 @@ export class FilledNode {
 
   constructor(program: Program, logDir: string, mode: Mode, keys: number, seed: number) {
     this.#mode = mode;
-    this.#dice = new Dice(seed);
+    this.#prng = new Prng(seed);
     this.#counts = new Uint32Array(keys);
     this.#node = new Speaker(program, join(logDir, `n1-${mode}-${keys}.log`));
   }
@@ -65,8 +65,8 @@ export class FilledNode {
     const keys = this.#counts.length;
     const type = this.#mode === 'lww' ? 'kv_read' : 'vv_read';
     return [
-      await this.#run(operations, () => this.#write(this.#dice.below(keys))),
-      await this.#run(operations, () => ({ type, key: `key-${this.#dice.below(keys)}` })),
+      await this.#run(operations, () => this.#write(this.#prng.below(keys))),
+      await this.#run(operations, () => ({ type, key: `key-${this.#prng.below(keys)}` })),
     ];
   }
 

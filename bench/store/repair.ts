@@ -2,7 +2,7 @@ import { encode } from '../../src/protocol/codec.ts';
 import { DEFAULT_STORE, SimulatedHost } from '../../src/testing/simulator/host.ts';
 import type { Body } from '../../src/testing/simulator/network.ts';
 import { Schedule } from '../../src/testing/simulator/schedule.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 
 /** What it takes two nodes to come to hold the same, when so many keys of so many differ. */
 export type RepairRow = {
@@ -33,13 +33,13 @@ export class Repair {
   #startedMs = 0;
 
   constructor(seed: number) {
-    const dice = new Dice(seed);
+    const prng = new Prng(seed);
     const names = ['n1', 'n2'];
     this.#hosts = names.map(
       (name) =>
         new SimulatedHost(name, names, {
           schedule: this.#schedule,
-          dice: dice.fork(),
+          prng: prng.fork(),
           send: (src, dest, body) => this.#carry(src, dest, body),
           watcher: {},
           workload: 'lww-kv',

@@ -28,17 +28,17 @@ export const machine = createMachine(
         exit: 'clearStartTimer',
         on: {
           'start.timeout': {
-            target: 'greeting',
+            target: 'handshaking',
           },
         },
       },
-      greeting: {
-        description: 'Greets the other node from time to time, until it answers.',
-        entry: ['greet', 'setTickTimer'],
+      handshaking: {
+        description: 'Sends a hello to the other node from time to time, until it answers.',
+        entry: ['sendHello', 'setTickTimer'],
         exit: 'clearTickTimer',
         on: {
           'tick.timeout': {
-            target: 'greeting',
+            target: 'handshaking',
             reenter: true,
             actions: 'drawWait',
           },
@@ -148,7 +148,7 @@ export const machine = createMachine(
       drawWait: () => {},
       beginRound: () => {},
       advance: () => {},
-      greet: () => {},
+      sendHello: () => {},
       push: () => {},
       open: () => {},
       ask: () => {},

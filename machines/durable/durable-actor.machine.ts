@@ -2,7 +2,7 @@ import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 
 /**
- * The life of a durable actor at its owner. The chart decides which causes run the user's machine, and what a failed step
+ * The life cycle of a durable actor at its owner. The chart decides which causes run the user's machine, and what a failed step
  * leads to. The owner carries out the effects: it commits them to its store, and only then answers or starts anything.
  */
 

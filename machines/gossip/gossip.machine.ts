@@ -1,7 +1,7 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
+import type { Item } from '../conflict-store/items.ts';
 import { fraction, nextRandom, type RandomState } from '../random.ts';
-import type { Item } from '../store/items.ts';
 import { type Findings, isNothing } from './messages.ts';
 
 /**
@@ -64,7 +64,7 @@ export type GossipEvent =
     };
 
 export type GossipEffect =
-  | { readonly type: 'greet' }
+  | { readonly type: 'hello' }
   | { readonly type: 'push'; readonly items: readonly Item[] }
   /** Start a round with the digest of all items. */
   | { readonly type: 'open'; readonly round: number }
@@ -123,7 +123,7 @@ export const gossipMachine = setup({
       step: context.step + 2,
       ...progress(context, event),
     })),
-    greet: effects(() => [{ type: 'greet' }]),
+    sendHello: effects(() => [{ type: 'hello' }]),
     push: effects('items.changed', (_context, { items }) => [{ type: 'push', items }]),
     open: effects(({ round }) => [{ type: 'open', round }]),
     ask: effects('step.answered', ({ round, step }, { answer }) => [
@@ -179,13 +179,13 @@ export const gossipMachine = setup({
       description: 'The other node may not have started yet, and a message to it would be an error.',
       entry: 'setStartTimer',
       exit: 'clearStartTimer',
-      on: { 'start.timeout': { target: 'greeting' } },
+      on: { 'start.timeout': { target: 'handshaking' } },
     },
-    greeting: {
-      description: 'Greets the other node from time to time, until it answers.',
-      entry: ['greet', 'setTickTimer'],
+    handshaking: {
+      description: 'Sends a hello to the other node from time to time, until it answers.',
+      entry: ['sendHello', 'setTickTimer'],
       exit: 'clearTickTimer',
-      on: { 'tick.timeout': { target: 'greeting', reenter: true, actions: 'drawWait' } },
+      on: { 'tick.timeout': { target: 'handshaking', reenter: true, actions: 'drawWait' } },
     },
     acquainted: {
       description: 'The other node runs: sends changes to it, and answers its questions.',

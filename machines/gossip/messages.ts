@@ -1,4 +1,4 @@
-import type { Item } from '../store/items.ts';
+import type { Item } from '../conflict-store/items.ts';
 
 /**
  * The messages between the nodes of the conflict store. The id of an item (`itemId`) is a letter for its mode, and

@@ -1,7 +1,7 @@
+import type { VectorPairs } from '../conflict-store/operations.ts';
 import type { Json } from '../json.ts';
 import type { ClientOutcome, RywOutcome } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
-import type { VectorPairs } from '../store/operations.ts';
 import type { ClientAnswer, ClientRequest, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
 
 /** The fields of replies, and how messages are counted. */

@@ -16,7 +16,7 @@ import type { Checkpoint, HardState, Membership, RecoveryNotice, Requester, Stat
  */
 
 /** One incarnation of a node. */
-export type Life = {
+export type Incarnation = {
   readonly node: string;
   /** Each start of a node has other numbers, in no order. */
   readonly incarnation: number;
@@ -27,7 +27,7 @@ export type Life = {
  * because nodes repeat requests and networks duplicate messages. All copies have the same origin and number, so they
  * are applied once (thesis section 6.3). The requests of one message share this object.
  */
-export type Origin = Life & {
+export type Origin = Incarnation & {
   /** All requests with lower numbers are settled. The origin never sends them again. */
   readonly floor: number;
   /**
@@ -344,7 +344,7 @@ export type RaftEffect =
   /** Answer an operator's request that does not enter the log. Most of these answers are refusals. */
   | {
       readonly type: 'request.answered';
-      readonly origin: Life;
+      readonly origin: Incarnation;
       readonly number: number;
       readonly index: number;
       readonly outcome: Outcome;

@@ -1,6 +1,6 @@
 import type { EventOf } from '../chart.ts';
 import { NOTHING_DECIDED, type OwnLog, type RaftContext } from './context.ts';
-import type { Entry, Life, RaftEvent } from './events.ts';
+import type { Entry, Incarnation, RaftEvent } from './events.ts';
 import { append, entryAt, type Log, lastIndex } from './log.ts';
 
 /**
@@ -39,7 +39,7 @@ export function acceptRequests(
 }
 
 /** The numbers of all requests in the log that are from this incarnation of a node. */
-function numbersIn(log: Log, { node, incarnation }: Life): ReadonlySet<number> {
+function numbersIn(log: Log, { node, incarnation }: Incarnation): ReadonlySet<number> {
   const numbers = new Set<number>();
   for (let index = log.base.index + 1; index <= lastIndex(log); index += 1) {
     const { origin, number } = entryAt(log, index);

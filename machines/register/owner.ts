@@ -18,7 +18,7 @@ export type Owner = {
   /** All nodes of the cluster, including this one. */
   readonly cluster: readonly string[];
   /** L, as above: letters and digits. */
-  readonly life: string;
+  readonly incarnationId: string;
   /**
    * New events have higher numbers than this. In a cluster, it is not lower than any number used in L
    * (`raisedFloor`). On a single node, it is the highest number in removed versions; 0 if there are none.
@@ -43,7 +43,7 @@ export function isAlone({ cluster }: Owner): boolean {
 
 /** The owner's nth actor, from 1. On a single node, clients come before these. */
 export function ownActor(owner: Owner, n: number): string {
-  const name = isAlone(owner) ? owner.node : `${owner.node}@${owner.life}`;
+  const name = isAlone(owner) ? owner.node : `${owner.node}@${owner.incarnationId}`;
   return n === 1 ? name : `${name}/${n}`;
 }
 

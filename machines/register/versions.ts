@@ -146,11 +146,11 @@ function nextEvent(
   client: string,
   owner: Owner,
 ): VectorEntry {
-  const inSight = new Set(seen.map(([actor]) => actor));
+  const observed = new Set(seen.map(([actor]) => actor));
   // At least one of these is new to the key.
   const own = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, i + 1));
   const isNamed = isAlone(owner) && (slots.has(client) || slots.size < MAX_NAMES);
-  for (const actor of [...(isNamed ? [client] : []), ...own.filter((name) => inSight.has(name)), ...own]) {
+  for (const actor of [...(isNamed ? [client] : []), ...own.filter((name) => observed.has(name)), ...own]) {
     const slot = slots.get(actor);
     const count = numberAfter(slot?.count ?? 0, owner);
     if (slot?.version == null && count !== null) return [actor, count];

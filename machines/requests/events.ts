@@ -7,7 +7,7 @@ import type {
   Outcome,
   UnloggedOperation,
 } from '../operations.ts';
-import type { Life } from '../raft/events.ts';
+import type { Incarnation } from '../raft/events.ts';
 
 /** A request that only the leader can serve: of a client, of an operator, or of a read by token. */
 export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes'> & {
@@ -32,7 +32,7 @@ export type SettledRead = {
 /** The outcome of an operation that this node has applied or served, and the node that received the request. */
 export type Result = ForwardedOutcome & {
   readonly outcome: Outcome;
-  readonly origin: Life;
+  readonly origin: Incarnation;
   /** For a read, how large a value the node has room for, if it knows that the value is large. */
   readonly room?: number | undefined;
 };

@@ -12,7 +12,7 @@ import type {
   Entry,
   ForwardRequest,
   ForwardResponse,
-  Life,
+  Incarnation,
   MessageBody,
   Origin,
   OwnerRequest,
@@ -114,7 +114,7 @@ export function outcomeMessages(
 }
 
 /** The outcomes of one message. */
-type Group = { readonly origin: Life; readonly outcomes: ForwardedOutcome[]; bytesLeft: number };
+type Group = { readonly origin: Incarnation; readonly outcomes: ForwardedOutcome[]; bytesLeft: number };
 
 /** The outcome, or only its size if it is a large value and the node does not know that. Only a read can be repeated. */
 function valueIfRoom(outcome: Outcome, room: number | undefined): LeaderOutcome {

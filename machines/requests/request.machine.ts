@@ -5,7 +5,7 @@ import { createRequestContext, type RequestContext, type RequestInput } from './
 import type { RequestEffect, RequestEvent } from './events.ts';
 
 /**
- * The life of a client's request at the node that received it. The chart decides which errors are definite: the client
+ * The life cycle of a client's request at the node that received it. The chart decides which errors are definite: the client
  * hears "refused" only if no log can contain its request. After a write was forwarded, no later event can show that:
  * the network may carry two copies, and a leader that refuses one may have appended the other.
  *

@@ -436,7 +436,7 @@ export class Owner {
     const [type] = partsOf(name);
     const { machine } = this.#host.types.get(type) ?? {};
     const event = result.event ?? { type: cause.type === 'create' ? 'xstate.init' : cause.type };
-    const step = { cell: titleOf(name), chart: `${type} actor`, event, before: null, snapshot: viewOf(row) };
+    const step = { actor: titleOf(name), chart: `${type} actor`, event, before: null, snapshot: viewOf(row) };
     return { ...step, ...(machine && { machine }), effects: JSON.parse(emitted) };
   }
 }

@@ -5,7 +5,7 @@ import {
   type CommitOperation,
   type OutboxMessage,
 } from '../../machines/durable/changes.ts';
-import type { LookOperation, Once, Outcome, TrailOperation } from '../../machines/operations.ts';
+import type { Once, Outcome, ReadActorOperation, TrailOperation } from '../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../machines/raft/events.ts';
 import type { Result } from '../../machines/requests/events.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
@@ -137,9 +137,9 @@ export class RaftActors implements ActorHooks {
   }
 
   /** Serves a read that this node has confirmed as the leader. */
-  read(op: LookOperation | TrailOperation): Outcome {
+  read(op: ReadActorOperation | TrailOperation): Outcome {
     if (op.type === 'trail') return { type: 'read_ok', value: this.#trail(op) };
-    return this.look(op, (name, row) => {
+    return this.readActor(op, (name, row) => {
       const { types, sandbox } = this.#host;
       const stored = showAsStored(types, name, row);
       if (stored !== null && (row[1] === '' || detailsOf(row).children === undefined)) return stored;
@@ -154,8 +154,8 @@ export class RaftActors implements ActorHooks {
   }
 
   /** An actor in the state of this node; null if it takes the user's code to show it. The caller checks the index. */
-  look(
-    { actor, id }: LookOperation,
+  readActor(
+    { actor, id }: ReadActorOperation,
     present = (name: string, row: ActorRow) => showAsStored(this.#host.types, name, row),
   ): Outcome | null {
     const name = nameOf(actor, id);

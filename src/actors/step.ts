@@ -8,7 +8,7 @@ import {
 } from '../../machines/durable/durable-actor.machine.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
 import { stateText } from '../runtime/plain-data.ts';
-import { createGate } from '../runtime/step.ts';
+import { createStepper } from '../runtime/step.ts';
 import { type ActorType, type ActorTypes, takenBy } from './actor-types.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { isLater } from './migration.ts';
@@ -80,11 +80,11 @@ type Ran = Pick<StepResult, 'event' | 'sent' | 'forCallbacks' | 'live' | 'row' |
   readonly ended: DurableActorEvent;
 };
 
-const gate = createGate(durableActorMachine);
+const stepper = createStepper(durableActorMachine);
 const RESTING = new Map(
   (['absent', 'active', 'done', 'suspended'] satisfies Resting[]).map((value) => [
     value,
-    gate.machine.resolveState({ value, context: { isExplicit: false, step: null } }),
+    stepper.machine.resolveState({ value, context: { isExplicit: false, step: null } }),
   ]),
 );
 
@@ -107,12 +107,12 @@ export function step(
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
   const isExplicit = type.isExplicit && types.standIns === null;
-  const before = gate.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
+  const before = stepper.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
     isExplicit,
     step: null,
   });
   const isOutdated = () => row !== null && isLater(type.version, detailsOf(row).version ?? '');
-  let { snapshot, effects } = gate.step(
+  let { snapshot, effects } = stepper.step(
     before,
     cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
   );
@@ -121,7 +121,7 @@ export function step(
     const run = () => runMachine(types, type, name, row, cause, context, fault);
     const seed = () => `${name} ${context.token} ${row?.[0]}`;
     ran = types.standIns === null ? run() : types.standIns.isolate(context.nowMs, seed, run);
-    ({ effects } = gate.step(snapshot, ran.ended));
+    ({ effects } = stepper.step(snapshot, ran.ended));
   }
   const result: StepResult = { event: ran?.event };
   if (ran?.failure !== undefined) result.failure = ran.failure;
@@ -167,9 +167,9 @@ function runMachine(
   context: StepContext,
   fault: string | null,
 ): Ran {
-  const lives: LiveActor[] = [];
+  const instances: LiveActor[] = [];
   const begin = (own: StepContext) =>
-    lives[lives.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
+    instances[instances.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
   let event: AnyEventObject | undefined;
   let isReading = false;
   try {
@@ -194,22 +194,22 @@ function runMachine(
         return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
       row = save(live);
     }
-    const emitted = lives.flatMap((live) => live.emitted);
+    const emitted = instances.flatMap((live) => live.emitted);
     const ran: Ran = {
       ended: { type: 'step.taken', isFinal: restingStateOf(row) === 'done' },
       row,
       event,
       emitted: emitted.length === 0 ? '[]' : plainText(emitted),
-      sent: messagesOf(lives, context.token),
-      forCallbacks: lives.flatMap((live) => live.forCallbacks),
-      live: stored?.[3] ? lives.at(-1) : undefined,
+      sent: messagesOf(instances, context.token),
+      forCallbacks: instances.flatMap((live) => live.forCallbacks),
+      live: stored?.[3] ? instances.at(-1) : undefined,
     };
     if (
       (ran.sent?.reduce((sum, one) => sum + one.event.length + 200, ran.emitted?.length ?? 0) as number) >
       MAX_ROW_LENGTH
     )
       throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
-    for (const live of lives.splice(0)) live.phase = 'ended';
+    for (const live of instances.splice(0)) live.phase = 'ended';
     return ran;
   } catch (error) {
     const on = hasType(event) && cause.type !== 'invocation' ? event.type : nameOfCause(stored, cause);
@@ -221,7 +221,7 @@ function runMachine(
     const ended = { type: isReading ? 'step.unreadable' : 'step.failed' } as const;
     return { ended, event, failure: { text, isUnreadable: isReading, stack } };
   } finally {
-    for (const live of lives) live.phase = 'discarded';
+    for (const live of instances) live.phase = 'discarded';
   }
 }
 
@@ -266,8 +266,8 @@ function restartInvocations(live: LiveActor, { epoch }: StepContext): void {
     child.invocation &&= { ...child.invocation, epoch, attempts: 1 };
 }
 
-function messagesOf(lives: readonly LiveActor[], token: string): readonly OutboxMessage[] {
-  return lives
+function messagesOf(instances: readonly LiveActor[], token: string): readonly OutboxMessage[] {
+  return instances
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
     .map(([live, [to, child], event], place) => {
       // The receiver would fail on it at each retry.

@@ -130,7 +130,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     let result: CheckResult;
     try {
       result = check(subject.model, {
-        ...(threads.crew === undefined ? {} : { crew: threads.crew }),
+        ...(threads.pool === undefined ? {} : { pool: threads.pool }),
         maxStates,
         onProgress: (progress) => {
           show(progress);

@@ -11,8 +11,8 @@ Usage: actorum <command> [options]
 
 Try:
   npx actorum play                               break a Raft cluster by hand, in your browser
-  npx actorum test --nemesis kill,partition      break a cluster of five processes, then judge it
-  npx actorum test --bin ./my-node.py            judge your own Maelstrom node
+  npx actorum test --nemesis kill,partition      break a cluster of five processes, then check it
+  npx actorum test --bin ./my-node.py            check your own Maelstrom node
   npx actorum sim --runs 1000                    run 1,000 random fault schedules in one process
   npx actorum check raft                         explore every order of messages, timeouts and crashes
   npx actorum serve                              start a replicated store that curl can talk to
@@ -20,7 +20,7 @@ Try:
 
 Commands:
   test          test a cluster of processes, also of your own program: clients, faults, a verdict and a report
-  verify        judge a history from a file, also one of Jepsen or Maelstrom
+  verify        check a history from a file, also one of Jepsen or Maelstrom
   new           write a minimal Maelstrom node in TypeScript, JavaScript, Python or Go
   sim           simulate a whole cluster in one process, in virtual time; a seed repeats a run exactly
   play          play with a simulated cluster in the browser, follow six stories, or replay a seed

@@ -7,7 +7,7 @@ import { packageRoot } from '../host/package.ts';
 
 export const NEW_HELP = `Usage: actorum new DIRECTORY [--lang LANGUAGE]
 
-Writes a minimal Maelstrom node, and prints the command that judges it. The node passes the workload echo and needs no
+Writes a minimal Maelstrom node, and prints the command that checks it. The node passes the workload echo and needs no
 libraries. It has the functions send, reply and rpc for the other workloads.
 
 Examples:
@@ -73,7 +73,7 @@ function create([directory, extra]: readonly string[], lang: string): string {
   const root = packageRoot(fileURLToPath(import.meta.url));
   const readme = `# ${basename(resolve(directory))}
 
-A Maelstrom node. Judge it, in this directory:
+A Maelstrom node. Check it, in this directory:
 
 ${commandsFor(language, '.')}
 
@@ -82,7 +82,7 @@ explains each workload.
 `;
   const template = readFileSync(join(root, 'examples', 'templates', source), 'utf8');
   write(directory, { [source]: template, 'README.md': readme, ...files });
-  return `Wrote ${join(directory, source)}. Judge it:
+  return `Wrote ${join(directory, source)}. Check it:
 
 ${commandsFor(language, directory)}
 
@@ -90,7 +90,7 @@ The next workloads: ${join(root, 'docs', 'learn', 'README.md')}
 `;
 }
 
-/** The shell commands that judge the node, as indented lines. */
+/** The shell commands that check the node, as indented lines. */
 function commandsFor({ source, build }: Language, directory: string): string {
   const path = (file: string) => quoted((isAbsolute(directory) ? '' : './') + join(directory, file));
   const program = path(build === undefined ? source : 'node');

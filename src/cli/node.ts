@@ -1,24 +1,24 @@
 import { map } from 'rxjs';
+import { MODES } from '../../machines/conflict-store/operations.ts';
 import type { Json } from '../../machines/json.ts';
 import { hasLog, WORKLOADS } from '../../machines/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
-import { MODES } from '../../machines/store/operations.ts';
 import { monotonicMs, monotonicOriginMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { numberOption, oneOf, parseOptions, UsageError } from '../host/command-line.ts';
-import { freshLife, freshSeed } from '../host/entropy.ts';
+import { freshSeed, randomId } from '../host/entropy.ts';
 import type { Address } from '../host/line-server.ts';
 import { createLogger, LOG_LEVELS, type Logger } from '../host/log.ts';
 import { serveStdio } from '../host/stdio.ts';
 import { addressOption, Operators, TOKEN_OPTION } from '../maelstrom/admin/operators.ts';
 import { FaultHandler, slowed } from '../maelstrom/fault-handler.ts';
-import { SOLUTIONS } from '../maelstrom/handlers/index.ts';
+import { HANDLERS } from '../maelstrom/handlers/index.ts';
 import { Node } from '../maelstrom/node.ts';
 import { NodeTracer } from '../maelstrom/node-tracer.ts';
 import { openStorage, volatileStorage } from '../maelstrom/open-disk.ts';
 import { encodeForPipe } from '../protocol/codec.ts';
 import { createReceiver, LINE_LIMIT_BYTES, type Line } from '../protocol/receiver.ts';
 import type { LeaderChange } from '../replica/replica.ts';
-import { type Disk, JUDGES_OF_SILENCE } from '../runtime/ports.ts';
+import { type Disk, FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
 import { stepWithStockXState } from '../runtime/step.ts';
 import { Tracer } from '../trace/tracer.ts';
 import {
@@ -210,7 +210,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
   const storage =
     options.dataDir === null ? volatileStorage() : await openStorage(options.dataDir, options.workload, log);
   if (storage === null) return 1;
-  const solution = SOLUTIONS[options.workload];
+  const handler = HANDLERS[options.workload];
   const { actors } = options;
   const createCore =
     actors === undefined
@@ -220,7 +220,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
   const operators = await operatorsAt(options.listen, (line) => hear([line]), log);
   return new Promise((resolve) => {
     const timers = new NamedTimers(
-      (name, delays) => JUDGES_OF_SILENCE.has(name) && (delays === 0 || stdio.isBehind),
+      (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || stdio.isBehind),
     );
     const stdio = serveStdio({
       input: process.stdin,
@@ -248,12 +248,12 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
         seed: options.seed,
         nonce: freshSeed(),
         workload: options.workload,
-        solution,
+        handler,
         createCore,
         joins: options.joins,
         rywWaitMs: options.rywWaitMs,
         settings: options.settings,
-        store: { ...options.store, life: freshLife() },
+        store: { ...options.store, incarnationId: randomId() },
         open: (nodeId, nodeIds, opened) =>
           storage.open(nodeId, options.joins ? [] : nodeIds, (result) => {
             // Test harnesses show the stderr of a node, but rarely its reply to `init`.
@@ -264,7 +264,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     );
     let exitCode = 0;
     hear = take;
-    const receiver = createReceiver(log.warn, options.workload, solution?.requests, createCore && clock);
+    const receiver = createReceiver(log.warn, options.workload, handler?.requests, createCore && clock);
     node.leaderChanges.pipe(map(describeLeader)).subscribe(log.info);
     node.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
     if (tracer !== null) node.steps.subscribe((step) => tracer.step(step));

@@ -18,7 +18,7 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
   const log = createLogger(options.logLevel, undefined, options.logFormat);
   const serving = await serve(options, new ActorTypes(await loadMachines(options.actors)), log);
   if (serving === null) return 1;
-  void greet(options, serving);
+  void printWelcome(options, serving);
   const code = await new Promise<number>((resolve) => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
       process.once(signal, () => {
@@ -38,7 +38,7 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
 }
 
 /** Prints what to try next, as soon as the node can serve requests. */
-async function greet(options: ServeOptions, { node, url }: Serving): Promise<void> {
+async function printWelcome(options: ServeOptions, { node, url }: Serving): Promise<void> {
   const { id, dataDir, tokens, isOpen, tls } = options;
   const others = node.status().membership.voters.filter((name) => name !== id);
   if (others.length > 0) process.stdout.write(`${id} waits for a majority of ${id}, ${others.join(', ')}\n`);

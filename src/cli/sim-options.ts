@@ -120,7 +120,7 @@ The seed chooses each of these that is not given:
                           ryw-kv: clients also read from followers; the four session guarantees must hold, too
                           lww-kv: every node accepts every write; counts those that are lost (only if given)
                           echo, unique-ids, broadcast, g-set, g-counter, pn-counter, kafka, txn-list-append,
-                          txn-rw-register, txn-read-committed: judged as by "actorum test" (only if given)
+                          txn-rw-register, txn-read-committed: checked as by "actorum test" (only if given)
   --mode MODE             lww or vv (lww-kv)
 ${numbersHelp()}
   --crash-at NODE:COMMIT:KEPT[:MS]
@@ -129,9 +129,9 @@ ${numbersHelp()}
   --crash-rate N          crashes per second, beside the other faults: short for kill@N
   --bug NAME              plant a bug in Raft: ${inWords(BUG_NAMES)}
   --moves LIST            what a player did, such as 900:kill:n1,1500:start:n1 (docs/play.md)
-  --strikes LIST          faults strike only at these times, as --explain prints them
+  --strikes LIST          inject faults only at these times, as --explain prints them
   --nemesis LIST          faults, such as kill@0.5,partition:one-way@0.2,loss:0.05; or none, or all. A number after @
-                          says how many times per second a fault strikes
+                          says how many times per second a fault is injected
 ${nemesisHelp(FAULTS, COLUMN)}
 
 Exit status: 0 all properties hold, 1 one does not, 2 wrong usage.

@@ -1,6 +1,11 @@
 import { pathToFileURL } from 'node:url';
-import type { Mode } from '../../machines/store/operations.ts';
-import { answerParent, coresForOffspring, isOffspring, startOffspring } from '../host/child-process.ts';
+import type { Mode } from '../../machines/conflict-store/operations.ts';
+import {
+  answerParent,
+  coresForChildProcesses,
+  isChildProcess,
+  startChildProcess,
+} from '../host/child-process.ts';
 import { eventsHeard } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
@@ -35,17 +40,17 @@ export { SIM_HELP } from './sim-options.ts';
 /** The argument with which this command starts its worker processes. See src/host/child-process.ts. */
 const WORKER = '--worker';
 
-export type Hire = Work<Task, Reply>['hire'];
+export type StartWorker = Work<Task, Reply>['startWorker'];
 
 /**
  * Starts a worker process for runs.
  * @param program its script (default: the one of this process)
  * @param actors the module of `--actors`
  */
-export function hireProcess(program?: string, actors = ''): Hire {
+export function processStarter(program?: string, actors = ''): StartWorker {
   return ({ onReady, onFinished, onEnd }) => {
     const onAnswer = (answer: unknown) => onFinished(answer as Reply);
-    const process = startOffspring(['sim', WORKER, actors], { onReady, onAnswer, onEnd }, program);
+    const process = startChildProcess(['sim', WORKER, actors], { onReady, onAnswer, onEnd }, program);
     return { give: (task) => process.send(task), dismiss: () => process.kill() };
   };
 }
@@ -55,11 +60,11 @@ const warn = (text: string) => process.stderr.write(`actorum sim: ${text}\n`);
 
 /**
  * Runs simulations as the arguments say. Resolves with the exit code.
- * @param hire starts a worker process
+ * @param startWorker starts a worker process
  * @throws UsageError if the command line is wrong, or no process can be started
  */
-export async function simCommand(args: readonly string[], hire?: Hire): Promise<number> {
-  if (args[0] === WORKER && isOffspring()) {
+export async function simCommand(args: readonly string[], startWorker?: StartWorker): Promise<number> {
+  if (args[0] === WORKER && isChildProcess()) {
     if (args[1]) await loadActors(args[1]);
     answerParent((task) => replyTo(task as Task));
     return 0;
@@ -75,11 +80,11 @@ export async function simCommand(args: readonly string[], hire?: Hire): Promise<
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
   if (given.runs === 1) return runOne(given, seed);
-  if (given.workers === null) return runMany(given, seed, hire ?? hireProcess(undefined, actors));
+  if (given.workers === null) return runMany(given, seed, startWorker ?? processStarter(undefined, actors));
   const { RemoteWorkers } = await import('./worker.ts');
   const workers = await RemoteWorkers.open<Task, Reply>(given.workers, warn);
   try {
-    return await runMany(given, seed, workers.hire);
+    return await runMany(given, seed, workers.startWorker);
   } finally {
     await workers.close();
   }
@@ -116,7 +121,7 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
  * Performs many runs, in as many processes as requested. If one needs a trace or a report, it is repeated in this
  * process.
  */
-async function runMany(given: SimArguments, seed: number, hire: Hire): Promise<number> {
+async function runMany(given: SimArguments, seed: number, startWorker: StartWorker): Promise<number> {
   const { runs, json, verbose, tail } = given;
   const seeds = new Seeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
   const optionsOf = (index: number) => seeds.optionsOf(index);
@@ -125,9 +130,12 @@ async function runMany(given: SimArguments, seed: number, hire: Hire): Promise<n
   const progress = progressOf(runs, !json && !verbose && !tail);
   const work: Work<Task, Reply> = {
     tasks: runs,
-    workers: Math.min(given.workers === null ? (given.jobs ?? coresForOffspring()) : mostAhead(runs), runs),
+    workers: Math.min(
+      given.workers === null ? (given.jobs ?? coresForChildProcesses()) : mostAhead(runs),
+      runs,
+    ),
     taskOf: (index) => taskOf(given, optionsOf(index)),
-    hire,
+    startWorker,
     decides: ({ outcome }) => outcome?.failure !== null,
     onProgress: progress.show,
   };

@@ -12,7 +12,7 @@ const workloads = new Map(WORKLOADS.map(({ name, help }) => [name, help]));
 /** What `actorum test --help-all` prints. */
 export const FULL_TEST_HELP = `Usage: actorum test [options] [-- arguments for the program]
 
-Starts a cluster of processes, routes their messages, breaks them, and judges what clients saw. Takes the options of
+Starts a cluster of processes, routes their messages, breaks them, and checks what clients saw. Takes the options of
 "maelstrom test" with the same meaning. Without --bin it tests Actorum's own node.
 
 Examples:
@@ -51,7 +51,7 @@ ${[...workloads].map(([name, help]) => `    ${name}`.padEnd(COLUMN) + help).join
   --clock-offset-ms LIST   wrong clocks, such as n1=500,n2=-300 (lww-kv)
 
   --nemesis LIST           faults, such as kill:leader,partition,loss:0.05; or none (default), or all. A number after @
-                           says how many times per second a fault strikes: kill@0.5
+                           says how many times per second a fault is injected: kill@0.5
 ${nemesisHelp(PROCESS_FAULTS, COLUMN)}
   --nemesis-interval S     a fault without @ is off and on by turns, S seconds on average; less in short runs (default 10)
   --recovery-timeout S     every node must answer within S seconds after the last fault (default 10)

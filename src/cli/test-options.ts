@@ -102,15 +102,15 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
   const served = servedBy(workload, given);
   const faults = PROCESS_FAULTS.filter(({ needsLog }) => !needsLog || served.needs === 'majority');
   const nemesis = readNemesis(given.nemesis.join(','), faults);
-  const struck = FAULTS.filter(({ name }) => nemesis.some(({ fault }) => fault === name));
-  const program = readProgram(given, served, struck, watched !== null, [
+  const chosenFaults = FAULTS.filter(({ name }) => nemesis.some(({ fault }) => fault === name));
+  const program = readProgram(given, served, chosenFaults, watched !== null, [
     ...argumentsIn(names, given),
     ...forNode,
   ]);
   const run: Omit<RunOptions, 'workload'> = {
     program,
     nodes,
-    spares: struck.some(({ needsSpares }) => needsSpares) ? freshNames(nodes, SPARES) : [],
+    spares: chosenFaults.some(({ needsSpares }) => needsSpares) ? freshNames(nodes, SPARES) : [],
     concurrency: readConcurrency(given.concurrency, nodes.length),
     rate:
       given.rate === 'max'
@@ -121,7 +121,7 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
       kind: oneOf('--latency-dist', given['latency-dist'], LATENCY_KINDS),
       meanMs: numberOption('--latency', given.latency, { min: 0, max: 60_000 }),
     },
-    durableArgs: readDurableArgs(given, struck),
+    durableArgs: readDurableArgs(given, chosenFaults),
     nemesis: refuseSmall(nemesis, nodes),
     nemesisIntervalMs: secondsMs('--nemesis-interval', given['nemesis-interval']),
     mix: given.mix === undefined ? undefined : readMix(given.mix, workload),
@@ -282,18 +282,20 @@ function argumentsIn(names: readonly string[], { bin }: Given): readonly string[
 function readProgram(
   { bin, actors, 'no-accelerate': isPlain }: Given,
   { name }: Workload,
-  struck: readonly Fault[],
+  chosenFaults: readonly Fault[],
   isTraced: boolean,
   args: readonly string[],
 ) {
-  const ours = struck.find(({ needsOwnNodes }) => needsOwnNodes);
+  const ours = chosenFaults.find(({ needsOwnNodes }) => needsOwnNodes);
   if (bin === undefined) {
     return ownProgram([
       '--workload',
       ...(actors === undefined ? [name] : ['ryw-kv', '--test-actors', resolve(actors)]),
       ...(isPlain ? ['--no-accelerate'] : []),
       ...(isTraced ? ['--trace', `fd:${TRACE_FD}`] : []),
-      ...(ours !== undefined || struck.some(({ shiftsClocks }) => shiftsClocks) ? ['--allow-faults'] : []),
+      ...(ours !== undefined || chosenFaults.some(({ shiftsClocks }) => shiftsClocks)
+        ? ['--allow-faults']
+        : []),
       ...args,
     ]);
   }
@@ -308,9 +310,9 @@ function readProgram(
 /** The arguments with which nodes keep their state on disk; null for nodes in memory. */
 function readDurableArgs(
   { bin, 'data-dir': dataDir, 'durable-args': args }: Given,
-  struck: readonly Fault[],
+  chosenFaults: readonly Fault[],
 ): readonly string[] | null {
-  const needing = struck.find(({ needsDisk }) => needsDisk);
+  const needing = chosenFaults.find(({ needsDisk }) => needsDisk);
   if (bin === undefined) {
     if (args !== undefined) {
       throw new UsageError(

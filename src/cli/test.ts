@@ -2,12 +2,12 @@ import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { monotonicMs, monotonicOriginMs, wallMs } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
-import { spellNemesis } from '../testing/faults/grammar.ts';
+import { formatNemesis } from '../testing/faults/grammar.ts';
 import { Narrator, type Screen } from '../testing/processes/narrator.ts';
 import { type Reported, reportLines } from '../testing/processes/report.ts';
 import {
+  checkRun,
   combined,
-  judgeRun,
   lineOf,
   type Results,
   resultsOf,
@@ -208,17 +208,17 @@ async function perform(
   store.writeHistory(events, part);
   if (events.length > 0) narrator?.tell(running.sinceStartMs(), 'checking the history');
   const untilMs = monotonicMs() + checkBudgetMs;
-  const judged = workload.judge(events, {
+  const checked = workload.check(events, {
     isCancelled: () => monotonicMs() > untilMs,
     circumstances: running.circumstances,
     settings: run.settings,
     isStrict: run.program.isOurs === true,
     messages: [...running.network.sent.totals.values()].reduce((sum, count) => sum + count, 0),
   });
-  const source = sourceOf(running, judged, command);
+  const source = sourceOf(running, checked, command);
   const summary = summaryOf(source);
-  const judgement = judgeRun(running, judged, summary.servedShare, interrupted.aborted, availability);
-  const { valid, headlines } = judgement;
+  const verdict = checkRun(running, checked, summary.servedShare, interrupted.aborted, availability);
+  const { valid, headlines } = verdict;
   if (data !== null && (keepsData || valid === false))
     narrator?.say(`The data directories of the nodes are in ${data}.`);
   else if (data !== null) rmSync(data, { recursive: true, force: true });
@@ -227,7 +227,7 @@ async function perform(
     valid === true ? 'ok' : valid === false ? 'illegal' : 'unknown',
     last === undefined ? '' : lineOf(last),
   );
-  return { source: { ...source, judgement }, summary };
+  return { source: { ...source, verdict }, summary };
 }
 
 /** Describes the run before it begins. */
@@ -241,7 +241,7 @@ function prologue(run: RunOptions): string[] {
       `${concurrency}, ${workload.name}${mode}, ${Number.isFinite(rate) ? `${rate} operations a second` : 'as fast as they can'} for ${timeMs / 1000} s`,
     ],
     ...(latency.meanMs === 0 ? [] : [['latency', `${latency.meanMs} ms (${latency.kind})`] as const]),
-    ['faults', spellNemesis(nemesis)],
+    ['faults', formatNemesis(nemesis)],
     ['seed', String(seed)],
   ]).concat('');
 }

@@ -13,12 +13,12 @@ import { coloured, plain } from '../testing/processes/text.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Recording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
-import type { JudgeContext, Judgement, Workload } from '../testing/workloads/workload.ts';
+import type { CheckContext, Verdict, Workload } from '../testing/workloads/workload.ts';
 import { counted, formatNumber } from '../util/html/numbers.ts';
 
 export const VERIFY_HELP = `Usage: actorum verify FILE [-w WORKLOAD] [options]
 
-Judges a recorded history with the checkers of "actorum test". FILE is a history.edn of Jepsen or Maelstrom, the same
+Checks a recorded history with the checkers of "actorum test". FILE is a history.edn of Jepsen or Maelstrom, the same
 operations as JSON or JSON lines (elle-cli), or a history.jsonl of Actorum.
 
 Examples:
@@ -77,7 +77,7 @@ const LARGE_BYTES = 4 * MIB;
 const COLOURS = { good: 'green', fair: 'yellow', bad: 'red' } as const;
 
 /**
- * `actorum verify`: judges the history in a file.
+ * `actorum verify`: checks the history in a file.
  * @returns the exit code: 0 valid, 1 not valid, 2 unknown or malformed
  * @throws UsageError if the command line is wrong, or a file cannot be read or written
  */
@@ -100,9 +100,9 @@ async function verify(args: readonly string[]): Promise<number> {
   const { file, workload, out, json } = options;
   if (out !== undefined) openReport(out, '--out');
   const history = new HistoryFile(file, workload.name);
-  let judgement: Judgement;
+  let verdict: Verdict;
   try {
-    judgement = judge(history, options);
+    verdict = check(history, options);
   } catch (error) {
     if (!(error instanceof HistoryError)) throw error;
     history.showProgress('');
@@ -116,10 +116,10 @@ async function verify(args: readonly string[]): Promise<number> {
   ].join(' ');
   const { recording } = history;
   if (out !== undefined) {
-    const source = recording.sourceOf({ workload: workload.name, command, name: basename(file), judgement });
+    const source = recording.sourceOf({ workload: workload.name, command, name: basename(file), verdict });
     await writeReport(out, [source], '--out');
   }
-  const { valid, headlines, anomalies, notes = [], details } = judgement;
+  const { valid, headlines, anomalies, notes = [], details } = verdict;
   const lines = headlines.map(({ mark, text }) => `${mark}: ${text}`);
   // The checkers draw nothing at random, but readers of `actorum test --json` expect a seed.
   const results = { valid, workload: workload.name, seed: 0, file, operations: recording.operations };
@@ -128,7 +128,7 @@ async function verify(args: readonly string[]): Promise<number> {
     : printed(
         file,
         recording,
-        judgement,
+        verdict,
         out === undefined ? `See it drawn: ${command} --out report.html` : `report: ${out}`,
       );
   process.stdout.write(`${text}\n`);
@@ -200,22 +200,22 @@ function isSameFile(...paths: [string, string]): boolean {
   }
 }
 
-function judge(history: HistoryFile, options: Exclude<ReturnType<typeof readOptions>, 'help'>): Judgement {
+function check(history: HistoryFile, options: Exclude<ReturnType<typeof readOptions>, 'help'>): Verdict {
   const { workload, settings, budgetMs } = options;
-  if (workload.judgeStream !== undefined) return workload.judgeStream(history.events(), settings);
+  if (workload.checkStream !== undefined) return workload.checkStream(history.events(), settings);
   const events = [...history.events()];
   const untilMs = monotonicMs() + budgetMs;
-  const context: JudgeContext = { isCancelled: () => monotonicMs() > untilMs, circumstances: {}, settings };
+  const context: CheckContext = { isCancelled: () => monotonicMs() > untilMs, circumstances: {}, settings };
   // Only mode lww of the conflict store answers with timestamps.
   const mode = events.some(({ ts }) => ts !== undefined) ? 'lww' : 'vv';
   const chosen = WORKLOADS.find((one) => one.name === workload.name && one.mode === mode) ?? workload;
   const hasFinalReads = history.isJepsen && OPERATIONS[workload.name]?.includes('final_read');
-  return chosen.judge(hasFinalReads ? withFinalRead(events) : events, context);
+  return chosen.check(hasFinalReads ? withFinalRead(events) : events, context);
 }
 
-function printed(file: string, { operations }: Recording, judgement: Judgement, report: string): string {
+function printed(file: string, { operations }: Recording, verdict: Verdict, report: string): string {
   const { total, ok, refused, fail, info } = operations.all;
-  const { anomalies, notes = [], headlines } = judgement;
+  const { anomalies, notes = [], headlines } = verdict;
   const style = process.stdout.isTTY && !process.env.NO_COLOR ? coloured : plain;
   const outcomes = Object.entries({ ok, refused, failed: fail, unknown: info }).filter(
     ([, count]) => count > 0,

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { createInbox, type Msg, type NatsConnection, type Subscription } from '@nats-io/transport-node';
-import { coresForOffspring, type Offspring, startOffspring } from '../host/child-process.ts';
+import { type ChildProcessHandle, coresForChildProcesses, startChildProcess } from '../host/child-process.ts';
 import { NamedTimers } from '../host/clock.ts';
 import { numberOption, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
 import type { Answer, Introduction } from '../testing/simulator/remote/subjects.ts';
@@ -54,7 +54,7 @@ export async function workerCommand(args: readonly string[]): Promise<number> {
   }
   const processes =
     values.jobs === undefined
-      ? coresForOffspring()
+      ? coresForChildProcesses()
       : numberOption('--jobs', values.jobs, { min: 1, max: 1024, whole: true });
   const connection = await connectTo(url, 'actorum worker');
   const build = ownBuild();
@@ -92,7 +92,7 @@ class Seat {
   /** The server sends a message here when a run that has given a task has ended. */
   readonly #inbox = createInbox();
   readonly #timers = new NamedTimers();
-  #child: Offspring;
+  #child: ChildProcessHandle;
   #subscription: Subscription | null = null;
   /** Where the run expects the answers to the present task. */
   #reply: string | null = null;
@@ -116,8 +116,8 @@ class Seat {
     this.#leave();
   }
 
-  #start(): Offspring {
-    const child = startOffspring(['sim', '--worker'], {
+  #start(): ChildProcessHandle {
+    const child = startChildProcess(['sim', '--worker'], {
       onReady: () => this.#waitForTask(),
       onAnswer: (result) => {
         if (child !== this.#child) return;
@@ -149,12 +149,12 @@ class Seat {
   #take(message: Msg): void {
     this.#reply = message.reply ?? null;
     this.#child.send(message.json());
-    this.#showLife();
+    this.#sendHeartbeat();
   }
 
-  #showLife(): void {
+  #sendHeartbeat(): void {
     this.#answer({ type: 'working' });
-    this.#timers.set('life', WORKING_MS, () => this.#showLife());
+    this.#timers.set('heartbeat', WORKING_MS, () => this.#sendHeartbeat());
   }
 
   #answer(answer: Answer): void {
@@ -177,4 +177,4 @@ class Seat {
 }
 
 /** Stands for a process that has ended. */
-const IDLE: Offspring = { send() {}, kill() {}, pid: undefined };
+const IDLE: ChildProcessHandle = { send() {}, kill() {}, pid: undefined };

@@ -160,7 +160,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * does not exist.
    */
   async getSnapshot(options: ReadOptions = {}): Promise<ActorSnapshot<M> | undefined> {
-    return (await look<M>(this.#connection, this.#target, options)).snapshot;
+    return (await readActor<M>(this.#connection, this.#target, options)).snapshot;
   }
 
   /**
@@ -180,7 +180,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
 }
 
 /** The snapshot of an actor, and the index at which it was read. */
-async function look<M extends AnyStateMachine>(
+async function readActor<M extends AnyStateMachine>(
   connection: Connection,
   target: Pick<Request, 'key' | 'path'>,
   options: ReadOptions,
@@ -197,7 +197,10 @@ async function* snapshotsOf<M extends AnyStateMachine>(
 ): AsyncGenerator<ActorSnapshot<M>, void> {
   let after = since;
   if (after === undefined) {
-    const { snapshot, index } = await look<M>(connection, target, { signal, consistency: 'linearizable' });
+    const { snapshot, index } = await readActor<M>(connection, target, {
+      signal,
+      consistency: 'linearizable',
+    });
     after = index;
     if (snapshot !== undefined) yield snapshot;
   }

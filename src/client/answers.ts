@@ -26,7 +26,7 @@ export type Failure = {
   readonly status?: number;
   readonly applied: false | 'unknown';
   /** Whether another attempt may succeed. */
-  readonly canPass: boolean;
+  readonly isTransient: boolean;
   /** The node did not answer in time. */
   readonly isLate?: boolean;
   /** How long the node asks the client to wait. */
@@ -36,13 +36,13 @@ export type Failure = {
 };
 
 /** Statuses that depend on the node or on the moment: another attempt may succeed. */
-const PASSING: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
+const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
 /**
  * Interprets a complete answer.
  * @param seen the highest index that the session had seen when the request was sent
  */
-export function judge(
+export function classify(
   request: Request,
   { status, headers }: Head,
   text: string,
@@ -51,7 +51,7 @@ export function judge(
   const body = parse(text);
   const isRead = request.method === 'GET';
   const unusable = (reason: string): Failure => {
-    return { reason, status, applied: isRead ? false : 'unknown', canPass: true };
+    return { reason, status, applied: isRead ? false : 'unknown', isTransient: true };
   };
   const isMissingKey = status === 404 && isRead && headers.has(INDEX);
   if (status >= 300 && !isMissingKey) return refusal(request, { status, headers }, text);
@@ -78,7 +78,7 @@ export function refusal(request: Request, { status, headers }: Head, body: strin
     reason: `${status}${typeof text === 'string' ? ` ${text.replace(/\.$/, '')}` : ''}`,
     status,
     applied: isCertain ? false : 'unknown',
-    canPass: PASSING.has(status),
+    isTransient: TRANSIENT_STATUSES.has(status),
     ...(seconds > 0 ? { pauseMs: 1000 * seconds } : {}),
     ...(Array.isArray(takes) ? { refusal: { value, takes: takes as string[] } } : {}),
   };
@@ -97,7 +97,7 @@ export function unanswered(request: Request, error: unknown): Failure {
   if (name === 'ECONNREFUSED') reason = 'no server listens there; `actorum serve` starts one';
   if (UNTRUSTED.test(name))
     reason += '; start this program with NODE_EXTRA_CA_CERTS=ca.pem, the CA of the nodes';
-  return { reason, applied: isCertain ? false : 'unknown', canPass: true };
+  return { reason, applied: isCertain ? false : 'unknown', isTransient: true };
 }
 
 function causeOf(error: unknown): unknown {

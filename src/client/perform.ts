@@ -1,5 +1,5 @@
 import { onAbort, pause, within } from './abort.ts';
-import { type Failure, judge, type Reply, unanswered } from './answers.ts';
+import { classify, type Failure, type Reply, unanswered } from './answers.ts';
 import type { Connection, Request } from './connection.ts';
 import type { ClusterNode } from './nodes.ts';
 import { checkDeadline } from './options.ts';
@@ -70,7 +70,7 @@ async function repeat(connection: Connection, request: Request, call: CallOption
       mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
       // The reason of an earlier failure says more than that the last attempt was aborted.
       if (last === undefined || !signal.aborted) last = { node: node.url, failure: result };
-      if (!result.canPass) {
+      if (!result.isTransient) {
         nodes.answered(node);
         throw failed(result.reason);
       }
@@ -109,12 +109,12 @@ function attempt(
   return within([signal], timeoutMs, async (own) => {
     try {
       const response = await connection.send(node, request, own);
-      return judge(request, response, await response.text(), seen);
+      return classify(request, response, await response.text(), seen);
     } catch (error) {
       if (!own.aborted) return unanswered(request, error);
       const isLate = !signal.aborted;
       const reason = isLate ? `no answer within ${timeoutMs} ms` : 'no answer';
-      return { reason, applied: request.method === 'GET' ? false : 'unknown', canPass: true, isLate };
+      return { reason, applied: request.method === 'GET' ? false : 'unknown', isTransient: true, isLate };
     }
   });
 }

@@ -32,13 +32,13 @@ export async function* follow(
     const node = nodes.next();
     await pause(node.readyAtMs - nowMs(), signal);
     const [startedAtMs, before] = [nowMs(), position.index];
-    const { reason, status, canPass } = yield* eventsFrom(connection, node, request, position, signal);
+    const { reason, status, isTransient } = yield* eventsFrom(connection, node, request, position, signal);
     if (position.index > before) {
       nodes.answered(node);
       without.clear();
     }
     if (status === 410) without.add(node.url);
-    if (status === 410 ? without.size === connection.urls.length : !canPass) {
+    if (status === 410 ? without.size === connection.urls.length : !isTransient) {
       throw new RequestFailed({ ...request, applied: false, status, node: node.url, attempts }, reason);
     }
     nodes.failed(node, startedAtMs);
@@ -78,7 +78,7 @@ async function* eventsFrom(
       const { done, value } = await reader.read();
       // The consumer may take its time with each event.
       cancel();
-      if (done) return { reason: 'the stream has ended', applied: false, canPass: true };
+      if (done) return { reason: 'the stream has ended', applied: false, isTransient: true };
       const blocks = (text + decoder.decode(value, { stream: true })).split('\n\n');
       text = blocks.pop() ?? '';
       for (const block of blocks) {

@@ -8,8 +8,8 @@ import { Worker } from 'node:worker_threads';
  * Node flags as their parent.
  */
 
-/** The callbacks for a worker process. None is called before `startOffspring` has returned. */
-export type OffspringEvents = {
+/** The callbacks for a worker process. None is called before `startChildProcess` has returned. */
+export type ChildProcessEvents = {
   /** The process has started, and accepts messages. */
   readonly onReady: () => void;
   /** Its answer to the oldest unanswered message. */
@@ -21,7 +21,7 @@ export type OffspringEvents = {
   readonly onEnd: (how: string) => void;
 };
 
-export type Offspring = {
+export type ChildProcessHandle = {
   /** Sends a message, which must be JSON. */
   send(message: unknown): void;
   /** Kills the process at once. */
@@ -36,7 +36,7 @@ const PARENT = 'ACTORUM_PARENT';
 /**
  * How many worker processes this machine has cores for. This process does not count, because it only waits for them.
  */
-export function coresForOffspring(): number {
+export function coresForChildProcesses(): number {
   return availableParallelism();
 }
 
@@ -45,11 +45,11 @@ export function coresForOffspring(): number {
  * @param args its arguments, which must make it call `answerParent`
  * @param program the script to start (default: the one that this process was started with)
  */
-export function startOffspring(
+export function startChildProcess(
   args: readonly string[],
-  events: OffspringEvents,
+  events: ChildProcessEvents,
   program = process.argv[1] as string,
-): Offspring {
+): ChildProcessHandle {
   const child: ChildProcess = fork(program, args, {
     // Nothing is written to its stdin. When this pipe closes, the parent has ended.
     stdio: ['pipe', 'ignore', 'inherit', 'ipc'],
@@ -85,14 +85,14 @@ export function startOffspring(
   };
 }
 
-/** Whether this process was started by `startOffspring`. */
-export function isOffspring(): boolean {
+/** Whether this process was started by `startChildProcess`. */
+export function isChildProcess(): boolean {
   // Other programs may also start this one with such a channel.
   return process.send !== undefined && process.env[PARENT] === String(process.ppid);
 }
 
 /**
- * Answers each message of the parent, and ends when the parent ends. Call this in a process that `startOffspring` has
+ * Answers each message of the parent, and ends when the parent ends. Call this in a process that `startChildProcess` has
  * started.
  * @param answer must return JSON, and must not throw
  */

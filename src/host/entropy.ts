@@ -8,15 +8,15 @@ export function freshSeed(): number {
 /**
  * The length of the name: 10 letters and digits have 51 bits, so two of a billion restarts hardly get the same name.
  */
-const LIFE_LENGTH = 10;
+const ID_LENGTH = 10;
 
 /** A random name for one incarnation of a node. */
-export function freshLife(): string {
+export function randomId(): string {
   let name = '';
-  while (name.length < LIFE_LENGTH) {
+  while (name.length < ID_LENGTH) {
     // 252 is the greatest multiple of 36 in a byte. Higher values would make some letters more frequent.
-    for (const byte of randomBytes(LIFE_LENGTH))
-      if (byte < 252 && name.length < LIFE_LENGTH) name += (byte % 36).toString(36);
+    for (const byte of randomBytes(ID_LENGTH))
+      if (byte < 252 && name.length < ID_LENGTH) name += (byte % 36).toString(36);
   }
   return name;
 }

@@ -23,10 +23,10 @@ const PIPE_LIMIT_BYTES = 1024 * 1024;
 /**
  * Writes lines into a file. They are written after at most 200 ms, and when the process ends.
  *
- * @param onTrouble called once with one sentence when the file can no longer be written; all later lines are dropped
+ * @param onError called once with one sentence when the file can no longer be written; all later lines are dropped
  * @throws Error when the file cannot be created
  */
-export function createLineFile(path: string, onTrouble: (text: string) => void): LineOutput {
+export function createLineFile(path: string, onError: (text: string) => void): LineOutput {
   // A trace contains the values of clients, so a new file is for its owner only.
   let fd: number | null = openSync(path, 'w', 0o600);
   let held = '';
@@ -41,7 +41,7 @@ export function createLineFile(path: string, onTrouble: (text: string) => void):
       for (let from = 0; fd !== null && from < bytes.length; ) from += writeSync(fd, bytes, from);
     } catch (error) {
       fd = null;
-      onTrouble(`writing ${path} failed: ${error instanceof Error ? error.message : String(error)}`);
+      onError(`writing ${path} failed: ${error instanceof Error ? error.message : String(error)}`);
     }
   }
   process.once('exit', flush);

@@ -106,7 +106,7 @@ export async function serveLines(
   server.on('drop', () => handlers.onWarning?.(`refused a connection: ${maxConnections} are open already`));
   await listening(server, address);
   return {
-    address: spell(address, server.address()),
+    address: formatAddress(address, server.address()),
     write: (socket, message) => sockets.get(socket)?.write(message),
     close: () =>
       new Promise((resolve) => {
@@ -231,7 +231,7 @@ function listenFailure(error: NodeJS.ErrnoException, address: Address): Error {
 }
 
 function connectionFailure(error: NodeJS.ErrnoException, address: Address): Error {
-  const advice = `start a node with --listen ${spell(address)}`;
+  const advice = `start a node with --listen ${formatAddress(address)}`;
   if (error.code === 'ENOENT') return new Error(`there is no such socket; ${advice}`);
   if (error.code === 'ECONNREFUSED') return new Error(`no process listens there; ${advice}`);
   if (error.code === 'EACCES')
@@ -240,7 +240,7 @@ function connectionFailure(error: NodeJS.ErrnoException, address: Address): Erro
 }
 
 /** @param found the port that was found, if 0 was asked for */
-function spell(address: Address, found?: ReturnType<Server['address']>): string {
+function formatAddress(address: Address, found?: ReturnType<Server['address']>): string {
   if ('path' in address) return address.path;
   const port = typeof found === 'object' && found !== null ? found.port : address.port;
   return `${address.host.includes(':') ? `[${address.host}]` : address.host}:${port}`;

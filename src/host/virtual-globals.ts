@@ -1,4 +1,4 @@
-import { Dice } from '../util/prng.ts';
+import { Prng } from '../util/prng.ts';
 
 /** Gives the user's machines a virtual clock and seeded random numbers, so that a seed of `sim` or `check` replays. */
 
@@ -35,10 +35,10 @@ function randomUUID(): string {
  * no stack, because that would differ between equal runs.
  */
 export function withVirtualGlobals<T>(timeMs: number, seed: () => number, run: () => T): T {
-  let dice: Dice | undefined;
+  let prng: Prng | undefined;
   const random = () => {
-    dice ??= new Dice(seed());
-    return dice.between(0, 1);
+    prng ??= new Prng(seed());
+    return prng.between(0, 1);
   };
   const { crypto } = globalThis;
   const usual = [shared[CURRENT], Date, Math.random, performance.now, Error.stackTraceLimit] as const;

@@ -2,7 +2,7 @@ import type { Observable } from 'rxjs';
 import { invariant } from '../../machines/assert.ts';
 import type { MaelstromEffect, MaelstromEvent } from '../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
-import { StoreReplica } from '../replica/gossip/store-replica.ts';
+import { StoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import { Member } from '../replica/member.ts';
 import type { Notice } from '../replica/notices.ts';
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
@@ -15,16 +15,16 @@ import {
   type Replica,
   Streams,
 } from '../replica/replica.ts';
-import { type ActorStep, Cell, emit, listen } from '../runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, emit, listen } from '../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../runtime/ports.ts';
-import { createGate } from '../runtime/step.ts';
+import { createStepper } from '../runtime/step.ts';
 
-const ioGate = createGate(maelstromIoMachine);
+const ioStepper = createStepper(maelstromIoMachine);
 
 type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
 
 /**
- * One node. It starts with the `io` cell, which speaks the Maelstrom protocol. `init` gives the node its name, and
+ * One node. It starts with the `io` actor, which speaks the Maelstrom protocol. `init` gives the node its name, and
  * the node creates its replica.
  *
  * Time is divided into turns: the node handles all messages that have arrived together, and `endTurn` then sends the
@@ -33,7 +33,7 @@ type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
 export class Node {
   readonly #streams = new Streams();
   // Streams for observers. They complete when the node exits, after its last message.
-  /** Every step of every cell. */
+  /** Every step of every actor. */
   readonly steps: Observable<ActorStep> = this.#streams.steps.asObservable();
   /** Each leader that this node learns of. */
   readonly leaderChanges: Observable<LeaderChange> = this.#streams.leaderChanges.asObservable();
@@ -45,7 +45,7 @@ export class Node {
   readonly failures: Observable<DiskFailure> = this.#streams.failures.asObservable();
   readonly #ports: Omit<Ports, 'disk'>;
   readonly #options: NodeOptions;
-  readonly #io: Cell<typeof maelstromIoMachine>;
+  readonly #io: ChartActor<typeof maelstromIoMachine>;
   #core: NodeCore | null = null;
   #storage: OpenedDisk | null = null;
   /** The events that have arrived while the node opens its storage; null at all other times. */
@@ -54,7 +54,7 @@ export class Node {
   constructor(ports: Omit<Ports, 'disk'>, options: NodeOptions) {
     this.#ports = ports;
     this.#options = options;
-    this.#io = new Cell('io', ioGate, this.#streams.steps);
+    this.#io = new ChartActor('io', ioStepper, this.#streams.steps);
     listen(this.#io.outlet, (effect) => this.#carryOut(effect));
     this.#io.start({ workload: options.workload });
   }

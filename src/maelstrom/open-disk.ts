@@ -11,7 +11,7 @@ import { type Found, recover } from '../storage/recovery.ts';
 import { StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { VolatileDisk } from '../storage/volatile-disk.ts';
-import { SOLUTIONS } from './handlers/index.ts';
+import { HANDLERS } from './handlers/index.ts';
 
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
 export type NodeStorage = {
@@ -65,7 +65,7 @@ export async function directoryStorage(
           if (!('disk' in result)) return opened(result);
           disk = result.disk;
           // Writes keep their order, so the name is durable before any data of the workload.
-          if (workload in SOLUTIONS) disk.write({ type: 'store', changes: [], counters: { workload } });
+          if (workload in HANDLERS) disk.write({ type: 'store', changes: [], counters: { workload } });
           opened({ disk, restored: result.restored, isDurable: true });
         });
       } catch (error) {
@@ -116,7 +116,7 @@ function contentOf({ term, last, store, counters }: Superblock): string | null {
 function checkWorkload({ superblock }: Found, workload: Workload): void {
   const content = superblock === null ? null : contentOf(superblock);
   const expected =
-    workload in SOLUTIONS ? `data of ${workload}` : workload === 'lww-kv' ? CONFLICT_STORE : LOG;
+    workload in HANDLERS ? `data of ${workload}` : workload === 'lww-kv' ? CONFLICT_STORE : LOG;
   if (content === null || content === expected) return;
   throw new StorageError(
     'identity',

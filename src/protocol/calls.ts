@@ -5,12 +5,12 @@ import { ADMIN_OPERATIONS, ANY_JSON, type Operations, type Protocol } from './me
 import { bytesOfJson, isFields, KEY_LIMIT_BYTES } from './values.ts';
 
 /**
- * The requests of a solution (`src/maelstrom/handlers/`): the schemas of the fields, by the type of the request. The message of
+ * The requests of a handler (`src/maelstrom/handlers/`): the schemas of the fields, by the type of the request. The message of
  * each schema completes "must be …". A schema does not transform its value.
  */
 export type Calls = { readonly [type: string]: { readonly [field: string]: v.GenericSchema<unknown, Json> } };
 
-/** The protocol of a solution. A cluster with a log also serves its operators. */
+/** The protocol of a handler. A cluster with a log also serves its operators. */
 export function protocolOf(workload: Workload, calls: Calls): Protocol {
   const own: Operations = new Map(
     Object.entries(calls).map(([type, fields]) => {

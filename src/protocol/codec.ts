@@ -1,5 +1,5 @@
 import type { Json } from '../../machines/json.ts';
-import { hasLong, lengthen, parseShortened, spellInPieces } from '../../machines/long-strings.ts';
+import { hasLong, lengthen, parseShortened, serializeInPieces } from '../../machines/long-strings.ts';
 import type { ClientRequest, MaelstromEvent, NodeMessage, ReplyTo } from '../../machines/maelstrom/events.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { ECHO, INIT, keyValueProtocol, type Operations, type Protocol, read } from './messages.ts';
@@ -186,7 +186,7 @@ export function encode(src: string, dest: string, body: { readonly [name: string
 
 /** The same for a node's output, where a message with long strings is bytes. */
 export function encodeForPipe(src: string, dest: string, body: Message): string | readonly Uint8Array[] {
-  const pieces = hasLongValue(body) ? spellInPieces({ src, dest, body }) : null;
+  const pieces = hasLongValue(body) ? serializeInPieces({ src, dest, body }) : null;
   return pieces ?? encode(src, dest, body);
 }
 

@@ -8,7 +8,7 @@ import { type Fields, isCount, isFields, isListOf, isStorable } from './values.t
  * in peer-messages.ts.
  */
 
-/** Whether a value is an item (machines/store/items.ts). */
+/** Whether a value is an item (machines/conflict-store/items.ts). */
 export function isItem(value: unknown): boolean {
   if (!isFields(value) || typeof value.name !== 'string') return false;
   if (value.kind === 'crdt') return isStorable(value.value);

@@ -1,12 +1,12 @@
 import * as v from 'valibot';
-import type { Json } from '../../machines/json.ts';
-import type { AdminOperation, ClientOperation, Workload } from '../../machines/operations.ts';
 import {
   type MergedEntry,
   MODES,
   type StoreOperation,
   type VectorPairs,
-} from '../../machines/store/operations.ts';
+} from '../../machines/conflict-store/operations.ts';
+import type { Json } from '../../machines/json.ts';
+import type { AdminOperation, ClientOperation, Workload } from '../../machines/operations.ts';
 import {
   excerpt,
   type Fields,

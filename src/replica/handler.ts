@@ -11,48 +11,48 @@ import { invariant } from '../../machines/assert.ts';
 import type { Json } from '../../machines/json.ts';
 import type { CallOperation, CallOutcome, JsonEvent } from '../../machines/operations.ts';
 import { type ActorStep, emit } from '../runtime/chart-actor.ts';
-import { createGate, type Gate } from '../runtime/step.ts';
+import { createStepper, type Stepper } from '../runtime/step.ts';
 import type { ActorStore, ActorType } from './actor-type.ts';
 
 /**
  * How a node serves one of Maelstrom's workloads (`src/maelstrom/handlers/`). The node provides the protocol, the disk and the
  * replication. `R` is the type of the valid requests.
  */
-export type Solution<R = JsonEvent> = LogSolution<R> | LeaderlessSolution<R>;
+export type WorkloadHandler<R = JsonEvent> = LogHandler<R> | LeaderlessHandler<R>;
 
 /** Each request becomes an entry of the Raft log. */
-export type LogSolution<R = JsonEvent> = {
+export type LogHandler<R = JsonEvent> = {
   readonly replication: 'log';
   /** Applies a committed request. Every node calls it once, in the order of the log, so it must be deterministic. */
   apply(request: R, state: Values, charts: Charts): CallOutcome;
 };
 
 /** Each node answers from its own state. */
-export type LeaderlessSolution<R = JsonEvent> = {
+export type LeaderlessHandler<R = JsonEvent> = {
   /**
    * - `gossip`: the node pushes its own changes to all others, and compares its state with theirs regularly.
-   * - `anti-entropy`: the node only compares. The solution decides what to push.
+   * - `anti-entropy`: the node only compares. The handler decides what to push.
    * - `none`: the node sends nothing to other nodes.
    */
   readonly replication: 'gossip' | 'anti-entropy' | 'none';
   /** Called once, after `init`. */
-  start(node: LeaderlessNode): Handlers<R>;
+  start(node: LeaderlessNode): Callbacks<R>;
 };
 
-export type Handlers<R = JsonEvent> = {
+export type Callbacks<R = JsonEvent> = {
   /** The reply leaves when all changes so far are durable. */
   answer(request: R): CallOutcome;
   /** Takes a value from the state of the node `from`. It may be old, repeated or malformed. */
   merge?(name: string, value: Json, from: string): void;
 };
 
-/** The state of a solution. The node stores and replicates each value separately. */
+/** The state of a handler. The node stores and replicates each value separately. */
 export type Values = {
   get(name: string): Json | undefined;
   set(name: string, value: Json): void;
 };
 
-/** What a leaderless solution can use. */
+/** What a leaderless handler can use. */
 export type LeaderlessNode = {
   readonly id: string;
   /** All nodes, this one included. */
@@ -63,7 +63,7 @@ export type LeaderlessNode = {
   readonly state: Values & { entries(): readonly (readonly [name: string, value: Json])[] };
   /** Sends these values of the state to another node, without an acknowledgement. */
   push(to: string, names: readonly string[]): void;
-  /** Sets the one timer of the solution. */
+  /** Sets the one timer of the handler. */
   setTimer(ms: number, fire: () => void): void;
 };
 
@@ -72,12 +72,12 @@ export function reply(body: JsonEvent): CallOutcome {
   return { type: 'call_ok', body };
 }
 
-/** The prefix of a solution's values in the replicated state. */
+/** The prefix of a handler's values in the replicated state. */
 const VALUE = 'value/';
 
-/** Applies the calls in the log by a solution. */
-export function solutionActors(
-  solution: Solution | undefined,
+/** Applies the calls in the log by a handler. */
+export function handlerActors(
+  handler: WorkloadHandler | undefined,
   store: ActorStore,
   steps?: Subject<ActorStep>,
 ): ActorType<CallOperation> {
@@ -85,12 +85,12 @@ export function solutionActors(
   return {
     operations: ['call'],
     perform({ body }, index) {
-      invariant(solution?.replication === 'log', 'the log has only calls of its workload', () => body.type);
+      invariant(handler?.replication === 'log', 'the log has only calls of its workload', () => body.type);
       const state: Values = {
         get: (name) => store.get(VALUE + name)?.[1],
         set: (name, value) => store.set(VALUE + name, [index, value]),
       };
-      return solution.apply(body, state, charts);
+      return handler.apply(body, state, charts);
     },
   };
 }
@@ -101,19 +101,19 @@ export type RunningChart<M extends AnyStateMachine> = {
   send(event: EventFromLogic<M>): readonly EmittedFrom<M>[];
 };
 
-/** The gate of each chart, and a snapshot for each state. Both are created on first use, so a node starts faster. */
+/** The stepper of each chart, and a snapshot for each state. Both are created on first use, so a node starts faster. */
 type Prepared<M extends AnyStateMachine> = {
-  readonly gate: Gate<M>;
+  readonly stepper: Stepper<M>;
   readonly states: Map<string, SnapshotFrom<M>>;
 };
 const prepared = new Map<AnyStateMachine, unknown>();
 
 function prepare<M extends AnyStateMachine>(machine: M): Prepared<M> {
-  if (!prepared.has(machine)) prepared.set(machine, { gate: createGate(machine), states: new Map() });
+  if (!prepared.has(machine)) prepared.set(machine, { stepper: createStepper(machine), states: new Map() });
   return prepared.get(machine) as Prepared<M>;
 }
 
-/** Runs the charts of a solution, and reports their steps to traces and the live view. */
+/** Runs the charts of a handler, and reports their steps to traces and the live view. */
 export class Charts {
   readonly #steps: Subject<ActorStep> | undefined;
 
@@ -123,32 +123,36 @@ export class Charts {
 
   /** Starts a chart whose first state emits nothing. Observers see it under its id. */
   start<M extends AnyStateMachine>(machine: M, input: InputFrom<M>): RunningChart<M> {
-    const { gate } = prepare(machine);
-    return this.#run(machine.id, gate, gate.start(input).snapshot);
+    const { stepper } = prepare(machine);
+    return this.#run(machine.id, stepper, stepper.start(input).snapshot);
   }
 
-  /** Creates a virtual actor from its stored state and context. Observers see it under `cell`. */
+  /** Creates a virtual actor from its stored state and context. Observers see it under `actor`. */
   resume<M extends AnyStateMachine>(
-    cell: string,
+    actor: string,
     machine: M,
     value: string,
     context: ContextFrom<M>,
   ): RunningChart<M> {
-    const { gate, states } = prepare(machine);
+    const { stepper, states } = prepare(machine);
     if (!states.has(value))
-      states.set(value, gate.machine.resolveState({ value, context }) as SnapshotFrom<M>);
-    return this.#run(cell, gate, gate.at(states.get(value) as SnapshotFrom<M>, context));
+      states.set(value, stepper.machine.resolveState({ value, context }) as SnapshotFrom<M>);
+    return this.#run(actor, stepper, stepper.at(states.get(value) as SnapshotFrom<M>, context));
   }
 
-  #run<M extends AnyStateMachine>(cell: string, gate: Gate<M>, first: SnapshotFrom<M>): RunningChart<M> {
+  #run<M extends AnyStateMachine>(
+    actor: string,
+    stepper: Stepper<M>,
+    first: SnapshotFrom<M>,
+  ): RunningChart<M> {
     let before: SnapshotFrom<M> | null = null;
     const running = {
       snapshot: first,
       send: (event: EventFromLogic<M>) => {
-        const step = gate.step(running.snapshot, event);
+        const step = stepper.step(running.snapshot, event);
         running.snapshot = step.snapshot;
         if (this.#steps?.observed) {
-          emit(this.#steps, { cell, chart: gate.machine.id, event, before, ...step });
+          emit(this.#steps, { actor, chart: stepper.machine.id, event, before, ...step });
           before = step.snapshot;
         }
         return step.effects;

@@ -2,16 +2,16 @@ import type { ClientRequest, NodeMessage } from '../../machines/maelstrom/events
 import { emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { ClusterIdentity, identityOf } from './cluster-identity.ts';
-import { SolutionReplica } from './gossip/handler-replica.ts';
+import { StoreReplica } from './gossip/conflict-store-replica.ts';
+import { HandlerReplica } from './gossip/handler-replica.ts';
 import type { LeaderlessReplica } from './gossip/leaderless-replica.ts';
-import { StoreReplica } from './gossip/store-replica.ts';
 import { strangerNotice } from './notices.ts';
 import { RaftReplica } from './raft/raft-replica.ts';
 import type { NodeCore, NodeOptions, OpenedDisk, Replica, ReplicaOptions, Streams } from './replica.ts';
 
 /**
  * A node as a member of its cluster: its replica, and the identity that its messages carry. Requests of clients come
- * from the I/O chart of `Node`, or from the doors of `actorum serve`.
+ * from the I/O chart of `Node`, or from the HTTP routes of `actorum serve`.
  */
 export class Member implements NodeCore {
   readonly replica: RaftReplica | LeaderlessReplica;
@@ -96,9 +96,9 @@ function createReplica(
   options: ReplicaOptions,
   streams: Streams,
 ) {
-  const { workload, solution } = options;
+  const { workload, handler } = options;
   if (workload === 'lww-kv') return new StoreReplica(id, ids, ports, options, streams);
-  if (solution === undefined || solution.replication === 'log')
+  if (handler === undefined || handler.replication === 'log')
     return new RaftReplica(id, ids, ports, options, streams);
-  return new SolutionReplica(id, ids, ports, { ...options, solution }, streams);
+  return new HandlerReplica(id, ids, ports, { ...options, handler }, streams);
 }

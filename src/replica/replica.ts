@@ -1,14 +1,14 @@
 import { Subject } from 'rxjs';
+import type { Mode } from '../../machines/conflict-store/operations.ts';
 import type { ClientAnswer, ClientRequest, NodeMessage } from '../../machines/maelstrom/events.ts';
 import type { Workload } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
-import type { Mode } from '../../machines/store/operations.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Ports, Restored } from '../runtime/ports.ts';
-import type { Solution } from './handler.ts';
+import type { WorkloadHandler } from './handler.ts';
 import type { Notice } from './notices.ts';
-import type { raftGate } from './raft/raft-core.ts';
+import type { raftStepper } from './raft/raft-core.ts';
 import type { RequestsSettings } from './raft/requests.ts';
 
 /** The options of a node of the conflict store. */
@@ -16,7 +16,7 @@ export type StoreOptions = {
   /** The mode of plain requests until a client sets another one. */
   readonly mode: Mode;
   /** A new name for this node in version vectors. A node that finds an earlier name on its disk keeps that one. */
-  readonly life: string;
+  readonly incarnationId: string;
   /** The state on the node's disk at its start, null if there was none. Left out for a node without a disk. */
   readonly restored?: Restored['store'];
   /** The interval between comparisons with each other node. */
@@ -38,7 +38,7 @@ export type ReplicaOptions = {
   /** Selects the requests that the node accepts, and the fields of its replies. */
   readonly workload: Workload;
   /** Serves the workload, unless that is a key-value store. */
-  readonly solution?: Solution | undefined;
+  readonly handler?: WorkloadHandler | undefined;
   /** Only for workloads without a log. */
   readonly store: StoreOptions;
   /** How long a follower that is behind the token of a read waits before it passes the read to the leader. */
@@ -64,7 +64,7 @@ export type ReplicaOptions = {
    */
   readonly isNew?: boolean;
   /** Replaces the raft chart. The simulator plants bugs in this way. */
-  readonly raftGate?: typeof raftGate | undefined;
+  readonly raftStepper?: typeof raftStepper | undefined;
   readonly restored?: RaftInput['restored'];
   readonly settings?: RaftInput['settings'];
 };

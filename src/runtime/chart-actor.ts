@@ -1,6 +1,6 @@
 import { type Observable, type Observer, Subject } from 'rxjs';
 import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
-import type { Gate } from './step.ts';
+import type { Stepper } from './step.ts';
 
 /**
  * How events pass between actors: `emit` puts them on an RxJS subject, and `listen` takes them from it.
@@ -45,7 +45,7 @@ export function listen<T>(source: Observable<T>, handle: (value: T) => void): vo
 }
 
 /**
- * A queue of events for one handler. The handler completes one event before it gets the next. Each cell has a
+ * A queue of events for one handler. The handler completes one event before it gets the next. Each actor has a
  * mailbox, because an RxJS subject that is called from its own subscriber delivers out of order.
  */
 export class Mailbox<T> {
@@ -58,7 +58,7 @@ export class Mailbox<T> {
   }
 
   /**
-   * @throws what the handler throws. The mailbox then handles nothing more, because its cell is in the middle of a
+   * @throws what the handler throws. The mailbox then handles nothing more, because its actor is in the middle of a
    * step.
    */
   post(item: T): void {
@@ -78,9 +78,9 @@ export class Mailbox<T> {
   }
 }
 
-/** One step of a cell, as observers see it. */
+/** One step of an actor, as observers see it. */
 export type ActorStep = {
-  readonly cell: string;
+  readonly actor: string;
   /** The id of its chart. */
   readonly chart: string;
   /** The chart itself, if it is one of the user's machines. */
@@ -93,22 +93,22 @@ export type ActorStep = {
 };
 
 /** An actor: it has an inbox, the current snapshot of a chart, and an outlet. The chart makes all decisions. */
-export class Cell<M extends AnyStateMachine> {
+export class ChartActor<M extends AnyStateMachine> {
   readonly name: string;
-  /** Takes events. The cell completes the step for one event before it takes the next. */
+  /** Takes events. The actor completes the step for one event before it takes the next. */
   readonly inbox: Pick<Observer<EventFromLogic<M>>, 'next'>;
   /** Emits the effects of each step, in the order of the chart. */
   readonly outlet = new Subject<EmittedFrom<M>>();
-  readonly #gate: Gate<M>;
+  readonly #stepper: Stepper<M>;
   readonly #steps: Subject<ActorStep> | undefined;
   #snapshot: SnapshotFrom<M> | undefined;
   /** The latest snapshot that observers have seen. */
   #lastSeen: SnapshotFrom<M> | null = null;
 
   /** @param steps emits each step; costs nothing without an observer */
-  constructor(name: string, gate: Gate<M>, steps?: Subject<ActorStep>) {
+  constructor(name: string, stepper: Stepper<M>, steps?: Subject<ActorStep>) {
     this.name = name;
-    this.#gate = gate;
+    this.#stepper = stepper;
     this.#steps = steps;
     const mailbox = new Mailbox<EventFromLogic<M>>((event) => this.#take(event));
     this.inbox = { next: (event) => mailbox.post(event) };
@@ -126,12 +126,12 @@ export class Cell<M extends AnyStateMachine> {
 
   /** Enters the first state. Subscribe to the outlet before, because this may emit effects. */
   start(input: InputFrom<M>): void {
-    const { snapshot, effects } = this.#gate.start(input);
+    const { snapshot, effects } = this.#stepper.start(input);
     this.#become({ type: 'started' }, snapshot, effects);
   }
 
   #take(event: EventFromLogic<M>): void {
-    const { snapshot, effects } = this.#gate.step(this.snapshot, event);
+    const { snapshot, effects } = this.#stepper.step(this.snapshot, event);
     this.#become(event, snapshot, effects);
   }
 
@@ -145,6 +145,6 @@ export class Cell<M extends AnyStateMachine> {
     const before = this.#lastSeen;
     const snapshot = this.snapshot;
     this.#lastSeen = snapshot;
-    emit(steps, { cell: this.name, chart: this.#gate.machine.id, event, before, snapshot, effects });
+    emit(steps, { actor: this.name, chart: this.#stepper.machine.id, event, before, snapshot, effects });
   }
 }

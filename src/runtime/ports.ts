@@ -15,7 +15,7 @@ export type Timers = {
  * The names of the timers that fire when a node has not heard from the others. While it has unread input, it cannot know
  * that, so these timers wait.
  */
-export const JUDGES_OF_SILENCE: ReadonlySet<string> = new Set(['election', 'quorum']);
+export const FAILURE_DETECTOR_TIMERS: ReadonlySet<string> = new Set(['election', 'quorum']);
 
 /** One write. All writes between two syncs become durable together, or none of them. */
 export type DiskWrite =

@@ -8,8 +8,8 @@ export type Step<M extends AnyStateMachine> = {
   readonly effects: readonly EmittedFrom<M>[];
 };
 
-/** Advances a chart. Nodes, simulator and tests advance charts only through a gate. */
-export type Gate<M extends AnyStateMachine> = {
+/** Advances a chart. Nodes, simulator and tests advance charts only through a stepper. */
+export type Stepper<M extends AnyStateMachine> = {
   readonly machine: M;
   /** Enters the first state. */
   start(input: InputFrom<M>): Step<M>;
@@ -25,7 +25,7 @@ export type Gate<M extends AnyStateMachine> = {
 /** Whether XState itself executes the charts. The results are the same, only slower. */
 let stock = false;
 
-/** Switches all gates of this process to XState itself, or back. */
+/** Switches all steppers of this process to XState itself, or back. */
 export function stepWithStockXState(yes: boolean): void {
   stock = yes;
 }
@@ -42,10 +42,10 @@ function joined<T>(some: readonly T[], more: readonly T[]): readonly T[] {
 }
 
 /**
- * Creates the gate of a chart. It steps an accelerated copy of the chart (`src/runtime/accelerate/`), and all snapshots
+ * Creates the stepper of a chart. It steps an accelerated copy of the chart (`src/runtime/accelerate/`), and all snapshots
  * belong to that copy. All steps share one scope object.
  */
-export function createGate<M extends AnyStateMachine>(chart: M): Gate<M> {
+export function createStepper<M extends AnyStateMachine>(chart: M): Stepper<M> {
   const machine = replaying(chart);
   const declared = new Set<string>(machine.events);
   /** The type of the latest event. It is known to be declared, and the next event often has the same type. */

@@ -73,7 +73,7 @@ export function addActorRoutes(routes: RouteContext, streams: ChangeStreams): vo
       const { actor, id } = actorIn(node, request);
       if (wantsEvents(request))
         return watch({ ...routes, streams }, request, reply, { key: nameOf(actor, id) });
-      return look(node, actor, id, request, reply);
+      return readActor(node, actor, id, request, reply);
     },
     POST: (request, reply) => {
       const { actor, id } = actorIn(node, request);
@@ -115,8 +115,8 @@ function typeIn(node: ServedNode, request: FastifyRequest): string {
 function actorIn(node: ServedNode, request: FastifyRequest): { readonly actor: string; readonly id: string } {
   const actor = typeIn(node, request);
   // The type may be percent-encoded.
-  const [spelled = ''] = request.url.slice(PREFIX.length).split('/');
-  return { actor, id: keyIn(request, `${PREFIX}${spelled}/`) };
+  const [encoded = ''] = request.url.slice(PREFIX.length).split('/');
+  return { actor, id: keyIn(request, `${PREFIX}${encoded}/`) };
 }
 
 async function change(
@@ -138,7 +138,7 @@ async function change(
   return body;
 }
 
-async function look(
+async function readActor(
   node: ServedNode,
   actor: string,
   id: string,
@@ -148,7 +148,7 @@ async function look(
   const seen = indexIn(request.headers['actorum-index'], 'Actorum-Index');
   if (seen !== null) await catchUp(node, seen);
   // Only the owner runs migrations.
-  const own = seen === null ? null : node.actors.look(actor, id);
+  const own = seen === null ? null : node.actors.readActor(actor, id);
   const { outcome, index } =
     own === null
       ? await node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES)

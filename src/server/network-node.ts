@@ -5,12 +5,12 @@ import type { RaftSettings } from '../../machines/raft/settings.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Sandbox } from '../actors/ports.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
-import { freshLife, freshSeed } from '../host/entropy.ts';
+import { freshSeed, randomId } from '../host/entropy.ts';
 import type { Line } from '../host/lines.ts';
 import { decode, encodeForPipe, LIN_KV } from '../protocol/codec.ts';
 import { type OpenedDisk, Streams } from '../replica/replica.ts';
 import { listen } from '../runtime/chart-actor.ts';
-import { JUDGES_OF_SILENCE } from '../runtime/ports.ts';
+import { FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
 import { CLIENT, ClusterNode } from './node.ts';
@@ -50,7 +50,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { id, voters, joins, storage, transport, types, sandbox, settings } = options;
     const [streams, syncs, tracers] = [new Streams(), new Subject<number>(), new Set<Tracer>()];
     const timers = new NamedTimers(
-      (name, delays) => JUDGES_OF_SILENCE.has(name) && (delays === 0 || transport.isTransferring),
+      (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
       LONGEST_TRANSFER_DELAYS,
     );
     const send = (src: string, to: string, body: Parameters<typeof encodeForPipe>[2]) => {
@@ -73,7 +73,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         rywWaitMs: REQUEST_MS / 5,
         settings,
         types,
-        store: { mode: 'lww', life: freshLife(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
+        store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
         open: () => {},
       },
       streams,

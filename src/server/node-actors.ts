@@ -34,8 +34,8 @@ export class NodeActors implements ServedActors {
     );
   }
 
-  look(type: string, id: string): Outcome | null {
-    return this.#durable.look({ type: 'look', actor: type, id });
+  readActor(type: string, id: string): Outcome | null {
+    return this.#durable.readActor({ type: 'look', actor: type, id });
   }
 
   get(name: string): { readonly index: number } | null {

@@ -5,7 +5,7 @@ import { parseOptions } from '../host/command-line.ts';
 import { LOG_FORMATS, LOG_LEVELS } from '../host/log.ts';
 import { type ClientToken, readClientTokens } from '../host/token.ts';
 import { NATS_RULE, readNatsAddress } from '../transport/nats-address.ts';
-import { readHostAndPort, spellHostAndPort, type Tls } from '../transport/sockets.ts';
+import { formatHostAndPort, readHostAndPort, type Tls } from '../transport/sockets.ts';
 import { numberOption, oneOf, UsageError } from '../util/usage.ts';
 
 export const SERVE_HELP = `Usage: actorum serve [options]
@@ -117,16 +117,16 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
   const members = membersOf(given.cluster, id, isNats);
   const http = hostAndPort('--http', given.http);
   // Other machines can reach the node where its clients do.
-  const usual = spellHostAndPort({ ...http, port: http.port === 0 ? 0 : http.port + 1 });
+  const usual = formatHostAndPort({ ...http, port: http.port === 0 ? 0 : http.port + 1 });
   const listen = given.listen ?? members[id] ?? usual;
   const tls = tlsOf(given);
   const delay = { min: 1, max: 60_000, whole: true };
   const electionTimeoutMs = numberOption('--election-timeout-ms', given['election-timeout-ms'], delay);
-  const doors = [
+  const listeners = [
     ['--http', http.host],
     ...(isNats ? [] : [['--listen', hostAndPort('--listen', listen).host]]),
   ];
-  const open = doors.find(([, host]) => !isLoopback(host ?? ''));
+  const open = listeners.find(([, host]) => !isLoopback(host ?? ''));
   if (open !== undefined && tls === null && !insecure) {
     throw new UsageError(
       `${open[0]} ${open[1]} is open to other machines, and there is no TLS`,

@@ -55,7 +55,7 @@ export type ListedActor = {
 export type ServedActors = {
   readonly types: ActorTypes;
   /** Null if only the owner can show the actor, because that takes a migration. */
-  look(type: string, id: string): ClientOutcome | null;
+  readActor(type: string, id: string): ClientOutcome | null;
   /** The latest event of an actor, by its name `type/id`; null if it never had one. */
   get(name: string): { readonly index: number } | null;
   /**
@@ -77,7 +77,7 @@ export type ServedActors = {
 
 export type Invitation = { readonly cluster: string; readonly addresses: Addresses };
 
-/** A running node, as its doors see it. */
+/** A running node, as its routes see it. */
 export type ServedNode = {
   readonly id: string;
   /** How many requests have no answer yet. */

@@ -7,7 +7,7 @@ import type { Logger } from '../host/log.ts';
 import { type NodeStorage, openStorage } from '../maelstrom/open-disk.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
-import { spellHostAndPort } from '../transport/sockets.ts';
+import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
 import { openHttp } from './http.ts';
@@ -21,7 +21,7 @@ const FILE = 'addresses.json';
 /** Longer than a leader needs to connect again and to send a heartbeat. */
 const LISTENING_MS = 1000;
 
-/** A node with its doors. */
+/** A node with its HTTP server. */
 export type Serving = {
   readonly node: NetworkNode;
   /** The address of the HTTP interface. */
@@ -110,7 +110,7 @@ export async function serve(
     await stop();
     return null;
   }
-  const door = await openHttp({ node: running, ...http, log, tls, tokens, limits }).catch(
+  const httpServer = await openHttp({ node: running, ...http, log, tls, tokens, limits }).catch(
     async (error: Error) => {
       await stop();
       throw new UsageError(`--http ${http.host}:${http.port}: ${error.message}`, 'choose another address');
@@ -124,11 +124,11 @@ export async function serve(
   }
   return {
     node: running,
-    url: door.url,
+    url: httpServer.url,
     async close() {
       // First the leadership, so that the next leader serves what still arrives here.
       await new Promise<void>((resolve) => running.handOver(resolve));
-      await door.close();
+      await httpServer.close();
       await stop();
     },
   };
@@ -195,7 +195,7 @@ async function openTransport(
   try {
     return await open(listen).catch((error: Error) => {
       if (!isAnyPort) throw error;
-      return open(spellHostAndPort({ host: '127.0.0.1', port: 0 }));
+      return open(formatHostAndPort({ host: '127.0.0.1', port: 0 }));
     });
   } catch (error) {
     throw new UsageError(`--listen ${listen}: ${(error as Error).message}`, 'choose another address');

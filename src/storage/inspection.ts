@@ -37,10 +37,10 @@ type Part = { readonly items: number; readonly bytes: number };
 /** Reads and verifies every record. Changes nothing. */
 export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
   const damage = new Set<string>();
-  /** Returns the result of `look`; null if it finds damage, which is added to the list. */
-  const noting = <T>(look: () => T): T | null => {
+  /** Returns the result of `read`; null if it finds damage, which is added to the list. */
+  const noting = <T>(read: () => T): T | null => {
     try {
-      return look();
+      return read();
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       damage.add(error.fault);

@@ -23,7 +23,7 @@ const PUT_HEAD_BYTES = 6;
 /** A batch and its number. The numbers of consecutive frames are consecutive. */
 export type Frame = { readonly number: number; readonly batch: readonly Put<Uint8Array>[] };
 
-export function spellFrame({ number, batch }: Frame): Uint8Array {
+export function serializeFrame({ number, batch }: Frame): Uint8Array {
   let bodyBytes = 0;
   for (const [key, value] of batch) bodyBytes += PUT_HEAD_BYTES + key.length + (value?.length ?? 0);
   const bytes = new Uint8Array(Math.ceil((HEAD_BYTES + bodyBytes) / PAGE_BYTES) * PAGE_BYTES);

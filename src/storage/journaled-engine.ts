@@ -1,6 +1,6 @@
 import type { DiskFailure } from '../runtime/ports.ts';
 import type { Engine, Key, Put } from './engine.ts';
-import { type Frame, readFrames, spellFrame } from './journal.ts';
+import { type Frame, readFrames, serializeFrame } from './journal.ts';
 import { Layer, Layered } from './memory-engine.ts';
 import { CheckedRecords } from './records.ts';
 import { damaged, RESTORE, StorageError } from './storage-error.ts';
@@ -128,7 +128,7 @@ export class JournaledEngine implements Engine<Bytes> {
     if (this.#onStopped !== null) return;
     if (this.#failure !== null) return done(this.#failure);
     this.#number += 1;
-    const frame = spellFrame({ number: this.#number, batch });
+    const frame = serializeFrame({ number: this.#number, batch });
     this.#journalBytes += frame.length;
     const appended = () => {
       this.#top.put(batch);

@@ -1,5 +1,5 @@
 import type { Json } from '../../machines/json.ts';
-import { hasLong, parseShortened, shorten, spellInPieces } from '../../machines/long-strings.ts';
+import { hasLong, parseShortened, serializeInPieces, shorten } from '../../machines/long-strings.ts';
 import type { Key } from './engine.ts';
 
 /**
@@ -132,7 +132,7 @@ const SLAB_BYTES = 64 * 1024;
 
 /** A record with a long string, which is copied only once. */
 function sealLong(key: Key, content: Json): Uint8Array {
-  const pieces = spellInPieces(content) ?? [new TextEncoder().encode(JSON.stringify(content))];
+  const pieces = serializeInPieces(content) ?? [new TextEncoder().encode(JSON.stringify(content))];
   const record = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, HEAD_BYTES));
   let place = HEAD_BYTES;
   for (const piece of pieces) {

@@ -41,19 +41,19 @@ export class Tracer {
   }
 
   /** Records that an actor of `node` has handled an event. */
-  step(node: string, { cell, chart, machine, event, before, snapshot, effects }: ActorStep): void {
+  step(node: string, { actor, chart, machine, event, before, snapshot, effects }: ActorStep): void {
     if (machine !== undefined && !this.#defined.has(machine)) {
       this.#defined.add(machine);
       this.chart(chart, JSON.stringify(definitionOf(machine)));
     }
     const { value, context, status } = snapshot as Snapshot;
-    const name = `${node} ${cell}`;
+    const name = `${node} ${actor}`;
     const known = this.#known.has(name) ? (before as Snapshot | null) : null;
     const taken = this.#sink({
       kind: 'step',
       t: this.#t(),
       node,
-      actor: cell,
+      actor: actor,
       chart,
       event: boundedFields(event) as StepRecord['event'],
       state: value,

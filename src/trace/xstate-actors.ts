@@ -194,7 +194,7 @@ export class ActorRecorder {
       status: isOver ? status : 'active',
       of: snapshot,
     };
-    this.#tracer.step(name, { cell: '', chart, event, before, snapshot: after, effects });
+    this.#tracer.step(name, { actor: '', chart, event, before, snapshot: after, effects });
     actor.before = after;
     actor.actions = [];
     if (isOver) {

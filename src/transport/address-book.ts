@@ -35,9 +35,9 @@ export class AddressBook {
    * Takes over later addresses.
    * @returns whether anything changed, and the address of another running node that has the name of this one
    */
-  merge(addresses: DatedAddresses): { readonly changed: boolean; readonly twin: string | null } {
+  merge(addresses: DatedAddresses): { readonly changed: boolean; readonly duplicate: string | null } {
     let changed = false;
-    let twin: string | null = null;
+    let duplicate: string | null = null;
     for (const [node, found] of Object.entries(addresses)) {
       const known = this.#entries.get(node);
       if (known !== undefined && known.since >= found.since) continue;
@@ -45,7 +45,7 @@ export class AddressBook {
         this.#entries.set(node, found);
         changed ||= known?.address !== found.address;
       } else if (this.#hasCorrectedItself) {
-        twin = found.address;
+        duplicate = found.address;
       } else {
         // It is from an earlier start, when the wall clock was ahead. A second one can only be from a running node.
         this.#hasCorrectedItself = true;
@@ -53,6 +53,6 @@ export class AddressBook {
         changed = true;
       }
     }
-    return { changed, twin };
+    return { changed, duplicate };
   }
 }

@@ -8,14 +8,14 @@ import type { Message } from './peer-transport.ts';
 /**
  * One end of a connection between two nodes. Each line is a message, which is a JSON object, or begins with a word:
  *
- *     greeting {…}    the first line of both ends; see greeting.ts
+ *     greeting {…}    the handshake: the first line of both ends; see handshake.ts
  *     refused "…"     the last line, with the reason
  *     addresses {…}   addresses that the other node may not know
  *     alive           at each tick,
  *     receiving       or this while the end of a message is missing
  *
  * The node that connects sends messages, and the other one answers only with such words. So a long message never delays
- * a sign of life in the other direction.
+ * a heartbeat in the other direction.
  */
 
 export type ConnectionHandlers = {
@@ -30,8 +30,8 @@ export type ConnectionHandlers = {
 export const TICK_MS = 250;
 /** A connection on which nothing has arrived for so many ticks is closed. */
 const SILENT_TICKS = 6;
-/** The longest line before the greeting, so that strangers cannot fill the memory. */
-const GREETING_LIMIT_BYTES = 256 * 1024;
+/** The longest line before the handshake, so that strangers cannot fill the memory. */
+const HANDSHAKE_LIMIT_BYTES = 256 * 1024;
 const WORD = /^([a-z]+)(?: (.*))?$/;
 
 export class Connection {
@@ -50,7 +50,7 @@ export class Connection {
     this.socket = socket;
     this.#handlers = handlers;
     this.#writer = createLineWriter(socket);
-    this.#splitter = this.#splitterOf(GREETING_LIMIT_BYTES);
+    this.#splitter = this.#splitterOf(HANDSHAKE_LIMIT_BYTES);
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#read(chunk));
     socket.on('drain', () => this.#writer.flush());

@@ -5,7 +5,7 @@ import type { DatedAddresses } from './address-book.ts';
 const VERSION = 1;
 
 const ADDRESSES = v.record(v.string(), v.object({ address: v.string(), since: v.number() }));
-const GREETING = v.object({
+const HANDSHAKE = v.object({
   version: v.literal(VERSION),
   cluster: v.string(),
   from: v.string(),
@@ -19,22 +19,22 @@ const GREETING = v.object({
 });
 
 /** The first line of each end of a connection. */
-export type Greeting = v.InferOutput<typeof GREETING>;
-export type Lane = Greeting['lane'];
+export type Handshake = v.InferOutput<typeof HANDSHAKE>;
+export type Lane = Handshake['lane'];
 
-export function greeting(fields: Omit<Greeting, 'version'>): Greeting {
+export function handshake(fields: Omit<Handshake, 'version'>): Handshake {
   return { version: VERSION, ...fields };
 }
 
-/** @returns the reason, as a text, if the value is not a greeting of this version */
-export function readGreeting(value: unknown): Greeting | string {
+/** @returns the reason, as a text, if the value is not a handshake of this version */
+export function readHandshake(value: unknown): Handshake | string {
   const version = v.safeParse(v.object({ version: v.number() }), value);
   if (version.success && version.output.version !== VERSION) {
     const versions = `${version.output.version} and ${VERSION}`;
     return `the nodes speak versions ${versions} of their protocol: run the same version of actorum on all of them`;
   }
-  const result = v.safeParse(GREETING, value);
-  return result.success ? result.output : 'its greeting is malformed';
+  const result = v.safeParse(HANDSHAKE, value);
+  return result.success ? result.output : 'its handshake is malformed';
 }
 
 /** @returns null if the value contains no addresses */

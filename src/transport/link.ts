@@ -11,8 +11,8 @@ export type LinkHost = {
   readonly tls: Credentials;
   /** The address of the other node; null if it is unknown. */
   addressOf(node: string): string | null;
-  greet(connection: Connection, to: string, lane: Lane): void;
-  /** Takes the answer to the greeting. Returns why the connection cannot be used, or null. */
+  sendHandshake(connection: Connection, to: string, lane: Lane): void;
+  /** Takes the answer to the handshake. Returns why the connection cannot be used, or null. */
   accept(value: unknown, from: string): string | null;
   onWord(word: string, value: unknown): void;
   /** Messages were dropped. */
@@ -33,7 +33,7 @@ const LONGEST_IDLE_PAUSE_MS = 5000;
 const IDLE_TICKS = 60_000 / TICK_MS;
 /** A connection that is not open after so many ticks is tried again, because its first packet may be lost. */
 const OPENING_TICKS = 4;
-const GREETING_TICKS = 12;
+const HANDSHAKE_TICKS = 12;
 
 /**
  * Keeps one connection to another node, for messages in one direction. Messages wait for at most one attempt to
@@ -111,7 +111,7 @@ export class Link {
     this.#reason = null;
     const socket = openSocket(place, this.#host.tls, this.#failures, () => {
       this.#state = 'greeting';
-      this.#host.greet(connection, this.#to, this.#lane);
+      this.#host.sendHandshake(connection, this.#to, this.#lane);
     });
     const connection: Connection = new Connection(socket, {
       onMessages: () => connection.drop('it sent messages in the wrong direction'),
@@ -133,7 +133,7 @@ export class Link {
     this.#ticks += 1;
     this.#unusedTicks += 1;
     if (this.#state === 'open') this.#connection?.tick();
-    const limit = this.#state === 'opening' ? OPENING_TICKS : GREETING_TICKS;
+    const limit = this.#state === 'opening' ? OPENING_TICKS : HANDSHAKE_TICKS;
     const isConnecting = this.#state === 'opening' || this.#state === 'greeting';
     if (isConnecting && this.#ticks > limit) this.#connection?.drop('no answer');
   }
@@ -156,7 +156,7 @@ export class Link {
     return `${this.#lane} ${this.#to}`;
   }
 
-  /** What a connection that is closed before the greeting can mean. */
+  /** What a connection that is closed before the handshake can mean. */
   get #noAnswer(): string {
     const { tls } = this.#host;
     const lack = tls !== null && 'secrets' in tls ? 'it has no --token-file' : 'it does not use TLS';

@@ -22,8 +22,8 @@ export function readNatsAddress(text: string): NatsAddress | null {
   let login: { user?: string; pass?: string; token?: string } = {};
   let needsTls = false;
   for (const part of text.split(',')) {
-    const spelled = part.trim();
-    const url = parsed(spelled.includes('://') ? spelled : `nats://${spelled}`);
+    const written = part.trim();
+    const url = parsed(written.includes('://') ? written : `nats://${written}`);
     if (url === null || !SCHEMES.includes(url.protocol) || url.hostname === '') return null;
     if (url.search !== '' || url.hash !== '' || !['', '/'].includes(url.pathname)) return null;
     servers.push(`${url.hostname}:${url.port || DEFAULT_PORT}`);

@@ -1,7 +1,7 @@
 import { credsAuthenticator } from '@nats-io/transport-node';
 import { shorten } from '../../machines/long-strings.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
-import { freshLife } from '../host/entropy.ts';
+import { randomId } from '../host/entropy.ts';
 import { createLineSplitter, type LineSplitter } from '../host/lines.ts';
 import { LINE_LIMIT_BYTES } from '../protocol/receiver.ts';
 import { NATS_RULE, natsTls, readNatsAddress } from './nats-address.ts';
@@ -69,7 +69,7 @@ export function openNats(options: NatsOptions): PeerTransport {
   const found = readNatsAddress(url);
   if (found === null) throw new Error(`${url} is not the address of a NATS server: write ${NATS_RULE}`);
   const { servers, needsTls, ...login } = found;
-  const start = freshLife();
+  const start = randomId();
   const timers = new NamedTimers();
   const peers = new Map<string, Peer>();
   const root = `actorum.${token(cluster)}`;
@@ -89,7 +89,7 @@ export function openNats(options: NatsOptions): PeerTransport {
       subject === aliveSubject ? hear(payload) : receive(subject, payload, 'main'),
     onUp(server) {
       onInfo(`connected to the NATS server ${server}`);
-      showLife();
+      sendHeartbeat();
     },
     onDown: (reason) => warn(`no connection to NATS at ${servers.join(', ')}: ${reason}`),
     onRefusal: (reason) => warn(`NATS refuses: ${reason}`),
@@ -128,7 +128,7 @@ export function openNats(options: NatsOptions): PeerTransport {
     peer.heardMs = monotonicMs();
     const whole = peer.joiners[lane].take(payload);
     if (whole === null) {
-      if (monotonicMs() - shownMs > RECEIVING_MS) showLife();
+      if (monotonicMs() - shownMs > RECEIVING_MS) sendHeartbeat();
       return;
     }
     const lines = [...splitter.push(whole), ...splitter.end()];
@@ -136,10 +136,10 @@ export function openNats(options: NatsOptions): PeerTransport {
     if (lines.length > 0) onMessages(lines, from);
   }
 
-  function showLife(): void {
+  function sendHeartbeat(): void {
     shownMs = monotonicMs();
     main.publish(aliveSubject, Buffer.from(JSON.stringify({ id, start, isReceiving: isReceiving() })));
-    timers.set('alive', ALIVE_MS, showLife);
+    timers.set('alive', ALIVE_MS, sendHeartbeat);
   }
 
   function isReceiving(): boolean {
@@ -151,7 +151,7 @@ export function openNats(options: NatsOptions): PeerTransport {
   }
 
   function hear(payload: Uint8Array): void {
-    const other = readLife(payload);
+    const other = readHeartbeat(payload);
     if (other === null || other.start === start) return;
     if (other.id === id) {
       const advice = 'stop one of them, or give it another --id';
@@ -235,7 +235,7 @@ function bytesOf(messages: readonly Message[]): Uint8Array {
   );
 }
 
-function readLife(payload: Uint8Array) {
+function readHeartbeat(payload: Uint8Array) {
   try {
     const { id, start, isReceiving } = JSON.parse(Buffer.from(payload).toString());
     const isValid = typeof id === 'string' && typeof start === 'string';

@@ -24,13 +24,13 @@ export function readHostAndPort(text: string): HostAndPort | null {
   return host === undefined || port > 65_535 ? null : { host, port };
 }
 
-export function spellHostAndPort({ host, port }: HostAndPort): string {
+export function formatHostAndPort({ host, port }: HostAndPort): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
 /**
  * Connects to another node, and with TLS checks that the CA has signed its certificate. Host names in certificates are
- * not checked: addresses change, and a greeting follows that names the node.
+ * not checked: addresses change, and a handshake follows that names the node.
  * @param failures how many attempts have failed since the last connection
  */
 export function openSocket(

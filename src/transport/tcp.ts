@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import { monotonicMs, NamedTimers, wallMs } from '../host/clock.ts';
-import { freshLife } from '../host/entropy.ts';
+import { randomId } from '../host/entropy.ts';
 import { AddressBook } from './address-book.ts';
 import { Connection, TICK_MS } from './connection.ts';
-import { type Greeting, greeting, type Lane, readAddresses, readGreeting } from './handshake.ts';
+import { type Handshake, handshake, type Lane, readAddresses, readHandshake } from './handshake.ts';
 import { Link } from './link.ts';
 import {
   type Addresses,
@@ -13,7 +13,7 @@ import {
   type PeerTransport,
   type TransportOptions,
 } from './peer-transport.ts';
-import { type Credentials, hostOf, listen, readHostAndPort, spellHostAndPort } from './sockets.ts';
+import { type Credentials, formatHostAndPort, hostOf, listen, readHostAndPort } from './sockets.ts';
 import { rarely } from './warnings.ts';
 
 /**
@@ -37,7 +37,7 @@ export type TcpOptions = TransportOptions & {
 type Peer = {
   readonly main: Link;
   readonly large: Link;
-  readonly incoming: Map<Connection, Greeting>;
+  readonly incoming: Map<Connection, Handshake>;
   sent: number;
   received: number;
   dropped: number;
@@ -51,26 +51,26 @@ type Peer = {
 const WARN_AFTER_MS = 3000;
 /** How long the last messages may take when the transport closes. */
 const CLOSING_MS = 300;
-/** How long a connection may take to greet, in ticks. */
-const GREETING_TICKS = 12;
-const NO_GREETING = 'it sent no greeting: only nodes of actorum may connect here';
+/** How long a connection may take for its handshake, in ticks. */
+const HANDSHAKE_TICKS = 12;
+const NO_HANDSHAKE = 'it sent no handshake: only nodes of actorum may connect here';
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 /** @throws Error when `listen` cannot be used; the message says only why */
 export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
   const { id, cluster, tls, onMessages, onInfo = () => {}, onAddresses = () => {} } = options;
   const warn = rarely(options.onWarning);
-  const start = freshLife();
+  const start = randomId();
   const timers = new NamedTimers();
   const peers = new Map<string, Peer>();
-  /** Connections that have not greeted yet, with their age in ticks. */
+  /** Connections that have sent no handshake yet, with their age in ticks. */
   const strangers = new Map<Connection, number>();
 
   const place = readHostAndPort(options.listen);
   if (place === null)
     throw new Error(`${options.listen} is not an address: write a host and a port, such as 10.0.0.1:7001`);
   const listener = await listen(place, tls, welcome, refuse);
-  const address = options.address ?? spellHostAndPort({ host: place.host, port: listener.port });
+  const address = options.address ?? formatHostAndPort({ host: place.host, port: listener.port });
   const book = new AddressBook(id, address, wallMs());
 
   function peerOf(name: string): Peer {
@@ -96,9 +96,9 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
       timers,
       tls,
       addressOf: (node) => book.of(node),
-      greet: (connection, to) => connection.say('greeting', greetingTo(to, lane)),
+      sendHandshake: (connection, to) => connection.say('greeting', handshakeTo(to, lane)),
       accept: (value, from) => {
-        const answer = readGreeting(value);
+        const answer = readHandshake(value);
         if (typeof answer === 'string') return answer;
         if (answer.from !== from) return `${answer.from} answers there: correct the address of ${from}`;
         take(reachable(answer, null).addresses);
@@ -117,8 +117,8 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
     });
   }
 
-  function greetingTo(to: string, lane: Lane): Greeting {
-    return greeting({ cluster, from: id, to, start, lane, addresses: book.dated });
+  function handshakeTo(to: string, lane: Lane): Handshake {
+    return handshake({ cluster, from: id, to, start, lane, addresses: book.dated });
   }
 
   function reached(name: string, peer: Peer): void {
@@ -148,14 +148,14 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
       onMessages(lines) {
         const peer = sender === null ? undefined : peers.get(sender);
         if (sender === null || peer === undefined)
-          return connection.drop('it sent messages before its greeting');
+          return connection.drop('it sent messages before its handshake');
         peer.received += lines.length;
         peer.heardMs = monotonicMs();
         onMessages(lines, sender);
       },
       onWord(word, value) {
         if (sender !== null) return hear(word, value, sender);
-        const read = word === 'greeting' ? readGreeting(value) : NO_GREETING;
+        const read = word === 'greeting' ? readHandshake(value) : NO_HANDSHAKE;
         const found = typeof read === 'string' ? read : reachable(read, host);
         const fault = typeof found === 'string' ? found : objection(found);
         if (typeof found === 'string' || fault !== null) return reject(fault ?? '');
@@ -180,7 +180,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
   }
 
   /** Why this node does not talk to another one; null if it does. */
-  function objection({ cluster: theirs, from, to, start: theirStart, addresses }: Greeting): string | null {
+  function objection({ cluster: theirs, from, to, start: theirStart, addresses }: Handshake): string | null {
     const there = addresses[from]?.address;
     if (theirs !== cluster) return `${from} belongs to the cluster ${theirs}, and ${id} to ${cluster}`;
     if (from === id) {
@@ -199,11 +199,11 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
     return null;
   }
 
-  function admit(connection: Connection, found: Greeting): void {
+  function admit(connection: Connection, found: Handshake): void {
     const peer = peerOf(found.from);
     peer.incoming.set(connection, found);
     peer.heardMs = monotonicMs();
-    connection.say('greeting', greetingTo(found.from, found.lane));
+    connection.say('greeting', handshakeTo(found.from, found.lane));
     connection.expectMessages();
     take(found.addresses);
     // The node is there, so there is no reason to wait.
@@ -216,11 +216,11 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
   }
 
   /** Takes new addresses, and passes them on. */
-  function take(addresses: Greeting['addresses']): void {
+  function take(addresses: Handshake['addresses']): void {
     const before = book.others;
-    const { changed, twin } = book.merge(addresses);
-    if (twin !== null)
-      warn(`another node at ${twin} is also called ${id}: stop one of them, or give it another --id`);
+    const { changed, duplicate } = book.merge(addresses);
+    if (duplicate !== null)
+      warn(`another node at ${duplicate} is also called ${id}: stop one of them, or give it another --id`);
     if (!changed) return;
     for (const [name, peer] of peers) {
       if (before[name] !== undefined && before[name] !== book.of(name)) {
@@ -239,7 +239,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
       for (const connection of incoming.keys()) connection.tick();
     }
     for (const [connection, age] of strangers) {
-      if (age > GREETING_TICKS) connection.drop('it sent no greeting');
+      if (age > HANDSHAKE_TICKS) connection.drop('it sent no handshake');
       strangers.set(connection, age + 1);
     }
     timers.set('tick', TICK_MS, tick);
@@ -304,11 +304,11 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
  * A node that listens on all interfaces does not know its own address. Others reach it where its connections come from.
  * @param host where a connection comes from; null to leave the address out
  */
-function reachable<T extends Pick<Greeting, 'from' | 'addresses'>>(found: T, host: string | null): T {
+function reachable<T extends Pick<Handshake, 'from' | 'addresses'>>(found: T, host: string | null): T {
   const { [found.from]: own, ...others } = found.addresses;
   const place = own === undefined ? null : readHostAndPort(own.address);
   if (own === undefined || place === null || !ANY_HOST.includes(place.host)) return found;
   if (host === null) return { ...found, addresses: others };
-  const address = spellHostAndPort({ host, port: place.port });
+  const address = formatHostAndPort({ host, port: place.port });
   return { ...found, addresses: { ...others, [found.from]: { ...own, address } } };
 }

@@ -1,9 +1,9 @@
 import { fraction, nextRandom } from '../../machines/random.ts';
 
 /** A seeded random generator. The same seed and the same calls give the same results, in every JavaScript engine. */
-export class Dice {
+export class Prng {
   #state: number;
-  readonly #forks: Dice[] = [];
+  readonly #forks: Prng[] = [];
 
   constructor(seed: number) {
     this.#state = seed >>> 0;
@@ -15,9 +15,9 @@ export class Dice {
   }
 
   /** From now on, this generator and all its forks draw other numbers. Each `variant` gives different ones. */
-  reroll(variant: number): void {
-    this.#state = (this.seed() ^ new Dice(variant).seed()) >>> 0;
-    for (const fork of this.#forks) fork.reroll(variant);
+  reseed(variant: number): void {
+    this.#state = (this.seed() ^ new Prng(variant).seed()) >>> 0;
+    for (const fork of this.#forks) fork.reseed(variant);
   }
 
   /** A number in [0, 1). */
@@ -65,8 +65,8 @@ export class Dice {
    * A new, independent generator. Parts of a run have their own generators, so that more draws in one part do not
    * change the others.
    */
-  fork(): Dice {
-    const fork = new Dice(this.seed());
+  fork(): Prng {
+    const fork = new Prng(this.seed());
     this.#forks.push(fork);
     return fork;
   }

@@ -6,7 +6,7 @@ import type { ActorType } from '../../src/actors/actor-types.ts';
 import { LiveActor } from '../../src/actors/live-actor.ts';
 import { load } from '../../src/actors/persistence.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 import { Tape } from '../runtime/accelerate/tape.ts';
 import { MORE } from '../support/more.ts';
 import { MemoryOwner } from './memory-owner.ts';
@@ -57,8 +57,8 @@ function describe(root: Ref): string {
 
 /** Returns the number of comparisons. */
 async function compare(x: typeof newest, seed: number): Promise<number> {
-  const dice = new Dice(seed);
-  const bytes = Uint8Array.from({ length: 8000 }, () => dice.below(256));
+  const prng = new Prng(seed);
+  const bytes = Uint8Array.from({ length: 8000 }, () => prng.below(256));
   const [stockWorld, world] = [new World(), new World()];
   const owner = new MemoryOwner([randomSystem(x, new Tape(bytes), world)]);
   let timers: { dueMs: number; fire: () => void }[] = [];
@@ -83,8 +83,8 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
   const story: string[] = [];
   const moves: readonly (() => Promise<unknown> | null)[] = [
     () => {
-      const event = { type: dice.pick(EVENTS) };
-      const make = dice.pick(VALUES);
+      const event = { type: prng.pick(EVENTS) };
+      const make = prng.pick(VALUES);
       story.push(event.type);
       stock.send({ ...event, value: make() });
       return events > MOST_EVENTS ? null : owner.send(NAME, { ...event, value: make() });
@@ -103,9 +103,9 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
     async () => {
       if (stockWorld.open.size === 0) return;
       const [label, make, flag] = [
-        dice.pick([...stockWorld.open.keys()]),
-        dice.pick(VALUES),
-        dice.chance(0.3),
+        prng.pick([...stockWorld.open.keys()]),
+        prng.pick(VALUES),
+        prng.chance(0.3),
       ];
       story.push(`${label} ${flag}`);
       stockWorld.open.get(label)?.end(make(), flag);
@@ -123,12 +123,12 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
     if (stock.getSnapshot().status === 'error') {
       // A durable actor keeps its state instead.
       expect(
-        JSON.stringify([answer, owner.look(NAME)]),
+        JSON.stringify([answer, owner.readActor(NAME)]),
         `${where}: ${inspect(stock.getSnapshot().error)}`,
       ).toContain(' fails on ');
       return move;
     }
-    if (dice.chance(0.3)) await owner.restart();
+    if (prng.chance(0.3)) await owner.restart();
     const live = new LiveActor(owner.types, owner.types.get('m0') as ActorType, NAME, STILL);
     expect(owner.rows.has(NAME), `${where}: ${owner.notices}`).toBe(true);
     load(live, owner.rows.get(NAME)?.[1] as never);
@@ -142,7 +142,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
     const openIn = ({ open }: World) => Object.fromEntries([...open].map(([label, { got }]) => [label, got]));
     expect(openIn(world), where).toEqual(openIn(stockWorld));
     events = 0;
-    answer = await dice.pick(moves)();
+    answer = await prng.pick(moves)();
     if (events > MOST_EVENTS) return move;
   }
   return MOVES;

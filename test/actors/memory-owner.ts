@@ -107,7 +107,7 @@ export class MemoryOwner {
   }
 
   /** What a read shows; null for an actor that does not exist. */
-  look(name: string): ActorView | null {
+  readActor(name: string): ActorView | null {
     const row = this.rows.get(name)?.[1];
     return row === undefined ? null : JSON.parse(show(this.types, name, row, STILL).view);
   }

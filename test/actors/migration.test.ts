@@ -32,17 +32,25 @@ async function ownerWith(machine: AnyStateMachine, event: object = { type: 'ADD'
 
 /** The actor stays untouched and shows the reason, and works again under the first code. */
 async function expectUnreadable(owner: MemoryOwner, code: AnyStateMachine[], reason: string) {
-  const [before, view, first] = [owner.rows.get('t/a'), owner.look('t/a'), owner.types.get('t')?.machine];
+  const [before, view, first] = [
+    owner.rows.get('t/a'),
+    owner.readActor('t/a'),
+    owner.types.get('t')?.machine,
+  ];
   await owner.failover(...code);
   await owner.advance(0);
-  expect(owner.look('t/a')).toEqual({ ...view, status: 'error', output: expect.stringContaining(reason) });
+  expect(owner.readActor('t/a')).toEqual({
+    ...view,
+    status: 'error',
+    output: expect.stringContaining(reason),
+  });
   expect(await owner.send('t/a', { type: 'ADD', amount: 1 })).toMatchObject({
     code: 14,
     text: expect.stringContaining(reason),
   });
   expect([owner.rows.get('t/a'), owner.notices]).toEqual([before, [expect.stringContaining(reason)]]);
   await owner.failover(first as AnyStateMachine);
-  expect(owner.look('t/a')).toEqual(view);
+  expect(owner.readActor('t/a')).toEqual(view);
 }
 
 describe('migrations', () => {
@@ -54,10 +62,10 @@ describe('migrations', () => {
   ])('run as a chain for an idle actor, from %s', async (_, code) => {
     const owner = await ownerWith(v1);
     await owner.failover(...code);
-    expect(owner.look('t/a')).toMatchObject({ status: 'active', context: { amount: 500, tip: 0 } });
+    expect(owner.readActor('t/a')).toMatchObject({ status: 'active', context: { amount: 500, tip: 0 } });
     await owner.send('t/a', { type: 'ADD', amount: 1 });
     await owner.failover();
-    expect(owner.look('t/a')?.context).toEqual({ amount: 501, tip: 0 });
+    expect(owner.readActor('t/a')?.context).toEqual({ amount: 501, tip: 0 });
   });
 
   it.each([
@@ -68,7 +76,7 @@ describe('migrations', () => {
   ])('need no earlier machine from version %s to %s', async (from, to) => {
     const owner = await ownerWith(wallet(from));
     await owner.failover(wallet(to, toCents));
-    expect(owner.look('t/a')?.context).toEqual({ amount: 500 });
+    expect(owner.readActor('t/a')?.context).toEqual({ amount: 500 });
   });
 
   it.each([
@@ -157,7 +165,7 @@ describe('a deploy', () => {
       });
     const owner = await ownerWith(limited(1000), { type: 'ADD', amount: 900 });
     await owner.failover(limited(500));
-    expect(owner.look('t/a')).toMatchObject({ status: 'active', context: { amount: 900 } });
+    expect(owner.readActor('t/a')).toMatchObject({ status: 'active', context: { amount: 900 } });
   });
 
   it.each([
@@ -167,23 +175,27 @@ describe('a deploy', () => {
     const owner = await ownerWith(waiting('a', { after: { 100: 'done' } }), GO);
     await owner.failover(next);
     await owner.advance(99);
-    expect(owner.look('t/a')?.value).not.toBe('done');
+    expect(owner.readActor('t/a')?.value).not.toBe('done');
     await owner.advance(1);
-    expect(owner.look('t/a')?.value).toBe('done');
+    expect(owner.readActor('t/a')?.value).toBe('done');
   });
 
   it('keeps the key of an open promise when its state is renamed', async () => {
     const state = { invoke: { src: 'work', onDone: 'done' } };
     const owner = await ownerWith(waiting('a', state), GO);
     await owner.failover(waiting('b', state, '1', end));
-    expect([owner.look('t/a')?.value, keys.length, new Set(keys.splice(0)).size]).toEqual(['done', 2, 1]);
+    expect([owner.readActor('t/a')?.value, keys.length, new Set(keys.splice(0)).size]).toEqual([
+      'done',
+      2,
+      1,
+    ]);
   });
 
   it('starts the timers and invocations of a state that a migration enters', async () => {
     const owner = await ownerWith(waiting('a', { invoke: { src: hang } }), GO);
     await owner.failover(waiting('b', { invoke: { src: 'work' }, after: { 10: 'done' } }, '1'));
     await owner.advance(10);
-    expect([owner.look('t/a')?.value, new Set(keys.splice(0)).size]).toEqual(['done', 2]);
+    expect([owner.readActor('t/a')?.value, new Set(keys.splice(0)).size]).toEqual(['done', 2]);
   });
 
   it.each([
@@ -201,7 +213,7 @@ describe('a deploy', () => {
     await owner.failover(waiting('b', {}));
     await owner.advance(100);
     await owner.failover(first);
-    expect(owner.look('t/a')?.value).toBe('done');
+    expect(owner.readActor('t/a')?.value).toBe('done');
   });
 
   it('leaves an actor untouched whose class is no longer registered', async () => {

@@ -54,7 +54,7 @@ describe('requests', () => {
     expect((await owner.send('order/a', { type: 'PAY', amount: 0 })).text).toBe(
       'order a is open: a condition refuses this PAY',
     );
-    expect(owner.look('order/a')).toBeNull();
+    expect(owner.readActor('order/a')).toBeNull();
     await owner.send('order/a', { type: 'PAY', amount: 5 });
     expect((await owner.send('order/a', { type: 'PAY', amount: 5 })).text).toBe(
       'order a is paid: it takes SHIP, CANCEL, not PAY',
@@ -83,7 +83,7 @@ describe('requests', () => {
       value: 'sending',
       context: { to: 'ann' },
     });
-    expect(owner.look('t/a')).toMatchObject({ value: 'sent', status: 'done' });
+    expect(owner.readActor('t/a')).toMatchObject({ value: 'sent', status: 'done' });
     expect((await owner.create('t/a', {})).text).toBe('t a exists already');
     expect((await owner.send('t/a', GO)).text).toBe('t a is done: it takes no events');
   });
@@ -148,7 +148,7 @@ describe('requests', () => {
     expect((await owner.send('t/a', { type: 'ADD', by: 2 }, once)).text).toContain(
       'an earlier, different request',
     );
-    expect(owner.look('t/a')?.context).toEqual({ n: 2 });
+    expect(owner.readActor('t/a')?.context).toEqual({ n: 2 });
   });
 
   it('lets one of two conditional requests pass', async () => {
@@ -171,7 +171,7 @@ describe('requests', () => {
     const owner = new MemoryOwner([invoking(work, {})]);
     await owner.send('t/a', GO);
     await owner.ask('t/a', { type: 'remove' });
-    expect(owner.look('t/a')).toBeNull();
+    expect(owner.readActor('t/a')).toBeNull();
     await owner.send('t/a', GO);
     expect([calls[1], new Set(calls).size]).toEqual(['aborted', 3]);
   });
@@ -187,7 +187,7 @@ describe('the same result as in XState', () => {
     ]);
     for (const name of ['t/a', 't/b']) {
       expect((await owner.send(name, GO)).context).toEqual({ items: ['x'] });
-      expect(owner.look(name)?.context).toEqual({ items: ['x'] });
+      expect(owner.readActor(name)?.context).toEqual({ items: ['x'] });
     }
   });
 
@@ -232,9 +232,9 @@ describe('the same result as in XState', () => {
       ),
     ]);
     await owner.send('t/a', GO);
-    const before = owner.look('t/a');
+    const before = owner.readActor('t/a');
     await owner.failover();
-    expect([before?.value, owner.look('t/a')]).toEqual(['ok', before]);
+    expect([before?.value, owner.readActor('t/a')]).toEqual(['ok', before]);
   });
 
   it('gives the machine the error of a promise as it is', async () => {
@@ -250,7 +250,7 @@ describe('the same result as in XState', () => {
       ),
     ]);
     await owner.send('t/a', GO);
-    expect(owner.look('t/a')).toMatchObject({ value: 'ok', context: { text: 'Error: busy' } });
+    expect(owner.readActor('t/a')).toMatchObject({ value: 'ok', context: { text: 'Error: busy' } });
   });
 
   it.each([
@@ -267,7 +267,7 @@ describe('the same result as in XState', () => {
     ]);
     await owner.send('t/a', GO);
     await owner.failover();
-    expect([calls, owner.look('t/a')]).toMatchObject([
+    expect([calls, owner.readActor('t/a')]).toMatchObject([
       1,
       { value: target ?? 'busy', status: 'active', context: { n: 1 } },
     ]);
@@ -298,7 +298,7 @@ describe('the same result as in XState', () => {
       ),
     ]);
     await owner.send('t/a', GO);
-    expect(owner.look('t/a')?.value).toBe('failed');
+    expect(owner.readActor('t/a')?.value).toBe('failed');
   });
 
   it('ignores what a callback sends while its end waits for the commit', async () => {
@@ -313,7 +313,7 @@ describe('the same result as in XState', () => {
     send({ type: 'ADD' });
     owner.isStalled = false;
     await owner.settle();
-    expect(owner.look('t/a')).toMatchObject({ value: 'idle', context: { n: 0 } });
+    expect(owner.readActor('t/a')).toMatchObject({ value: 'idle', context: { n: 0 } });
   });
 
   it('shows a running callback the committed state of its parent', async () => {
@@ -414,7 +414,7 @@ describe('the same result as in XState', () => {
       await owner.send('t/a', { type });
     }
     expect(stock.getSnapshot().context.seen).not.toEqual([]);
-    expect(owner.look('t/a')?.context).toEqual(stock.getSnapshot().context);
+    expect(owner.readActor('t/a')?.context).toEqual(stock.getSnapshot().context);
   });
 
   it('finds a child that is spawned in place, if the code shows it', async () => {
@@ -431,7 +431,7 @@ describe('the same result as in XState', () => {
     await owner.send('t/a', GO);
     await owner.failover();
     await owner.advance(50);
-    expect(owner.look('t/a')?.context).toEqual({ n: 1 });
+    expect(owner.readActor('t/a')?.context).toEqual({ n: 1 });
     expect((await owner.send('t/a', { type: 'HIDDEN' })).text).toContain(
       'its child "h" cannot be stored: add its logic to setup({ actors })',
     );
@@ -444,7 +444,7 @@ describe('the same result as in XState', () => {
     await owner.send('t/a', GO);
     await owner.failover();
     await owner.advance(50);
-    expect(owner.look('t/a')?.context).toEqual({ n: 2 });
+    expect(owner.readActor('t/a')?.context).toEqual({ n: 2 });
   });
 
   it('logs what the machine logs', async () => {
@@ -468,7 +468,7 @@ describe('timers', () => {
     await owner.create('t/a');
     await owner.advance(99);
     await owner.failover();
-    expect(owner.look('t/a')?.value).toBe('held');
+    expect(owner.readActor('t/a')?.value).toBe('held');
     await owner.advance(1);
     await owner.failover();
     expect(owner.committed.map(({ emitted }) => emitted)).toEqual(['[]', '[{"type":"freed"}]']);
@@ -547,7 +547,7 @@ describe('a bug', () => {
         ),
       ]);
       await owner.send('t/a', GO);
-      expect(owner.look('t/a')?.output).toContain('t a fails on an event without a type');
+      expect(owner.readActor('t/a')?.output).toContain('t a fails on an event without a type');
     },
   );
 
@@ -564,7 +564,7 @@ describe('a bug', () => {
     const owner = new MemoryOwner([parcel(({ label }) => label.code)]);
     await owner.send('t/a', GO);
     await owner.failover(parcel(({ label }) => label?.code ?? 'none'));
-    expect(owner.look('t/a')).toMatchObject({
+    expect(owner.readActor('t/a')).toMatchObject({
       value: 'busy',
       status: 'error',
       output: expect.stringContaining("reading 'code'"),
@@ -574,7 +574,11 @@ describe('a bug', () => {
     ]);
     expect((await owner.send('t/a', { type: 'STOP' })).text).toContain('suspended until it is retried');
     await owner.ask('t/a', { type: 'retry' });
-    expect(owner.look('t/a')).toMatchObject({ value: 'ok', status: 'active', context: { code: 'none' } });
+    expect(owner.readActor('t/a')).toMatchObject({
+      value: 'ok',
+      status: 'active',
+      context: { code: 'none' },
+    });
     expect(keys.splice(0)).toSatisfy(([first, second, third]) => first === second && third === undefined);
     expect((await owner.ask('t/a', { type: 'retry' })).text).toContain('is not suspended');
   });
@@ -588,7 +592,7 @@ describe('a bug', () => {
         meta: { migrate: ({ context }: Args) => ({ value: 'idle', context }) },
       }),
     );
-    expect(owner.look('t/a')).toMatchObject({ value: 'idle', status: 'active' });
+    expect(owner.readActor('t/a')).toMatchObject({ value: 'idle', status: 'active' });
     expect(keys.splice(0)).toHaveLength(1);
   });
 
@@ -611,7 +615,7 @@ describe('a bug', () => {
       }
     }
     expect(deaths).toBe(MAX_ATTEMPTS);
-    expect([...owner.rows.keys()].filter((name) => owner.look(name)?.status === 'error')).toEqual([
+    expect([...owner.rows.keys()].filter((name) => owner.readActor(name)?.status === 'error')).toEqual([
       't/killer',
     ]);
   });
@@ -632,7 +636,11 @@ describe('a bug', () => {
     ]);
     const { index } = await owner.send('t/a', GO);
     for (let i = 0; i < 10; i += 1) await stop(owner);
-    expect([starts, owner.look('t/a')?.status, owner.rows.get('t/a')?.[0]]).toEqual([11, 'active', index]);
+    expect([starts, owner.readActor('t/a')?.status, owner.rows.get('t/a')?.[0]]).toEqual([
+      11,
+      'active',
+      index,
+    ]);
   });
 });
 
@@ -664,14 +672,14 @@ describe('events between actors', () => {
   it('wait in order while their receiver is suspended, and arrive once', async () => {
     const owner = new MemoryOwner([noting(failsAt2)]);
     for (const n of [1, 2, 3]) await owner.send('t/a', { type: 'TELL', to: 'b', n });
-    expect([owner.look('t/b'), owner.outbox.size]).toMatchObject([
+    expect([owner.readActor('t/b'), owner.outbox.size]).toMatchObject([
       { status: 'error', context: { notes: [1] } },
       2,
     ]);
     await owner.failover(noting(() => {}));
     await owner.ask('t/b', { type: 'retry' });
     await owner.failover();
-    expect([owner.look('t/a'), owner.look('t/b'), owner.outbox.size]).toMatchObject([
+    expect([owner.readActor('t/a'), owner.readActor('t/b'), owner.outbox.size]).toMatchObject([
       { context: { n: 3 } },
       { context: { notes: [1, 2, 3] } },
       0,
@@ -692,7 +700,7 @@ describe('events between actors', () => {
       sender,
       noting(() => {}),
     );
-    expect(owner.look('t/b')?.context).toMatchObject({ notes: [2, 3] });
+    expect(owner.readActor('t/b')?.context).toMatchObject({ notes: [2, 3] });
   });
 
   it('for a child of a deleted actor create no new actor', async () => {
@@ -709,7 +717,7 @@ describe('events between actors', () => {
     await owner.create('s/a');
     await owner.ask('s/a', { type: 'remove' });
     expect((await owner.create('t/b')).index).toBeGreaterThan(0);
-    expect([owner.look('t/b')?.context, owner.look('s/a'), owner.outbox.size]).toMatchObject([
+    expect([owner.readActor('t/b')?.context, owner.readActor('s/a'), owner.outbox.size]).toMatchObject([
       { notes: [1] },
       null,
       0,
@@ -720,7 +728,7 @@ describe('events between actors', () => {
     const owner = new MemoryOwner([noting(failsAt2)]);
     for (const n of [1, 2]) await owner.send('t/a', { type: 'TELL', to: 'b', n });
     await owner.ask('t/b', { type: 'remove' });
-    expect([owner.look('t/b'), owner.outbox.size]).toEqual([null, 0]);
+    expect([owner.readActor('t/b'), owner.outbox.size]).toEqual([null, 0]);
   });
 
   it('wait for the creation of an actor of an explicit type', async () => {
@@ -728,7 +736,7 @@ describe('events between actors', () => {
     await owner.create('t/a');
     await owner.send('t/a', { type: 'TELL', to: 'b', n: 1 });
     await owner.create('t/b');
-    expect(owner.look('t/b')?.context).toMatchObject({ notes: [1] });
+    expect(owner.readActor('t/b')?.context).toMatchObject({ notes: [1] });
   });
 
   it('reach a type with any name', async () => {
@@ -741,6 +749,6 @@ describe('events between actors', () => {
     const owner = new MemoryOwner([machineOf({ on: { GO: { actions } } }), other]);
     await owner.send('t/a', GO);
     await owner.advance(5);
-    expect(owner.look('a%2Fb c.d%25/x/y')?.context).toEqual({ n: 1 });
+    expect(owner.readActor('a%2Fb c.d%25/x/y')?.context).toEqual({ n: 1 });
   });
 });

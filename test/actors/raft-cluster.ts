@@ -6,7 +6,7 @@ import type { Answer } from '../../src/server/served-node.ts';
 import { simulatedCore } from '../../src/testing/simulator/actor-run.ts';
 import { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { Schedule } from '../../src/testing/simulator/schedule.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 
@@ -24,7 +24,7 @@ export class RaftCluster {
       (name, seed) =>
         new SimulatedHost(name, NAMES, {
           schedule: this.#schedule,
-          dice: new Dice(seed),
+          prng: new Prng(seed),
           workload: 'ryw-kv',
           rywWaitMs: 100,
           syncMs: () => 2,

@@ -6,7 +6,7 @@ function run(ownsProcess: boolean, code: string) {
   const program = `
     import { invariant } from './machines/assert.ts';
     import { openSandbox } from './src/actors/user-code.ts';
-    import { Cell } from './src/runtime/chart-actor.ts';
+    import { ChartActor } from './src/runtime/chart-actor.ts';
     import { LiveActor } from './src/actors/live-actor.ts';
     const sandbox = openSandbox({ deadlineMs: 20, ownsProcess: ${ownsProcess}, warn: (...line) => console.log(...line) });
     ${code}`;
@@ -57,7 +57,7 @@ it.each([
   [
     'of our code ends the process, also after an interrupted step',
     true,
-    `sandbox.run(() => sandbox.as('t/a', () => { for (;;); })); setTimeout(() => new Cell('a').snapshot)`,
+    `sandbox.run(() => sandbox.as('t/a', () => { for (;;); })); setTimeout(() => new ChartActor('a').snapshot)`,
     [1, ''],
   ],
 ])('a stray error %s', (_, ownsProcess, code, ending) => {

@@ -53,7 +53,7 @@ describe('options of Maelstrom', () => {
   });
 });
 
-test('--availability total chooses our transactions on gossip, and keeps the judge', () => {
+test('--availability total chooses our transactions on gossip, and keeps the checker', () => {
   const served = (...args: string[]) => runOf('-w', ...args)?.program.args.at(-1);
   expect(served('txn-rw-register', '--availability', 'total')).toBe('txn-read-committed');
   expect(served('txn-rw-register', '--availability', '0.5')).toBe('txn-rw-register');

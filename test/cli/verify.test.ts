@@ -37,7 +37,7 @@ const sends = [0, 1, 2].map((i) => op('send', `[[:send "k" ${i}]]`, `[[:send "k"
 const poll = (result: string) => op('poll', '[[:poll]]', `[[:poll ${result}]]`);
 const rewind = op('assign', '["k"]', '["k"]', { more: ', :seek-to-beginning? true' });
 
-describe("judges Jepsen's histories of", () => {
+describe("checks Jepsen's histories of", () => {
   it.each<[workload: string, about: string, history: string, valid: true | 'unknown' | string]>([
     [
       'txn-list-append',

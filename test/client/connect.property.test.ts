@@ -9,19 +9,19 @@ afterEach(() => {
 test.each(Array.from({ length: 100 }, (_, i) => i))(
   'writes are applied once, failures say so, and sessions never go back (seed %i)',
   async (seed) => {
-    const dice = virtualTime(seed);
+    const prng = virtualTime(seed);
     const nodes = new FakeCluster();
-    nodes.faultOf = () => (dice.chance(0.4) ? dice.pick(FAULTS) : undefined);
+    nodes.faultOf = () => (prng.chance(0.4) ? prng.pick(FAULTS) : undefined);
     /** The outcome of each written value: its index, or whether it may be applied. */
     const outcomes = new Map<number, number | false | 'unknown'>();
     let lastValue = 0;
 
-    const client = () => connect(nodes.urls, { fetch: nodes.fetch, deadlineMs: 100 + dice.below(5000) });
+    const client = () => connect(nodes.urls, { fetch: nodes.fetch, deadlineMs: 100 + prng.below(5000) });
     const work = async (cluster: Cluster, consistency: 'session' | 'linearizable') => {
       for (let i = 0; i < 15; i += 1) {
-        const key = dice.pick(['x', 'y']);
+        const key = prng.pick(['x', 'y']);
         const seen = consistency === 'session' ? cluster.index : nodes.log.length;
-        for (const url of nodes.urls) nodes.appliedBy[url] = Math.max(0, nodes.log.length - dice.below(3));
+        for (const url of nodes.urls) nodes.appliedBy[url] = Math.max(0, nodes.log.length - prng.below(3));
         const entry = await cluster.get(key, { consistency }).catch(() => undefined);
         if (entry !== undefined) {
           expect(entry.index).toBeGreaterThanOrEqual(nodes.at(key, seen).written);
@@ -29,7 +29,7 @@ test.each(Array.from({ length: 100 }, (_, i) => i))(
         }
         lastValue += 1;
         const value = lastValue;
-        const options = dice.chance(0.5) ? { ifUnchanged: entry } : {};
+        const options = prng.chance(0.5) ? { ifUnchanged: entry } : {};
         outcomes.set(value, await cluster.put(key, value, options).then(({ index }) => index, appliedBy));
       }
     };

@@ -1,5 +1,5 @@
 import { vi } from 'vitest';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 
 /**
  * - `refused`: nothing listens. `busy`: 503, not applied.
@@ -166,14 +166,14 @@ export class FakeCluster {
 }
 
 /** Replaces timers and random numbers, until `vi.useRealTimers()`. */
-export function virtualTime(seed = 1): Dice {
+export function virtualTime(seed = 1): Prng {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-  const dice = new Dice(seed);
+  const prng = new Prng(seed);
   vi.spyOn(crypto, 'getRandomValues').mockImplementation((bits) => {
-    if (bits instanceof Uint32Array) bits[0] = dice.below(2 ** 32);
+    if (bits instanceof Uint32Array) bits[0] = prng.below(2 ** 32);
     return bits;
   });
-  return dice.fork();
+  return prng.fork();
 }
 
 /** Lets virtual time pass until the promise is settled. */

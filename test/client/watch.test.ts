@@ -155,17 +155,17 @@ test('a silent connection is replaced', async () => {
 test.each(Array.from({ length: 50 }, (_, i) => i))(
   'lost connections and slow lists hide no change and repeat none (seed %i)',
   async (seed) => {
-    const dice = virtualTime(seed);
+    const prng = virtualTime(seed);
     const keys = ['a/1', 'a/2', 'a/3', 'b/1'];
-    const change = () => nodes.write(dice.pick(keys), dice.chance(0.3) ? undefined : dice.below(1000));
+    const change = () => nodes.write(prng.pick(keys), prng.chance(0.3) ? undefined : prng.below(1000));
     for (let i = 0; i < 6; i += 1) change();
     nodes.pageSize = 1;
-    nodes.faultOf = () => (dice.chance(0.3) ? dice.pick(['refused', 'busy', 'cut'] as const) : undefined);
+    nodes.faultOf = () => (prng.chance(0.3) ? prng.pick(['refused', 'busy', 'cut'] as const) : undefined);
     const watched = record(client().watch({ prefix: 'a/' }));
     for (let i = 0; i < 40; i += 1) {
-      await vi.advanceTimersByTimeAsync(dice.below(20));
-      if (dice.chance(0.5)) change();
-      if (dice.chance(0.2)) nodes.cut();
+      await vi.advanceTimersByTimeAsync(prng.below(20));
+      if (prng.chance(0.5)) change();
+      if (prng.chance(0.2)) nodes.cut();
     }
     nodes.faultOf = () => undefined;
     await vi.advanceTimersByTimeAsync(5000);

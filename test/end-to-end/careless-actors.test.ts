@@ -37,7 +37,7 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
   const ids = ['n1', 'n2', 'n3'];
   const client = await start(...ids);
   const send = (type: string) => client.actor('careless', type).send({ type });
-  const look = (type: string) => client.actor('careless', type).getSnapshot();
+  const readActor = (type: string) => client.actor('careless', type).getSnapshot();
   await expect(send('SPIN')).rejects.toThrow(
     'careless SPIN fails on SPIN: it has not returned within its deadline of 250 ms',
   );
@@ -45,9 +45,9 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
   for (const type of ['LATER', 'BLOCK', 'QUOTE', 'STRAY']) await send(type);
   for (const type of ['LATER', 'BLOCK'])
     await expect
-      .poll(() => look(type), PATIENCE)
+      .poll(() => readActor(type), PATIENCE)
       .toMatchObject({ status: 'error', error: expect.stringContaining('deadline') });
-  await expect.poll(() => look('QUOTE'), PATIENCE).toMatchObject({ value: 'failed' });
+  await expect.poll(() => readActor('QUOTE'), PATIENCE).toMatchObject({ value: 'failed' });
   const suspended = await client.actors('careless', { status: 'error' });
   expect(suspended.map(({ id }) => id)).toEqual(['BLOCK', 'LATER']);
   await expect(client.actors('careless', { status: 'stuck' as never })).rejects.toThrow('it takes active,');

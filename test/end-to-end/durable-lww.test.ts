@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import type { Body } from './node-process.ts';
 
@@ -30,11 +30,11 @@ class Writers {
   readonly stamps = new Map<string, { readonly ts: number; readonly value: number }>();
   #nextValue = 1;
   #stopped = false;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #running: Promise<void>[];
 
   constructor(clients: number, seed: number) {
-    this.#dice = new Dice(seed);
+    this.#prng = new Prng(seed);
     this.#running = Array.from({ length: clients }, (_, i) => this.#run(`c${i + 1}`));
   }
 
@@ -47,9 +47,9 @@ class Writers {
     while (!this.#stopped) {
       const value = this.#nextValue;
       this.#nextValue += 1;
-      const node = this.#dice.pick(cluster.names);
-      const key = `key ${this.#dice.below(40)}`;
-      const type = this.#dice.chance(0.5) ? 'vv_write' : 'write';
+      const node = this.#prng.pick(cluster.names);
+      const key = `key ${this.#prng.below(40)}`;
+      const type = this.#prng.chance(0.5) ? 'vv_write' : 'write';
       const reply = await cluster.ask(node, { type, key, value, context: {} }, client);
       if (reply?.type === 'vv_write_ok') this.versions.push({ key, value, vc: reply.vc as Vector });
       if (reply?.type === 'write_ok') {

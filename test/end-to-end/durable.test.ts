@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { checkLinearizability, type HistoryEvent, type Json } from '../../src/testing/histories/index.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import { type Body, NodeProcess } from './node-process.ts';
 
@@ -27,7 +27,7 @@ class Load {
   /** Keys with exactly one write, which was acknowledged. */
   readonly acknowledged: string[] = [];
   readonly #cluster: DurableCluster;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   #nextProcess: number;
   #nextValue = 1;
   #stopped = false;
@@ -35,7 +35,7 @@ class Load {
 
   constructor(cluster: DurableCluster, clients: number, seed: number) {
     this.#cluster = cluster;
-    this.#dice = new Dice(seed);
+    this.#prng = new Prng(seed);
     this.#nextProcess = clients;
     this.#running = Array.from({ length: clients }, (_, i) => this.#run(i));
   }
@@ -48,7 +48,7 @@ class Load {
   async #run(first: number): Promise<void> {
     let process = first;
     while (!this.#stopped) {
-      const node = this.#dice.pick(this.#cluster.names);
+      const node = this.#prng.pick(this.#cluster.names);
       if (!this.#cluster.isUp(node)) {
         await new Promise((resolve) => setTimeout(resolve, 5));
         continue;
@@ -64,9 +64,9 @@ class Load {
   async #operate(process: number, node: string): Promise<boolean> {
     const value = this.#nextValue;
     this.#nextValue += 1;
-    const isOnce = this.#dice.chance(0.4);
-    const key = isOnce ? `once ${value}` : `key ${this.#dice.below(3)}`;
-    const f = isOnce || this.#dice.chance(0.5) ? 'write' : 'read';
+    const isOnce = this.#prng.chance(0.4);
+    const key = isOnce ? `once ${value}` : `key ${this.#prng.below(3)}`;
+    const f = isOnce || this.#prng.chance(0.5) ? 'write' : 'read';
     const of = (type: HistoryEvent['type'], read?: Json) =>
       this.#note({ process, type, f, key, value: f === 'read' ? (read ?? null) : value });
     of('invoke');

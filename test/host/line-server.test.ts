@@ -8,7 +8,7 @@ import { type Fields, type LineServer, parseAddress, serveLines } from '../../sr
 
 let root: string;
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'actorum-door-'));
+  root = mkdtempSync(join(tmpdir(), 'actorum-socket-'));
 });
 afterEach(() => rmSync(root, { recursive: true }));
 

@@ -1,7 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
-import { hasLong, lengthen, parseShortened, shorten, spellInPieces } from '../../machines/long-strings.ts';
+import {
+  hasLong,
+  lengthen,
+  parseShortened,
+  serializeInPieces,
+  shorten,
+} from '../../machines/long-strings.ts';
 
 // The same cases every time; another seed tries others.
 fc.configureGlobal({ seed: 1 });
@@ -73,7 +79,7 @@ describe('JSON with long strings', () => {
 
   it('is written as JSON.stringify writes it, or not at all', () => {
     const both = fc.property(values, (value) => {
-      const pieces = spellInPieces(value);
+      const pieces = serializeInPieces(value);
       if (pieces !== null)
         expect(Buffer.concat(pieces).equals(utf8.encode(JSON.stringify(value)))).toBe(true);
     });
@@ -85,7 +91,7 @@ describe('JSON with long strings', () => {
     const message = { type: 'write', key: 'a', value, more: [{ value }, 'short'] };
     expect(shorten(utf8.encode(JSON.stringify(message)))?.strings).toEqual([value, value]);
     expect(read(JSON.stringify(message))).toEqual(message);
-    expect(spellInPieces(message)).toHaveLength(5);
+    expect(serializeInPieces(message)).toHaveLength(5);
     expect(hasLong([value])).toBe(true);
     expect(hasLong([{ bytes: 9000, op: { value } }])).toBe(true);
     expect(hasLong([{ bytes: 9000, op: { value: [...value] } }])).toBe(false);

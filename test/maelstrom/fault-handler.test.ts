@@ -6,20 +6,20 @@ describe('the channel for injected faults', () => {
   const USUAL = { clockOffsetMs: 40, syncDelayMs: 3 };
   const open = () => {
     const said: object[] = [];
-    const door = new FaultHandler(USUAL, (src, dest, body) => said.push({ src, dest, body }));
+    const handler = new FaultHandler(USUAL, (src, dest, body) => said.push({ src, dest, body }));
     const tell = (body: object, src: unknown = 'c9') =>
-      door.take([{ text: JSON.stringify({ src, dest: 'n1', body }) }]);
-    return { door, said, tell };
+      handler.take([{ text: JSON.stringify({ src, dest: 'n1', body }) }]);
+    return { handler, said, tell };
   };
 
   test('sets the given values, keeps the others, and restores the initial value for null', () => {
-    const { door, said, tell } = open();
-    expect([door.clockOffsetMs, door.syncDelayMs]).toEqual([40, 3]);
+    const { handler, said, tell } = open();
+    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 3]);
     expect(tell({ type: 'inject', msg_id: 4, clock_offset_ms: -500 })).toEqual([]);
-    expect([door.clockOffsetMs, door.syncDelayMs]).toEqual([-500, 3]);
+    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([-500, 3]);
     tell({ type: 'inject', msg_id: 5, sync_delay_ms: 70 });
     tell({ type: 'inject', clock_offset_ms: null });
-    expect([door.clockOffsetMs, door.syncDelayMs]).toEqual([40, 70]);
+    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 70]);
     // The last request had no `msg_id`, so it got no reply.
     expect(said).toEqual([
       { src: 'n1', dest: 'c9', body: { type: 'inject_ok', in_reply_to: 4 } },
@@ -32,15 +32,15 @@ describe('the channel for injected faults', () => {
     [{ clock_offset_ms: 1, sync_delay_ms: -1 }, '"sync_delay_ms"'],
     [{ sync_delay_ms: 1e9 }, 'a number from 0 to 60000'],
   ])('refuses %j, and changes nothing', (fields, text) => {
-    const { door, said, tell } = open();
+    const { handler, said, tell } = open();
     expect(tell({ type: 'inject', msg_id: 1, ...fields })).toEqual([]);
     expect(said).toMatchObject([{ body: { type: 'error', code: 12, in_reply_to: 1 } }]);
     expect(JSON.stringify(said)).toContain(text.replaceAll('"', ''));
-    expect([door.clockOffsetMs, door.syncDelayMs]).toEqual([40, 3]);
+    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 3]);
   });
 
   test('passes on all other lines unchanged and in order', () => {
-    const { door, said } = open();
+    const { handler, said } = open();
     const lines = [
       '{"src":"c1","dest":"n1","body":{"type":"write","key":"inject","value":1,"msg_id":1}}',
       '"inject"',
@@ -49,7 +49,7 @@ describe('the channel for injected faults', () => {
       '{"src":3,"dest":"n1","body":{"type":"inject","msg_id":2}}',
       '{"src":"n2","dest":"n1","body":{"type":"append.request"}}',
     ].map((text) => ({ text }));
-    expect(door.take(lines)).toEqual(lines.filter((_, place) => place !== 3));
+    expect(handler.take(lines)).toEqual(lines.filter((_, place) => place !== 3));
     expect(said).toHaveLength(1);
   });
 });

@@ -66,7 +66,7 @@ class Machine {
       workload,
       seed: 1,
       rywWaitMs: 10,
-      store: { mode: 'lww', life: `life${nowMs}`, gossipIntervalMs: 500, tombstoneGraceMs: 1000 },
+      store: { mode: 'lww', incarnationId: `life${nowMs}`, gossipIntervalMs: 500, tombstoneGraceMs: 1000 },
       open: (node, cluster, opened) => {
         try {
           openDisk(drive, this.#codec, found, { identity: { node, cluster }, nowMs }, (result) =>
@@ -244,7 +244,7 @@ describe('a durable node', () => {
     const machine = new Machine(drive);
     const { steps, leaderChanges, applied } = machine.node;
     const stepsOfRaft = steps.pipe(
-      filter(({ cell }) => cell === 'raft'),
+      filter(({ actor }) => actor === 'raft'),
       count(),
     );
     const values = applied.pipe(

@@ -67,8 +67,12 @@ describe('the rules', () => {
     ['machines/raft/log.ts', 'export async function read() {}', '1 Pure chart'],
     ['machines/raft/log.ts', 'const id = process.pid;', '1 Pure chart'],
     ['machines/raft/log.ts', 'setTimeout(run, 5);', '1 Pure chart'],
-    ['src/runtime/chart-actor.ts', 'const next = machine.transition(snapshot, event, scope);', '1 One gate'],
-    ['src/testing/simulator/run.ts', "import { createActor } from 'xstate';", '1 One gate'],
+    [
+      'src/runtime/chart-actor.ts',
+      'const next = machine.transition(snapshot, event, scope);',
+      '1 One stepper',
+    ],
+    ['src/testing/simulator/run.ts', "import { createActor } from 'xstate';", '1 One stepper'],
     ['src/runtime/chart-actor.ts', 'const at = Date.now();', '1 Clocks only in src/host'],
     ['src/testing/simulator/run.ts', 'const timer = setTimeout(run, 5);', '1 Clocks only in src/host'],
     ['src/testing/processes/nemesis.ts', 'const draw = Math.random();', '1 Randomness only in src/host'],
@@ -78,6 +82,7 @@ describe('the rules', () => {
     ['src/host/log.ts', 'function log(value: any) {}', '1 Checked types'],
     ['src/host/log.ts', 'const list = value as readonly any[];', '1 Checked types'],
     ['src/host/log.ts', 'const a = 1;\n// @ts-expect-error', '2 Nothing unfinished'],
+    ['src/host/log.ts', 'const faultDice = indices;', '1 Standard terms'],
     ['src/host/log.ts', '\n/* TODO: more */', '2 Nothing unfinished'],
   ])('find in %s: %s', (file, snippet, violation) => {
     expect(broken(file, ...snippet.split('\n'))).toEqual([violation]);

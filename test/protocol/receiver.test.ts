@@ -149,7 +149,7 @@ describe('a key that is too long for a snapshot', () => {
   });
 
   it('the limits leave enough space in a line for the largest chunk: the largest operation and three escaped keys', () => {
-    const spelled = `key/${JSON.stringify('"'.repeat((KEY_LIMIT_BYTES - 2) / 2))}`;
+    const serialized = `key/${JSON.stringify('"'.repeat((KEY_LIMIT_BYTES - 2) / 2))}`;
     const around = JSON.stringify({ type: 'write', key: 1, value: '' }).length;
     const value = 'x'.repeat(OPERATION_LIMIT_BYTES - around);
     const names = Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(100, 'n'));
@@ -161,9 +161,9 @@ describe('a key that is too long for a snapshot', () => {
         term: Number.MAX_SAFE_INTEGER,
         membership: { voters: names, outgoing: names, learners: names },
       },
-      after: spelled,
-      items: [[spelled, value]],
-      next: spelled,
+      after: serialized,
+      items: [[serialized, value]],
+      next: serialized,
       round: Number.MAX_SAFE_INTEGER,
     };
     expect(encode('n1', 'n2', body).length).toBeLessThan(LINE_LIMIT_BYTES);

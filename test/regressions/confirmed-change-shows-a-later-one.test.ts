@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { ReplicatedState } from '../../src/replica/raft/state-machine.ts';
-import { changeRequest, spelled } from '../support/memberships.ts';
+import { changeRequest, formatMembership } from '../support/memberships.ts';
 import { accepted } from '../support/messages.ts';
 import { effectsOf, servingLeader } from '../support/raft-chart.ts';
 
@@ -19,7 +19,7 @@ it('a change without effect is confirmed with the committed membership, not with
   chart.step(changeRequest(chart, { add: ['b'] }));
   chart.step(changeRequest(chart, { remove: ['b'] }));
   chart.endTurn();
-  expect(spelled(chart.context.membership)).toBe('ac<abc');
+  expect(formatMembership(chart.context.membership)).toBe('ac<abc');
   // The followers confirm the leader, but do not have the entry of that change.
   const round = chart.context.reads.round;
   const effects = ['b', 'c'].flatMap((from) =>
@@ -32,7 +32,7 @@ it('a change without effect is confirmed with the committed membership, not with
   const [confirmed] = effectsOf(effects, 'reads.confirmed');
   const answers = registers.read(confirmed?.index ?? 0, confirmed?.reads ?? [], chart.context);
   const outcomes = answers.map(({ outcome }) =>
-    outcome.type === 'change_members_ok' ? [spelled(outcome.membership), outcome.index] : outcome,
+    outcome.type === 'change_members_ok' ? [formatMembership(outcome.membership), outcome.index] : outcome,
   );
   expect(outcomes).toEqual([['abc', 0]]);
 });

@@ -12,10 +12,10 @@ import { readAll, start } from '../support/disk-model.ts';
  */
 it('a node starts with its durable state after crashes during the first batches of several starts', () => {
   const first = new CrashEngine();
-  const life = start(first);
+  const started = start(first);
   first.complete();
-  life.opened?.disk.write({ type: 'persist', hardState: { term: 7, votedFor: 'b' }, log: null });
-  life.opened?.disk.sync(() => {});
+  started.opened?.disk.write({ type: 'persist', hardState: { term: 7, votedFor: 'b' }, log: null });
+  started.opened?.disk.sync(() => {});
   first.complete();
 
   const seen = { starts: 0 };

@@ -8,11 +8,11 @@ import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 
 /**
  * Found by the simulator (seed 6, checkpoints after 5 entries, flipped bits). A node whose checkpoint is
- * damaged notices that before its raft cell starts, and takes no part in the cluster. But the code that reads
+ * damaged notices that before its raft actor starts, and takes no part in the cluster. But the code that reads
  * its input first asks whether the node is alone in its cluster. This question ended the process with "the
- * cell raft has not been started", which hid the damage.
+ * actor raft has not been started", which hid the damage.
  *
- * Cause: `isAlone` did not expect a node that fails before its cells start.
+ * Cause: `isAlone` did not expect a node that fails before its actors start.
  */
 it('a node that cannot read its checkpoint replies that it takes no part, and why', () => {
   const disk: Disk = {
@@ -37,7 +37,7 @@ it('a node that cannot read its checkpoint replies that it takes no part, and wh
       seed: 1,
       workload: 'lin-kv',
       rywWaitMs: 100,
-      store: { ...DEFAULT_STORE, life: 'a' },
+      store: { ...DEFAULT_STORE, incarnationId: 'a' },
       open: (_node, _cluster, opened) => {
         const raft = { term: 2, votedFor: null, base, entries: [], checkpoint, incoming: null };
         opened({ disk, restored: { incarnation: 1, raft, store: null }, isDurable: true });

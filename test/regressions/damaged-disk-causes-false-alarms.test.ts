@@ -7,7 +7,7 @@ import { createRun } from '../../src/testing/simulator/task.ts';
  *
  * Causes:
  * - "The applied index never goes back": the node found the damage while it ran, and later restarted from a checkpoint.
- *   The invariants were not told of this kind of crash, and compared the two lives.
+ *   The invariants were not told of this kind of crash, and compared the two incarnations.
  * - "Without writes no value changes": a late message of the stopped node had the only copy of a write. It arrived after
  *   the other nodes had agreed.
  */

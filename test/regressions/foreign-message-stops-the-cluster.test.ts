@@ -36,7 +36,7 @@ class Follower {
         seed: 1,
         workload: 'lin-kv',
         rywWaitMs: 100,
-        store: { ...DEFAULT_STORE, life: 'a' },
+        store: { ...DEFAULT_STORE, incarnationId: 'a' },
         open: (_node, _cluster, opened) => {
           const restored = { incarnation: 1, raft: null, store: null };
           opened({ disk: new VolatileDisk(), restored, isDurable: false });

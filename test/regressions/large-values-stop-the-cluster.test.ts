@@ -51,7 +51,7 @@ class SlowPipes {
     };
     const nowMs = () => this.schedule.nowMs;
     const ports = { nowMs, wallMs: nowMs, timers, disk: new VolatileDisk(), wire: { send } };
-    const store = { mode: 'lww', life: 'a', gossipIntervalMs: 500, tombstoneGraceMs: 1000 } as const;
+    const store = { mode: 'lww', incarnationId: 'a', gossipIntervalMs: 500, tombstoneGraceMs: 1000 } as const;
     const options = { workload: 'lin-kv', store, rywWaitMs: 100, seed: 1, incarnation: 1 } as const;
     const node = new RaftReplica(name, NAMES, ports, options, new Streams());
     listen(node.answers, (answers) => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { createGate } from '../../src/runtime/step.ts';
+import { createStepper } from '../../src/runtime/step.ts';
 import { restored } from '../support/raft-chart.ts';
 
 /**
@@ -15,12 +15,12 @@ import { restored } from '../support/raft-chart.ts';
  * write is durable (`log.durable`).
  */
 it('a leader that is the only voter announces a commit only after its own write is durable', () => {
-  const gate = createGate(raftMachine);
+  const stepper = createStepper(raftMachine);
   const members = { voters: ['n1'], outgoing: [], learners: ['n2'] };
   const log = [
     { term: 1, op: { type: 'members', membership: members }, origin: null, number: 0, bytes: 10 },
   ] as const;
-  let { snapshot } = gate.start({ id: 'n1', voters: ['n1'], seed: 1, restored: restored(1, log) });
+  let { snapshot } = stepper.start({ id: 'n1', voters: ['n1'], seed: 1, restored: restored(1, log) });
   const write = { type: 'write', key: 'x', value: 1 } as const;
   const events: RaftEvent[] = [
     { type: 'election.timeout' },
@@ -48,7 +48,7 @@ it('a leader that is the only voter announces a commit only after its own write 
   const told: number[] = [];
   for (const event of events) {
     if (event.type === 'log.durable') durable = event.index;
-    const step = gate.step(snapshot, event);
+    const step = stepper.step(snapshot, event);
     snapshot = step.snapshot;
     for (const effect of step.effects as readonly RaftEffect[]) {
       if (effect.type !== 'send' || effect.message.type !== 'append.request') continue;

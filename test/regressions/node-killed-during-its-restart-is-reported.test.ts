@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Cluster, type Member, StartError } from '../../src/testing/processes/cluster.ts';
 import { Network } from '../../src/testing/processes/network.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 
 let root = '';
 beforeAll(() => {
@@ -18,7 +18,7 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 function memberThat(does: string): Member {
   const network = new Network({
     latency: { kind: 'constant', meanMs: 0 },
-    dice: new Dice(1),
+    prng: new Prng(1),
     nowMs: () => performance.now(),
     onViolation: (_, problem) => {
       throw new Error(problem);

@@ -9,7 +9,7 @@ import { eventually } from '../transport/nodes.ts';
 /**
  * A user without a token could read and write all data of a cluster that had tokens and no TLS.
  *
- * Cause: only the HTTP port asked for a token. The port for other nodes believed the name in any greeting.
+ * Cause: only the HTTP port asked for a token. The port for other nodes believed the name in any handshake.
  */
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-tokens-'));

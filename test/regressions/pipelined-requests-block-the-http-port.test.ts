@@ -16,7 +16,7 @@ const PATIENCE = { timeout: 30_000 };
 async function pipeline(count: number, openRequests: number) {
   const server = await startServer({ limits: { openRequests, requestMs: 10_000 } });
   onTestFinished(() => server.close());
-  server.node.gate = new Promise(() => {});
+  server.node.stepper = new Promise(() => {});
   const socket = connect(Number(new URL(server.url).port), '127.0.0.1').on('error', () => {});
   socket.resume().write('GET /kv/a HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(count));
   const health = async () => (await fetch(`${server.url}/health`)).status;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
+import { simulateStore } from '../../src/testing/simulator/conflict-store-run.ts';
 import { drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
-import { simulateStore } from '../../src/testing/simulator/store-simulation.ts';
 
 /**
  * Found by the simulator (lww-kv with full disks). The run failed with "without writes no value changes",

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { AdminOperation } from '../../machines/operations.ts';
 import { membersReply } from '../../machines/raft/members-reply.ts';
-import { memberEntry, members, spelled } from '../support/memberships.ts';
+import { formatMembership, memberEntry, members } from '../support/memberships.ts';
 import { entry } from '../support/messages.ts';
 import { RaftChart, restored } from '../support/raft-chart.ts';
 
@@ -17,7 +17,7 @@ const LOCAL: AdminOperation = { type: 'members', local: true };
 
 function told(chart: RaftChart, appliedIndex: number): unknown {
   const outcome = membersReply(chart.context, LOCAL, appliedIndex);
-  return outcome.type === 'members_ok' ? [spelled(outcome.membership), outcome.index] : outcome;
+  return outcome.type === 'members_ok' ? [formatMembership(outcome.membership), outcome.index] : outcome;
 }
 
 it('a node reports a membership that could still be undone only after it has applied it', () => {

@@ -3,7 +3,7 @@ import { createMachine, fromPromise } from 'xstate';
 import { RaftCluster } from '../actors/raft-cluster.ts';
 
 /**
- * After a restart of all nodes, the new leader applied its log again, and did its duties for each old entry. So every
+ * After a restart of all nodes, the new leader applied its log again, and ran the effects of each old entry. So every
  * promise and every action since the last checkpoint ran once more.
  */
 it('a leader that applies old entries runs only the promises that have not ended', async () => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { Schedule } from '../../src/testing/simulator/schedule.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 
 /**
  * With messages that take 150 ms, a cluster of three was without a leader for up to 11 s after its leader had failed.
@@ -15,20 +15,20 @@ const KILLS = 30;
 /** Kills the leader again and again, in virtual time. @returns how long no other node served, in ms, sorted */
 function outages(delayMs: number): number[] {
   const schedule = new Schedule();
-  const dice = new Dice(7919);
+  const prng = new Prng(7919);
   const names = ['n1', 'n2', 'n3'];
   const hosts = names.map(
     (name) =>
       new SimulatedHost(name, names, {
         schedule,
-        dice: new Dice(dice.seed()),
+        prng: new Prng(prng.seed()),
         workload: 'lin-kv',
         rywWaitMs: 100,
         syncMs: () => 1,
         watcher: {},
         send(src, dest, body) {
           const text = JSON.stringify({ src, dest, body });
-          schedule.after(delayMs * dice.between(1, 1.1), () =>
+          schedule.after(delayMs * prng.between(1, 1.1), () =>
             hosts.find(({ name }) => name === dest)?.deliver(text),
           );
         },
@@ -45,7 +45,7 @@ function outages(delayMs: number): number[] {
   for (const host of hosts) host.start();
   const found = Array.from({ length: KILLS }, () => {
     nextLeader();
-    const untilMs = schedule.nowMs + dice.between(2000, 2100);
+    const untilMs = schedule.nowMs + prng.between(2000, 2100);
     while (schedule.runNext(untilMs)) {}
     const old = nextLeader();
     const killedMs = schedule.nowMs;

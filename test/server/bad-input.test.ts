@@ -88,7 +88,7 @@ describe('the HTTP interface under bad input', () => {
   it('answers 429 while too many requests are open', async () => {
     server = await startServer({ limits: { openRequests: 1 } });
     let release = () => {};
-    server.node.gate = new Promise((resolve) => {
+    server.node.stepper = new Promise((resolve) => {
       release = resolve;
     });
     const first = fetch(`${server.url}/kv/a`);

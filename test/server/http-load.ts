@@ -6,7 +6,7 @@ import {
   KEY_DOES_NOT_EXIST,
   linearizableEvents,
 } from '../../src/testing/histories/index.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 
 type Operation = Pick<HistoryEvent, 'f' | 'key' | 'value' | 'token' | 'session'>;
 type Outcome = Pick<HistoryEvent, 'type' | 'value' | 'error' | 'shownIndex'>;
@@ -25,7 +25,7 @@ const PATIENCE_MS = 1000;
 export class HttpLoad {
   readonly events: HistoryEvent[] = [];
   readonly #urls: readonly string[];
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #clients: readonly Promise<void>[];
   readonly #startMs = performance.now();
   #processes = 0;
@@ -34,7 +34,7 @@ export class HttpLoad {
 
   constructor(urls: readonly string[], seed: number, clients = 8) {
     this.#urls = urls;
-    this.#dice = new Dice(seed);
+    this.#prng = new Prng(seed);
     this.#clients = Array.from({ length: clients }, (_, client) => this.#run(`s${client}`));
   }
 
@@ -65,7 +65,7 @@ export class HttpLoad {
   }
 
   /** The verdicts of all checkers, with what they complain about. */
-  judge() {
+  check() {
     const registers = checkLinearizability(linearizableEvents(this.events));
     const [sessions, indices] = [checkSessions(this.events), checkIndices(this.events)];
     return {
@@ -84,9 +84,9 @@ export class HttpLoad {
     let process = this.#processes++;
     let token = 0;
     while (!this.#isOver) {
-      const [url, key] = [this.#dice.pick(this.#urls), this.#dice.pick(KEYS)];
+      const [url, key] = [this.#prng.pick(this.#urls), this.#prng.pick(KEYS)];
       const before = seen.get(key);
-      const kind = this.#dice.below(before === undefined ? 3 : 4);
+      const kind = this.#prng.below(before === undefined ? 3 : 4);
       const operation: Operation = [
         { f: 'read', key, session },
         { f: 'ryw_read', key, session, token },

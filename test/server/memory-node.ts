@@ -21,7 +21,7 @@ export class MemoryNode implements ServedNode {
   openRequests = 0;
   readonly actors: ServedActors = {
     types: new ActorTypes([]),
-    look: () => null,
+    readActor: () => null,
     get: () => null,
     list: () => [],
     changes: NEVER,
@@ -52,12 +52,12 @@ export class MemoryNode implements ServedNode {
   /** The answers to the next requests, instead of their outcomes. */
   failures: { code: number; text: string }[] = [];
   /** Requests wait for this. */
-  gate: Promise<void> = Promise.resolve();
+  stepper: Promise<void> = Promise.resolve();
   state: Partial<NodeStatus> = {};
 
   async request(op: ClientOperation): Promise<Answer> {
     this.requests.push(op);
-    await this.gate;
+    await this.stepper;
     const failure = this.failures.shift();
     if (failure !== undefined) return { outcome: { type: 'error', ...failure }, index: null };
     const name = 'once' in op ? JSON.stringify([op.once?.series, op.once?.number]) : '';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { freshSeed } from '../../src/host/entropy.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
 import { hasNats, type NatsServer, startNatsOn } from '../support/nats-server.ts';
 import { HttpLoad, pause } from './http-load.ts';
@@ -40,10 +40,10 @@ const PROCESSES: { readonly [name: string]: Fault } = {
   'the leader is killed': (leader) => cluster?.stop(leader, 'SIGKILL'),
 };
 
-/** Injects one fault after the other while clients read and write, and judges what they saw. */
+/** Injects one fault after the other while clients read and write, and checks what they saw. */
 async function survive(faults: { readonly [name: string]: Fault }, ...options: string[]): Promise<void> {
   const seed = freshSeed();
-  const dice = new Dice(seed);
+  const prng = new Prng(seed);
   const machines = network as Namespaces;
   const nodes = await ServedCluster.startOn(machines, IDS, ...options);
   cluster = nodes;
@@ -52,7 +52,7 @@ async function survive(faults: { readonly [name: string]: Fault }, ...options: s
   for (const [name, inject] of Object.entries(faults)) {
     const leader = await leaderOf(nodes.urls);
     load.note(name);
-    await inject(leader, dice.pick(IDS.filter((id) => id !== leader)));
+    await inject(leader, prng.pick(IDS.filter((id) => id !== leader)));
     await pause(FAULT_MS);
     machines.heal();
     nodes.resume(leader);
@@ -64,7 +64,7 @@ async function survive(faults: { readonly [name: string]: Fault }, ...options: s
   }
   await load.end();
   const verdict = { linearizable: 'ok', sessions: 'ok', indices: 'ok', violations: [] };
-  expect(load.judge(), `seed ${seed}`).toEqual(verdict);
+  expect(load.check(), `seed ${seed}`).toEqual(verdict);
 }
 
 describe.runIf(reason === null)(

@@ -96,7 +96,7 @@ describe('the HTTP interface for operators', () => {
   it('finishes what is under way when it closes, and is not ready meanwhile', async () => {
     server = await startServer({ limits: { drainMs: 60_000 } });
     let release = () => {};
-    server.node.gate = new Promise((resolve) => {
+    server.node.stepper = new Promise((resolve) => {
       release = resolve;
     });
     const slow = fetch(`${server.url}/kv/a`, { method: 'PUT', body: '1' });

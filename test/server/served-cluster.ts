@@ -64,7 +64,7 @@ export class ServedCluster {
     return `${this.#network?.clientAddress(id) ?? '127.0.0.1'}:${this.#http.get(id)}`;
   }
 
-  /** What a node has printed on stdout and stderr, in all its lives. */
+  /** What a node has printed on stdout and stderr, in all its incarnations. */
   output(id: string): string {
     return this.#nodes.get(id)?.output ?? '';
   }

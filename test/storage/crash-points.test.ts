@@ -37,7 +37,7 @@ type Step =
   | { readonly type: 'checkpoint'; readonly at: Checkpoint; readonly changes: readonly StateItem[] };
 
 /** A sequence with every operation of a disk. Each line is durable before the next one starts. */
-const LIFE: readonly (readonly Step[])[] = [
+const TURNS: readonly (readonly Step[])[] = [
   [{ type: 'persist', hardState: { term: 1, votedFor: 'a' }, log: null }],
   [
     append(1, '1', '2', '3'),
@@ -177,7 +177,7 @@ describe('a crash between any two operations of a disk', () => {
     const play = new Play(new CrashEngine(), emptyModel());
     const { engine } = play;
     const seen = { crashes: 0, before: 0, after: 0 };
-    for (const turn of LIFE) {
+    for (const turn of TURNS) {
       let before = structuredClone(play.model);
       play.turn(turn);
       for (let commits = 0; engine.inFlight !== null; commits += 1) {
@@ -201,7 +201,7 @@ describe('a crash between any two operations of a disk', () => {
   it('also during the cleanup after an earlier crash', () => {
     const play = new Play(new CrashEngine(), emptyModel());
     const { engine } = play;
-    for (const turn of LIFE.slice(0, 6)) {
+    for (const turn of TURNS.slice(0, 6)) {
       play.turn(turn);
       finish(engine);
     }

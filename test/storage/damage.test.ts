@@ -95,7 +95,7 @@ const records = [...filled().range('\x01', '\xff')].map(([key, value]) => [key, 
 const truth = outcome(records);
 
 /** Checks that damage is reported with the name of the record, or does not change the data. */
-function judge(damaged: readonly (readonly [Key, Uint8Array])[], where: string): 'told' | 'harmless' {
+function check(damaged: readonly (readonly [Key, Uint8Array])[], where: string): 'told' | 'harmless' {
   const found = outcome(damaged);
   if (!(found instanceof StorageError)) {
     expect(found, where).toEqual(truth);
@@ -124,7 +124,7 @@ describe('damage to the records of a disk', () => {
         const flipped = value.slice();
         flipped[byte] = (flipped[byte] as number) ^ (1 << ((byte * 5) % 8));
         const damaged = records.with(number, [key, flipped]);
-        seen[judge(damaged, `${JSON.stringify(key)}, byte ${byte}`)] += 1;
+        seen[check(damaged, `${JSON.stringify(key)}, byte ${byte}`)] += 1;
       }
     }
     expect(seen.told).toBeGreaterThan(400);
@@ -140,14 +140,14 @@ describe('damage to the records of a disk', () => {
     for (let bit = 0; bit < value.length * 8; bit += 1) {
       const flipped = value.slice();
       flipped[bit >> 3] = (flipped[bit >> 3] as number) ^ (1 << (bit & 7));
-      judge(records.with(number, [key, flipped]), `bit ${bit}`);
+      check(records.with(number, [key, flipped]), `bit ${bit}`);
     }
   });
 
   it('a truncated record is reported or harmless', () => {
     for (const [number, [key, value]] of records.entries()) {
       for (let length = 0; length < value.length; length += length < 8 ? 1 : 7) {
-        judge(
+        check(
           records.with(number, [key, value.slice(0, length)]),
           `${JSON.stringify(key)}, cut to ${length}`,
         );
@@ -158,11 +158,11 @@ describe('damage to the records of a disk', () => {
   it('a missing record, and one under a wrong key, is reported or harmless', () => {
     const seen = { told: 0, harmless: 0 };
     for (const [number, [key, value]] of records.entries()) {
-      seen[judge(records.toSpliced(number, 1), `${JSON.stringify(key)} missing`)] += 1;
+      seen[check(records.toSpliced(number, 1), `${JSON.stringify(key)} missing`)] += 1;
       for (let i = 0; i < key.length; i += 1) {
         const flipped = String.fromCharCode(Math.max(1, key.charCodeAt(i) ^ (1 << ((i * 3) % 8))));
         const other = key.slice(0, i) + flipped + key.slice(i + 1);
-        seen[judge(records.with(number, [other, value]), `${JSON.stringify(key)} at ${i}`)] += 1;
+        seen[check(records.with(number, [other, value]), `${JSON.stringify(key)} at ${i}`)] += 1;
       }
     }
     expect(seen.told).toBeGreaterThan(50);
@@ -172,7 +172,7 @@ describe('damage to the records of a disk', () => {
     for (const [a, [key]] of records.entries()) {
       for (const [b, [, value]] of records.entries()) {
         if (a !== b)
-          judge(records.with(a, [key, value]), `${JSON.stringify(key)} with the content of record ${b}`);
+          check(records.with(a, [key, value]), `${JSON.stringify(key)} with the content of record ${b}`);
       }
     }
   });

@@ -52,7 +52,7 @@ const NAMES = ['', 'a', 'b', 'ab', '\0', 'é', '𝒳', '￿', '!', `${LONG}1`, `
 const codec = new CheckedRecords();
 
 /** A node's disk and its model. A crash restarts both. */
-class Lives {
+class Incarnations {
   engine = new CrashEngine();
   opened!: Opened<Uint8Array>;
   /** The state with all requested writes. */
@@ -279,9 +279,9 @@ describe('a durable disk', () => {
   it('has after any crash the state before the current batch or after it', () => {
     fc.assert(
       fc.property(fc.array(happening, { maxLength: 120 }), (happenings) => {
-        const lives = new Lives();
-        for (const { what, n, m } of happenings) lives.step(what, n, m);
-        lives.end();
+        const incarnations = new Incarnations();
+        for (const { what, n, m } of happenings) incarnations.step(what, n, m);
+        incarnations.end();
       }),
       { numRuns: 400 },
     );

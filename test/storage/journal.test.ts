@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Frame, PAGE_BYTES, readFrames, spellFrame } from '../../src/storage/journal.ts';
+import { type Frame, PAGE_BYTES, readFrames, serializeFrame } from '../../src/storage/journal.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
 
 const SECTOR = 512;
@@ -47,16 +47,16 @@ const FRAMES: readonly Frame[] = [
     ],
   },
 ];
-const spelled = FRAMES.map(spellFrame);
-const used = spelled.reduce((sum, { length }) => sum + length, 0);
-const whole = file(spelled, used / PAGE_BYTES + 3);
+const serialized = FRAMES.map(serializeFrame);
+const used = serialized.reduce((sum, { length }) => sum + length, 0);
+const whole = file(serialized, used / PAGE_BYTES + 3);
 
 /** The number of frames that are read, which must be unchanged, or the error. */
 function outcome(bytes: Uint8Array): number | StorageError {
   try {
     const frames = readFrames(bytes, 'journal.0');
     for (const [i, frame] of frames.entries()) {
-      expect(Buffer.from(spellFrame(frame)).equals(spelled[i] as Uint8Array)).toBe(true);
+      expect(Buffer.from(serializeFrame(frame)).equals(serialized[i] as Uint8Array)).toBe(true);
     }
     return frames.length;
   } catch (error) {
@@ -73,7 +73,7 @@ describe('a journal', () => {
         fc.nat(2 ** 40),
         (batches, first) => {
           const frames = batches.map((batch, i) => ({ number: first + i, batch }));
-          expect(readFrames(file(frames.map(spellFrame), 100), 'journal.0')).toEqual(frames);
+          expect(readFrames(file(frames.map(serializeFrame), 100), 'journal.0')).toEqual(frames);
         },
       ),
       { numRuns: 50 },
@@ -86,7 +86,7 @@ describe('a journal', () => {
   });
 
   it('a crash may leave any sectors of the last frame, which is then either complete or ignored', () => {
-    const start = used - (spelled[2] as Uint8Array).length;
+    const start = used - (serialized[2] as Uint8Array).length;
     const sectors = (used - start) / SECTOR;
     expect(sectors).toBe(16);
     // The last sectors contain only padding, so the frame is complete without them.
@@ -108,7 +108,7 @@ describe('a journal', () => {
   });
 
   it('a file that ends within its last frame still has all earlier ones', () => {
-    const start = used - (spelled[2] as Uint8Array).length;
+    const start = used - (serialized[2] as Uint8Array).length;
     for (let end = start; end < used; end += 97) {
       const isWhole = whole.subarray(end, used).every((byte) => byte === 0xff);
       expect(outcome(whole.slice(0, end))).toBe(isWhole ? 3 : 2);
@@ -137,9 +137,9 @@ describe('a journal', () => {
   });
 
   it('a missing earlier frame is reported, because later ones exist', () => {
-    for (const [i, frame] of spelled.entries()) {
-      if (i === spelled.length - 1) continue;
-      const start = spelled.slice(0, i).reduce((sum, { length }) => sum + length, 0);
+    for (const [i, frame] of serialized.entries()) {
+      if (i === serialized.length - 1) continue;
+      const start = serialized.slice(0, i).reduce((sum, { length }) => sum + length, 0);
       for (let sector = 0; sector < frame.length; sector += SECTOR) {
         const torn = whole.slice();
         torn.fill(0, start + sector, start + sector + SECTOR);

@@ -19,7 +19,7 @@ import {
 export type EventId = number;
 
 /** What a client has seen of the key: the context from the store, and the true set of events. */
-export type Sight = { readonly context: VersionVector; readonly past: ReadonlySet<EventId> };
+export type Observation = { readonly context: VersionVector; readonly past: ReadonlySet<EventId> };
 
 /** One replica of one key, and the events that it has received. */
 export type Replica = {
@@ -46,35 +46,41 @@ export type World = {
   readonly pasts: readonly ReadonlySet<EventId>[];
   readonly deletions: ReadonlySet<EventId>;
   /** Everything that a client could have seen so far. The first one has seen nothing. */
-  readonly sights: readonly Sight[];
+  readonly observations: readonly Observation[];
   readonly messages: readonly Message[];
 };
 
-/** The first life of every node. A restart without memory begins the next one, named by the next letter. */
-const FIRST_LIFE = 'a';
+/** The first incarnation of every node. A restart without memory begins the next one, named by the next letter. */
+const FIRST_INCARNATION = 'a';
 
-export const BLIND: Sight = { context: [], past: new Set() };
+export const BLIND: Observation = { context: [], past: new Set() };
 
 export function newWorld(nodes: number): World {
   const cluster = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const replicas = cluster.map((node, i) => ({
-    owner: { node, cluster, life: FIRST_LIFE, floor: 0 },
+    owner: { node, cluster, incarnationId: FIRST_INCARNATION, floor: 0 },
     random: i,
     versions: NO_VERSIONS,
     known: new Set<EventId>(),
   }));
-  return { replicas, pasts: [], deletions: new Set(), sights: [BLIND], messages: [] };
+  return { replicas, pasts: [], deletions: new Set(), observations: [BLIND], messages: [] };
 }
 
-/** A client that has seen `sight` writes or deletes the key at node `at`. */
-export function act(world: World, f: 'write' | 'delete', at: number, sight: Sight, client = 'c1'): World {
+/** A client that has seen `observation` writes or deletes the key at node `at`. */
+export function act(
+  world: World,
+  f: 'write' | 'delete',
+  at: number,
+  observation: Observation,
+  client = 'c1',
+): World {
   const replica = replicaAt(world, at);
   const id = world.pasts.length;
   const { versions, vc } =
     f === 'write'
-      ? write(replica.versions, id, sight.context, client, replica.owner)
-      : remove(replica.versions, sight.context, client, replica.owner);
-  const past = new Set([...sight.past, id]);
+      ? write(replica.versions, id, observation.context, client, replica.owner)
+      : remove(replica.versions, observation.context, client, replica.owner);
+  const past = new Set([...observation.past, id]);
   const next = {
     ...spent(replica),
     versions,
@@ -112,9 +118,9 @@ function hearing(replica: Replica, message: Message): Replica {
 /** Restarts node `at` with an empty memory. */
 export function restart(world: World, at: number): World {
   const { owner, random } = replicaAt(world, at);
-  const life = String.fromCharCode(owner.life.charCodeAt(0) + 1);
+  const incarnationId = String.fromCharCode(owner.incarnationId.charCodeAt(0) + 1);
   return replaced(world, at, {
-    owner: { ...owner, life, floor: 0 },
+    owner: { ...owner, incarnationId, floor: 0 },
     random,
     versions: NO_VERSIONS,
     known: new Set(),
@@ -153,7 +159,7 @@ function uncovered(world: World, events: Iterable<EventId>, by: Iterable<EventId
   );
 }
 
-export function spelled(value: unknown): string {
+export function serialize(value: unknown): string {
   return canonical(value as Json);
 }
 
@@ -169,14 +175,14 @@ export function spelled(value: unknown): string {
  */
 export function problems(world: World): readonly string[] {
   const end = converge(world);
-  const spellings = new Set(end.replicas.map(({ versions }) => spelled(versions)));
-  const forgot = end.replicas.some(({ owner }) => owner.life !== FIRST_LIFE);
+  const texts = new Set(end.replicas.map(({ versions }) => serialize(versions)));
+  const forgot = end.replicas.some(({ owner }) => owner.incarnationId !== FIRST_INCARNATION);
   return [
     ...world.replicas.flatMap((replica) => [
       ...faults(world, replica, world.pasts.keys()),
       ...orderedVectors(replica),
     ]),
-    ...(spellings.size > 1 ? [`the replicas differ in the end: ${[...spellings].join(' and ')}`] : []),
+    ...(texts.size > 1 ? [`the replicas differ in the end: ${[...texts].join(' and ')}`] : []),
     ...end.replicas.flatMap((replica) =>
       faults(end, replica, forgot ? end.pasts.keys() : replica.known).map((fault) => `in the end ${fault}`),
     ),
@@ -203,7 +209,7 @@ function orderedVectors({ owner, versions }: Replica): readonly string[] {
   return living.flatMap((a) =>
     living
       .filter((b) => a !== b && compare(a.vc, b.vc) !== 'concurrent')
-      .map((b) => `at ${owner.node}, ${spelled(a)} is ${compare(a.vc, b.vc)} ${spelled(b)}`),
+      .map((b) => `at ${owner.node}, ${serialize(a)} is ${compare(a.vc, b.vc)} ${serialize(b)}`),
   );
 }
 
@@ -228,36 +234,36 @@ function replaced(world: World, at: number, next: Replica): World {
  * Adds what a client can now see at a node, all siblings or each alone, and the message that the node may
  * send.
  */
-function seen(world: World, at: number, more: readonly Sight[]): World {
+function seen(world: World, at: number, more: readonly Observation[]): World {
   const { versions, known } = replicaAt(world, at);
   const siblings = read(versions).map((version) => sightOf(world, [version]));
-  const sights = new Map(world.sights.map((sight) => [nameOf(sight), sight]));
-  for (const sight of [...more, sightOf(world, read(versions)), ...siblings]) {
-    if (!sights.has(nameOf(sight))) sights.set(nameOf(sight), sight);
+  const observations = new Map(world.observations.map((observation) => [nameOf(observation), observation]));
+  for (const observation of [...more, sightOf(world, read(versions)), ...siblings]) {
+    if (!observations.has(nameOf(observation))) observations.set(nameOf(observation), observation);
   }
   const message = { versions, known };
   const text = JSON.stringify(versions);
   const isKnown = world.messages.some((other) => JSON.stringify(other.versions) === text);
   return {
     ...world,
-    sights: [...sights.values()],
+    observations: [...observations.values()],
     messages: isKnown || versions.length === 0 ? world.messages : [...world.messages, message],
   };
 }
 
 /** What a client has seen after it has read at node `at`: all siblings. */
-export function sightAt(world: World, at: number): Sight {
+export function observationAt(world: World, at: number): Observation {
   return sightOf(world, read(replicaAt(world, at).versions));
 }
 
 /** What a client has seen after it has read these versions. */
-function sightOf(world: World, versions: readonly Version[]): Sight {
+function sightOf(world: World, versions: readonly Version[]): Observation {
   return {
     context: versions.reduce<VersionVector>((all, { vc }) => join(all, vc), []),
     past: new Set(versions.flatMap(({ value }) => [...(world.pasts[value as EventId] ?? [])])),
   };
 }
 
-function nameOf({ context, past }: Sight): string {
+function nameOf({ context, past }: Observation): string {
   return JSON.stringify([context, [...past].sort((a, b) => a - b)]);
 }

@@ -14,7 +14,7 @@ export function members(
 }
 
 /** Formats a membership: `abc`, `abc+d` with a learner, `abd<abc` in joint consensus. */
-export function spelled({ voters, outgoing, learners }: Membership): string {
+export function formatMembership({ voters, outgoing, learners }: Membership): string {
   const old = outgoing.length === 0 ? '' : `<${outgoing.join('')}`;
   return `${voters.join('')}${old}${learners.length === 0 ? '' : `+${learners.join('')}`}`;
 }

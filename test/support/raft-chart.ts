@@ -5,10 +5,10 @@ import { lastIndex, NO_BASE, slice } from '../../machines/raft/log.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
 import { triage } from '../../machines/raft/terms.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
-import { createGate } from '../../src/runtime/step.ts';
+import { createStepper } from '../../src/runtime/step.ts';
 import { accepted, appendRequest, preVoteResponse, voteResponse } from './messages.ts';
 
-const gate = createGate(raftMachine);
+const stepper = createStepper(raftMachine);
 
 export type RaftSnapshot = SnapshotFrom<typeof raftMachine>;
 export type Effect<T extends RaftEffect['type']> = Extract<RaftEffect, { type: T }>;
@@ -42,7 +42,7 @@ export class RaftChart {
     this.input = { id: 'a', voters: ['a', 'b', 'c'], seed: 1, ...input };
     this.disk = this.input.restored ?? restored(0, []);
     this.appliedIndex = this.disk.checkpoint?.index ?? 0;
-    const { snapshot, effects } = gate.start(this.input);
+    const { snapshot, effects } = stepper.start(this.input);
     this.snapshot = snapshot;
     for (const effect of effects) this.#carryOut(effect);
   }
@@ -70,7 +70,7 @@ export class RaftChart {
   }
 
   step(event: RaftEvent): readonly RaftEffect[] {
-    const { snapshot, effects } = gate.step(this.snapshot, event);
+    const { snapshot, effects } = stepper.step(this.snapshot, event);
     this.snapshot = snapshot;
     for (const effect of effects) this.#carryOut(effect);
     return effects;

@@ -1,17 +1,17 @@
+import type { Item } from '../../machines/conflict-store/items.ts';
 import { canonical, type Json } from '../../machines/json.ts';
 import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
-import type { Item } from '../../machines/store/items.ts';
 import { keyValueProtocol } from '../../src/protocol/messages.ts';
 import { peerMessage } from '../../src/protocol/peer-messages.ts';
+import { StoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../src/replica/gossip/items.ts';
-import { StoreReplica } from '../../src/replica/gossip/store-replica.ts';
 import { Streams } from '../../src/replica/replica.ts';
 import { type ActorStep, listen } from '../../src/runtime/chart-actor.ts';
 import type { Timers } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 import { StoreDisk } from './store-disk.ts';
 
 /** The faults of the network between nodes. */
@@ -51,14 +51,14 @@ export class ReplicaCluster {
   readonly cut = new Set<string>();
   /** Called with every message when it is sent. */
   onSend: (sent: Sent) => void = () => {};
-  /** Called with every step of every cell before its effects are executed. */
+  /** Called with every step of every actor before its effects are executed. */
   onStep: (node: string, step: ActorStep) => void = () => {};
   /** Called after each turn of a node. */
   onTurn: (node: string) => void = () => {};
   readonly #options: Required<ClusterOptions>;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #replicas = new Map<string, StoreReplica>();
-  readonly #lives = new Map<string, number>();
+  readonly #incarnations = new Map<string, number>();
   readonly #disks = new Map<string, StoreDisk>();
   /** Called with every answer to a client. */
   onAnswer: (node: string, answer: ClientAnswer) => void = () => {};
@@ -68,7 +68,7 @@ export class ReplicaCluster {
 
   constructor(options: ClusterOptions) {
     this.#options = { intervalMs: 100, graceMs: 3_600_000, syncMs: null, ...options };
-    this.#dice = new Dice(options.seed);
+    this.#prng = new Prng(options.seed);
     this.names = Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
     for (const name of this.names) this.start(name);
   }
@@ -90,7 +90,7 @@ export class ReplicaCluster {
     let syncedMs = 0;
     const disk = new StoreDisk((run) => {
       // Writes become durable in their order.
-      const durationMs = this.#dice.between(0, this.#options.syncMs ?? 0);
+      const durationMs = this.#prng.between(0, this.#options.syncMs ?? 0);
       syncedMs = Math.max(syncedMs, this.schedule.nowMs + durationMs);
       this.schedule.after(syncedMs - this.schedule.nowMs, run);
     });
@@ -102,7 +102,7 @@ export class ReplicaCluster {
    * Starts a node with the content of its disk, if it has one. @param epoch the time of its clock, by default
    * later than all earlier ones
    */
-  start(name: string, epoch = START_MS + Math.floor(this.schedule.nowMs) + this.#life(name)): void {
+  start(name: string, epoch = START_MS + Math.floor(this.schedule.nowMs) + this.#incarnation(name)): void {
     const hasDisk = this.#options.syncMs !== null;
     const streams = new Streams();
     listen(streams.steps, (step) => this.onStep(name, step));
@@ -120,7 +120,7 @@ export class ReplicaCluster {
         workload: 'lww-kv',
         store: {
           mode: 'lww',
-          life: `life${this.#life(name)}`,
+          incarnationId: `life${this.#incarnation(name)}`,
           gossipIntervalMs: this.#options.intervalMs,
           tombstoneGraceMs: this.#options.graceMs,
           ...(hasDisk ? { restored: this.disk(name).restored } : {}),
@@ -144,17 +144,17 @@ export class ReplicaCluster {
   crash(name: string): void {
     this.disk(name).crash();
     this.#replicas.delete(name);
-    this.#lives.set(name, this.#life(name) + 1);
+    this.#incarnations.set(name, this.#incarnation(name) + 1);
   }
 
   /** Restarts a node. @param clockBackMs how far its clock was set back */
   restart(name: string, clockBackMs = 0): void {
     this.crash(name);
-    this.start(name, START_MS + Math.floor(this.schedule.nowMs) + this.#life(name) - clockBackMs);
+    this.start(name, START_MS + Math.floor(this.schedule.nowMs) + this.#incarnation(name) - clockBackMs);
   }
 
-  #life(name: string): number {
-    return this.#lives.get(name) ?? 0;
+  #incarnation(name: string): number {
+    return this.#incarnations.get(name) ?? 0;
   }
 
   /** Sends a client's request, and returns the answer. */
@@ -216,14 +216,14 @@ export class ReplicaCluster {
 
   /** All items of a node as text, without tombstones. */
   holdings(name: string): readonly string[] {
-    return this.#spell(name, (item) => !isTombstone(item));
+    return this.#serialize(name, (item) => !isTombstone(item));
   }
 
   tombstones(name: string): readonly string[] {
-    return this.#spell(name, isTombstone);
+    return this.#serialize(name, isTombstone);
   }
 
-  #spell(name: string, holds: (item: Item) => boolean): readonly string[] {
+  #serialize(name: string, holds: (item: Item) => boolean): readonly string[] {
     return [...this.replica(name).items()]
       .filter(holds)
       .map((item) => canonical(item))
@@ -242,23 +242,23 @@ export class ReplicaCluster {
     const sent = { src, dest, text: JSON.stringify(body) };
     this.onSend(sent);
     const { loss, duplicate } = this.weather;
-    if (this.#dice.chance(loss)) return;
+    if (this.#prng.chance(loss)) return;
     this.#carry(sent);
-    if (this.#dice.chance(duplicate)) this.#carry(sent);
+    if (this.#prng.chance(duplicate)) this.#carry(sent);
   }
 
   #carry(sent: Sent): void {
     const { delayMs, held, heldMs } = this.weather;
-    const delay = this.#dice.chance(held)
-      ? this.#dice.between(delayMs[1], heldMs)
-      : this.#dice.between(...delayMs);
+    const delay = this.#prng.chance(held)
+      ? this.#prng.between(delayMs[1], heldMs)
+      : this.#prng.between(...delayMs);
     this.schedule.after(delay, () => {
       if (!this.cut.has(`${sent.src} ${sent.dest}`)) this.deliver(sent);
     });
   }
 
   #timers(name: string): Timers {
-    const life = this.#life(name);
+    const incarnation = this.#incarnation(name);
     const armed = new Map<string, Scheduled>();
     const clear = (timer: string) => {
       const scheduled = armed.get(timer);
@@ -271,7 +271,7 @@ export class ReplicaCluster {
         clear(timer);
         const scheduled = this.schedule.after(delayMs, () => {
           armed.delete(timer);
-          if (life !== this.#life(name)) return;
+          if (incarnation !== this.#incarnation(name)) return;
           fire();
           this.replica(name).endTurn();
           this.onTurn(name);

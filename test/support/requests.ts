@@ -1,5 +1,5 @@
 import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
-import type { Life, MessageBody, PeerMessage } from '../../machines/raft/events.ts';
+import type { Incarnation, MessageBody, PeerMessage } from '../../machines/raft/events.ts';
 import type { Result, SettledRead, Submission } from '../../machines/requests/events.ts';
 import { Requests, type RequestsSettings } from '../../src/replica/raft/requests.ts';
 import { write } from './messages.ts';
@@ -103,7 +103,7 @@ export function applied(number: number, index: number, fields: Fields = {}): Res
   return { origin: { node, incarnation }, number, index, outcome };
 }
 
-type Fields = Partial<Life & Pick<Result, 'outcome'>>;
+type Fields = Partial<Incarnation & Pick<Result, 'outcome'>>;
 
 /** The numbers of all requests in `forward.request` messages, in ascending order. */
 export function forwarded(sent: readonly Sent[]): number[] {

@@ -5,7 +5,7 @@ import { Streams } from '../../src/replica/replica.ts';
 import { listen } from '../../src/runtime/chart-actor.ts';
 import type { Disk, Timers } from '../../src/runtime/ports.ts';
 import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
-import { Dice } from '../../src/util/prng.ts';
+import { Prng } from '../../src/util/prng.ts';
 
 type Sync = Parameters<Disk['sync']>[0];
 
@@ -75,13 +75,13 @@ export class SlowDiskCluster {
 
   /** @param syncMs the duration of a sync on each node */
   constructor(seed: number, syncMs: readonly number[]) {
-    const dice = new Dice(seed);
+    const prng = new Prng(seed);
     this.names = syncMs.map((_, i) => `n${i + 1}`);
     for (const [i, name] of this.names.entries()) {
       const disk = new SlowDisk(this.schedule);
       disk.syncMs = syncMs[i] as number;
       this.disks.set(name, disk);
-      this.replicas.set(name, this.#create(name, disk, dice.seed()));
+      this.replicas.set(name, this.#create(name, disk, prng.seed()));
     }
     for (const replica of this.replicas.values()) replica.start();
   }

@@ -9,7 +9,7 @@ export class StoreDisk implements Disk {
   #durable: Store = { items: new Map(), counters: {} };
   #isUsed = false;
   #written: DiskWrite[] = [];
-  #life = 0;
+  #incarnation = 0;
   /** The result of all later syncs. */
   failure: DiskFailure | null = null;
   syncs = 0;
@@ -24,12 +24,12 @@ export class StoreDisk implements Disk {
   }
 
   sync(done: (failure: DiskFailure | null) => void): void {
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     const writes = this.#written;
     this.#written = [];
     this.syncs += 1;
     this.#later(() => {
-      if (life !== this.#life) return;
+      if (incarnation !== this.#incarnation) return;
       if (this.failure === null) for (const write of writes) this.#apply(write);
       done(this.failure);
     });
@@ -45,7 +45,7 @@ export class StoreDisk implements Disk {
 
   /** Discards all unsynced writes. */
   crash(): void {
-    this.#life += 1;
+    this.#incarnation += 1;
     this.#written = [];
   }
 

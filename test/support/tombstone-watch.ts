@@ -1,7 +1,7 @@
+import type { Item } from '../../machines/conflict-store/items.ts';
 import { itemId } from '../../machines/gossip/messages.ts';
 import { compareEntries, type LwwEntry } from '../../machines/register/lww-entry.ts';
 import type { Versions } from '../../machines/register/versions.ts';
-import type { Item } from '../../machines/store/items.ts';
 import type { ReplicaCluster } from './replica-cluster.ts';
 
 /**
@@ -17,9 +17,9 @@ export class TombstoneWatch {
 
   constructor(cluster: ReplicaCluster) {
     this.#cluster = cluster;
-    cluster.onStep = (node, { cell, effects }) => {
+    cluster.onStep = (node, { actor, effects }) => {
       if (!effects.some(({ type }) => type === 'drop')) return;
-      const id = cell.slice('tombstone '.length);
+      const id = actor.slice('tombstone '.length);
       for (const item of cluster.replica(node).items())
         if (itemId(item.kind, item.name) === id) this.#note(item);
     };

@@ -2,14 +2,14 @@ import fc from 'fast-check';
 import { Subject } from 'rxjs';
 import { describe, expect, it, vi } from 'vitest';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { type ActorStep, Cell } from '../../src/runtime/chart-actor.ts';
-import { createGate } from '../../src/runtime/step.ts';
+import { type ActorStep, ChartActor } from '../../src/runtime/chart-actor.ts';
+import { createStepper } from '../../src/runtime/step.ts';
 import { boundedFields } from '../../src/trace/bound.ts';
 import type { StepRecord, TraceRecord } from '../../src/trace/format.ts';
 import { Tracer } from '../../src/trace/tracer.ts';
 import { apply, emptyWorld } from '../../src/trace/world.ts';
 
-const gate = createGate(raftMachine);
+const stepper = createStepper(raftMachine);
 const EVENTS = [
   { type: 'election.timeout' },
   { type: 'heartbeat.timeout' },
@@ -18,7 +18,7 @@ const EVENTS = [
   { type: 'transfer.requested', to: 'n2' },
 ] as const;
 
-/** A raft cell with a tracer. `takes` returns false for records that are dropped. */
+/** A raft actor with a tracer. `takes` returns false for records that are dropped. */
 function watched(takes: (count: number) => boolean = () => true) {
   const steps = new Subject<ActorStep>();
   const records: TraceRecord[] = [];
@@ -33,16 +33,16 @@ function watched(takes: (count: number) => boolean = () => true) {
     () => count,
   );
   steps.subscribe((step) => tracer.step('n1', step));
-  const cell = new Cell('raft', gate, steps);
-  cell.start({ id: 'n1', voters: ['n1', 'n2', 'n3'], seed: 4 });
-  return { cell, records, tracer };
+  const actor = new ChartActor('raft', stepper, steps);
+  actor.start({ id: 'n1', voters: ['n1', 'n2', 'n3'], seed: 4 });
+  return { actor, records, tracer };
 }
 
 describe('a tracer', () => {
   it('writes the whole context once, and then only changes', () => {
-    const { cell, records } = watched();
-    cell.inbox.next({ type: 'election.timeout' });
-    cell.inbox.next({ type: 'turn.ended' });
+    const { actor, records } = watched();
+    actor.inbox.next({ type: 'election.timeout' });
+    actor.inbox.next({ type: 'turn.ended' });
     const [first, second, third] = records as StepRecord[];
     expect(Object.keys(first?.context ?? {})).toContain('settings');
     expect(first).toMatchObject({ event: { type: 'started' }, state: { follower: 'waiting' } });
@@ -58,20 +58,20 @@ describe('a tracer', () => {
         fc.array(fc.constantFrom(...EVENTS), { maxLength: 30 }),
         fc.array(fc.boolean(), { maxLength: 40 }),
         (events, drops) => {
-          const { cell, records } = watched((count) => drops[count] !== true);
+          const { actor, records } = watched((count) => drops[count] !== true);
           const world = emptyWorld(['n1']);
           let read = 0;
           for (const event of events) {
             const before = records.length;
-            cell.inbox.next(event);
+            actor.inbox.next(event);
             while (read < records.length) {
               apply(world, records[read] as TraceRecord);
               read += 1;
             }
             if (records.length === before) continue;
-            const actor = world.nodes.get('n1')?.actors.get('raft');
-            expect(actor?.state).toEqual(cell.snapshot.value);
-            expect(actor?.context).toEqual(boundedFields(cell.snapshot.context));
+            const traced = world.nodes.get('n1')?.actors.get('raft');
+            expect(traced?.state).toEqual(actor.snapshot.value);
+            expect(traced?.context).toEqual(boundedFields(actor.snapshot.context));
           }
         },
       ),
@@ -81,15 +81,15 @@ describe('a tracer', () => {
   it('gets no steps of an actor without subscribers, and all steps when there is one', () => {
     const steps = new Subject<ActorStep>();
     const tell = vi.spyOn(steps, 'next');
-    const cell = new Cell('raft', gate, steps);
-    cell.start({ id: 'n1', voters: ['n1', 'n2', 'n3'], seed: 1 });
-    cell.inbox.next({ type: 'election.timeout' });
+    const actor = new ChartActor('raft', stepper, steps);
+    actor.start({ id: 'n1', voters: ['n1', 'n2', 'n3'], seed: 1 });
+    actor.inbox.next({ type: 'election.timeout' });
     expect(tell).not.toHaveBeenCalled();
     const seen: ActorStep[] = [];
     steps.subscribe((step) => seen.push(step));
-    cell.inbox.next({ type: 'turn.ended' });
+    actor.inbox.next({ type: 'turn.ended' });
     expect(seen).toMatchObject([
-      { cell: 'raft', chart: 'raft', event: { type: 'turn.ended' }, before: null },
+      { actor: 'raft', chart: 'raft', event: { type: 'turn.ended' }, before: null },
     ]);
   });
 

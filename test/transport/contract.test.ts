@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { spellInPieces } from '../../machines/long-strings.ts';
+import { serializeInPieces } from '../../machines/long-strings.ts';
 import { createAuthority } from '../support/certificates.ts';
 import { hasNats, type NatsServer, startNats } from '../support/nats-server.ts';
 import { delivers, eventually, natsNode, type TestNode, tcpNode } from './nodes.ts';
@@ -73,7 +73,7 @@ describe.each([
   it.runIf(isPossible)('a heartbeat does not wait for a snapshot', async () => {
     const [n1, n2] = (await openNodes(2)) as [TestNode, TestNode];
     const snapshot = { items: 'x'.repeat(15_000_000) };
-    n1.send('n2', spellInPieces(snapshot) ?? '');
+    n1.send('n2', serializeInPieces(snapshot) ?? '');
     n1.send('n2', '{"heartbeat":1}');
     await eventually(() => expect(n2.from('n1')).toHaveLength(2));
     expect(n2.from('n1')[0]).toBe('{"heartbeat":1}');

@@ -124,10 +124,10 @@ describe.runIf(hasNats)('over NATS', () => {
 
   it('notices two running nodes with one name', async () => {
     const { address } = await start();
-    const [n1, twin] = [open('n1', `nats://${address}`), open('n1', `nats://${address}`)];
+    const [n1, duplicate] = [open('n1', `nats://${address}`), open('n1', `nats://${address}`)];
     const warning =
       'another node of the cluster test is also called n1: stop one of them, or give it another --id';
-    await eventually(() => expect([n1.warnings, twin.warnings]).toEqual([[warning], [warning]]));
+    await eventually(() => expect([n1.warnings, duplicate.warnings]).toEqual([[warning], [warning]]));
   });
 
   it('names may contain any character', async () => {

@@ -67,7 +67,7 @@ describe('connections', () => {
 
   it('a node that does not read delays no other, and takes a limited amount of memory', async () => {
     const n2 = await open('n2');
-    const greeting = {
+    const handshake = {
       version: 1,
       cluster: 'test',
       from: 'n3',
@@ -76,11 +76,11 @@ describe('connections', () => {
       lane: 'main',
       addresses: {},
     };
-    // It greets, and shows that it is alive, but reads nothing more.
+    // It sends its handshake, and shows that it is alive, but reads nothing more.
     const stuck = await serve((socket) => {
       socket.once('data', () => {
         socket.pause();
-        socket.write(`greeting ${JSON.stringify(greeting)}\n`);
+        socket.write(`greeting ${JSON.stringify(handshake)}\n`);
         const timer = setInterval(() => socket.write('alive\n'), 100);
         socket.on('close', () => clearInterval(timer));
       });
@@ -160,10 +160,10 @@ describe('mistakes in the configuration', () => {
     const n1 = await open('n1');
     const n2 = await open('n2', { peers: { n1: n1.address } });
     await delivers(n2, n1, 'n1');
-    const twin = await open('n2', { peers: { n1: n1.address } });
-    const reason = `n2 runs at ${n2.address} and at ${twin.address}: stop one of them, or give it another --id`;
+    const duplicate = await open('n2', { peers: { n1: n1.address } });
+    const reason = `n2 runs at ${n2.address} and at ${duplicate.address}: stop one of them, or give it another --id`;
     await eventually(() => {
-      expect(twin.warnings).toEqual([`cannot reach n1 at ${n1.address}: it refused: ${reason}`]);
+      expect(duplicate.warnings).toEqual([`cannot reach n1 at ${n1.address}: it refused: ${reason}`]);
       expect(n1.warnings).toEqual([`refused a connection from 127.0.0.1: ${reason}`]);
     });
     await delivers(n1, n2, 'n2');
@@ -187,7 +187,7 @@ describe('mistakes in the configuration', () => {
 describe('strangers', () => {
   it.each([
     ['a web page', 'POST / HTTP/1.1\r\n\r\n', 'it sent "POST / HTTP/1.1", which is no message of a node'],
-    ['a message before the greeting', '{"src":"n2"}\n', 'it sent messages before its greeting'],
+    ['a message before the handshake', '{"src":"n2"}\n', 'it sent messages before its handshake'],
     ['a line without end', 'x'.repeat(300_000), 'it sent a line of more than 262144 bytes'],
   ])('are disconnected: %s', async (_, text, reason) => {
     const n1 = await open('n1');
@@ -208,7 +208,7 @@ describe('strangers', () => {
     const n1 = await open('n1');
     expect(await say(n1, '')).toBe('');
     await eventually(() =>
-      expect(n1.warnings).toEqual(['closed a connection from 127.0.0.1: it sent no greeting']),
+      expect(n1.warnings).toEqual(['closed a connection from 127.0.0.1: it sent no handshake']),
     );
   });
 });

@@ -119,7 +119,7 @@ const TIMEOUT = 0;
 const NOT_NOW = 11;
 const CHANGED_MEANWHILE = 22;
 /** The codes of temporary errors, after which another attempt may succeed. */
-const PASSING: readonly unknown[] = [TIMEOUT, NOT_NOW, 13, CHANGED_MEANWHILE];
+const TRANSIENT_CODES: readonly unknown[] = [TIMEOUT, NOT_NOW, 13, CHANGED_MEANWHILE];
 
 /**
  * Changes the members, and waits until the change is complete.
@@ -134,7 +134,7 @@ export async function changeMembers(
   const { nodes = [null], tell = () => {} } = options;
   const attempt = attempts(transport, options, (change.add ?? []).length === 0 ? '' : LEARNERS_STAY);
   for (;;) {
-    const members = await look(transport, nodes, change);
+    const members = await readMembers(transport, nodes, change);
     const step = typeof members === 'string' ? members : nextStep(members, change);
     if (typeof members !== 'string' && step === null) return members;
     const problem =
@@ -195,7 +195,7 @@ function attempts(
  * Fetches the members. If this change has removed the asked node, no leader confirms its answer. Then its own view
  * counts.
  */
-async function look(
+async function readMembers(
   transport: Transport,
   nodes: readonly (string | null)[],
   change: Change,
@@ -238,7 +238,7 @@ async function take(
     if (reply === null) continue;
     if (reply.type === `${step.type}_ok`) return null;
     problem = String(reply.text ?? `unexpected reply of type ${reply.type}`);
-    if (!PASSING.includes(reply.code)) throw new AdminError(Number(reply.code ?? TIMEOUT), problem);
+    if (!TRANSIENT_CODES.includes(reply.code)) throw new AdminError(Number(reply.code ?? TIMEOUT), problem);
     return problem;
   }
   return problem;

@@ -3,7 +3,7 @@ import type { Json } from '../../../machines/json.ts';
 import { KEY, objectOf } from '../../protocol/calls.ts';
 import { isListOf } from '../../protocol/values.ts';
 import { reply } from '../../replica/handler.ts';
-import { defineSolution } from './define.ts';
+import { defineHandler } from './define.ts';
 import { growOnlySet } from './g-set.ts';
 
 const BATCHES = { batchMs: 100, batchSize: 256 };
@@ -22,7 +22,7 @@ function neighborsOf(id: string, cluster: readonly string[]): readonly string[] 
 }
 
 /** A grow-only set whose new elements travel along a tree, in batches. Anti-entropy repairs what the tree loses. */
-export const broadcast = defineSolution(
+export const broadcast = defineHandler(
   { topology: { topology: TOPOLOGY }, broadcast: { message: KEY }, read: {} },
   {
     replication: 'anti-entropy',

@@ -7,7 +7,7 @@ import { ERROR } from '../../../machines/operations.ts';
 import { integerFrom } from '../../protocol/calls.ts';
 import { isCount } from '../../protocol/values.ts';
 import { reply } from '../../replica/handler.ts';
-import { defineSolution } from './define.ts';
+import { defineHandler } from './define.ts';
 
 const OVERFLOW = {
   type: 'error',
@@ -24,7 +24,7 @@ function isTotals(value: unknown): value is Totals {
  * that has lost its data would otherwise count from 0 again, and its earlier, higher totals would hide the new ones.
  */
 function counter(minDelta: number) {
-  return defineSolution(
+  return defineHandler(
     { add: { delta: integerFrom(minDelta) }, read: {} },
     {
       replication: 'gossip',

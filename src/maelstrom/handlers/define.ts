@@ -1,9 +1,9 @@
 import type * as v from 'valibot';
 import type { Calls } from '../../protocol/calls.ts';
-import type { Solution } from '../../replica/handler.ts';
+import type { WorkloadHandler } from '../../replica/handler.ts';
 
-/** A solution, and the requests that it accepts. */
-export type DefinedSolution = Solution & { readonly requests: Calls };
+/** A handler, and the requests that it accepts. */
+export type DefinedHandler = WorkloadHandler & { readonly requests: Calls };
 
 /** The valid requests of these schemas. */
 type RequestOf<C extends Calls> = {
@@ -11,12 +11,12 @@ type RequestOf<C extends Calls> = {
 }[keyof C];
 
 /**
- * Joins a solution with the schemas of its requests. The node answers all other requests with error 10 or 12.
+ * Joins a handler with the schemas of its requests. The node answers all other requests with error 10 or 12.
  * @param requests the fields of each type of request
  */
-export function defineSolution<C extends Calls>(
+export function defineHandler<C extends Calls>(
   requests: C,
-  solution: Solution<RequestOf<C>>,
-): DefinedSolution {
-  return { ...(solution as unknown as Solution), requests };
+  handler: WorkloadHandler<RequestOf<C>>,
+): DefinedHandler {
+  return { ...(handler as unknown as WorkloadHandler), requests };
 }

@@ -2,7 +2,7 @@ import { type GSetEvent, gSetMachine } from '../../../machines/handlers/g-set.ma
 import { canonical, type Json } from '../../../machines/json.ts';
 import { KEY } from '../../protocol/calls.ts';
 import { type LeaderlessNode, reply } from '../../replica/handler.ts';
-import { defineSolution } from './define.ts';
+import { defineHandler } from './define.ts';
 
 /** A grow-only set in the state of a node. Each element is stored under its canonical text. */
 export function growOnlySet({ charts, state }: LeaderlessNode) {
@@ -25,7 +25,7 @@ export function growOnlySet({ charts, state }: LeaderlessNode) {
 }
 
 /** A state-based G-Set (Shapiro et al. 2011, section 3.3.1). Nodes exchange only the elements in which they differ. */
-export const gSet = defineSolution(
+export const gSet = defineHandler(
   { add: { element: KEY }, read: {} },
   {
     replication: 'gossip',

@@ -10,7 +10,7 @@ import { objectOf, TEXT_KEY } from '../../protocol/calls.ts';
 import { ANY_JSON } from '../../protocol/messages.ts';
 import { isCount } from '../../protocol/values.ts';
 import { type Charts, reply, type Values } from '../../replica/handler.ts';
-import { defineSolution } from './define.ts';
+import { defineHandler } from './define.ts';
 
 /** A poll returns at most this many messages of each key. */
 const POLL_MESSAGES = 1000;
@@ -74,7 +74,7 @@ function logsIn(state: Values, charts: Charts) {
 }
 
 /** Append-only logs with committed offsets. All four requests are linearizable. */
-export const kafka = defineSolution(
+export const kafka = defineHandler(
   {
     send: { key: TEXT_KEY, msg: ANY_JSON },
     poll: { offsets: OFFSETS },

@@ -11,7 +11,7 @@ import { KEY } from '../../protocol/calls.ts';
 import { ANY_JSON } from '../../protocol/messages.ts';
 import { isCount, isFields, isStorable, MAX_LEVELS } from '../../protocol/values.ts';
 import { reply } from '../../replica/handler.ts';
-import { defineSolution } from './define.ts';
+import { defineHandler } from './define.ts';
 
 /** A node handles no heartbeats while it runs a transaction, so their length is limited. */
 const MAX_OPERATIONS = 1000;
@@ -52,7 +52,7 @@ function committed(txn: Steps, reads: readonly Json[]) {
 
 /** Transactions that every node executes in the order of the log (Thomson et al. 2012, Calvin, section 3). */
 function transactions(write: 'append' | 'w', written: v.GenericSchema<unknown, Json>) {
-  return defineSolution(requests(write, written), {
+  return defineHandler(requests(write, written), {
     replication: 'log',
     apply({ txn }, state, charts) {
       // The reply repeats the request.
@@ -81,7 +81,7 @@ function isStamped(item: unknown): item is StampedValue {
 }
 
 /** Totally available transactions over registers: each node commits alone, and gossip merges the registers. */
-export const txnReadCommitted = defineSolution(requests('w', ELEMENT), {
+export const txnReadCommitted = defineHandler(requests('w', ELEMENT), {
   replication: 'gossip',
   start({ charts, state, incarnation }) {
     const time = state.entries().reduce((most, [, item]) => Math.max(most, (item as StampedValue).time), 0);

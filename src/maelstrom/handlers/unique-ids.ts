@@ -1,10 +1,10 @@
 import { invariant } from '../../../machines/assert.ts';
 import { uniqueIdsMachine } from '../../../machines/handlers/unique-ids.machine.ts';
 import { reply } from '../../replica/handler.ts';
-import { defineSolution } from './define.ts';
+import { defineHandler } from './define.ts';
 
 /** Ids such as `n1-mjkc2x1s-4f0a9zq1bd-17`: the node, its start, and a count. */
-export const uniqueIds = defineSolution(
+export const uniqueIds = defineHandler(
   { generate: {} },
   {
     replication: 'none',

@@ -4,7 +4,7 @@ import {
   type RangeDigests,
   type RangeList,
 } from '../../../machines/gossip/messages.ts';
-import { hashItem, spellLanes } from './digest-trie.ts';
+import { formatLanes, hashItem } from './digest-trie.ts';
 import { type Items, readItem } from './items.ts';
 
 /**
@@ -100,7 +100,7 @@ class Draft {
         60 + textBytes(from + (until ?? '')),
       );
       if (!this.#hasRoom(bytes)) return;
-      const entries = part.map(([id, text]) => [id, spellLanes(hashItem(id, text))] as const);
+      const entries = part.map(([id, text]) => [id, formatLanes(hashItem(id, text))] as const);
       this.#lists.push({ range, from, until, entries });
     }
   }
@@ -134,7 +134,7 @@ function compareList(items: Items, { range, from, until, entries }: RangeList, d
   const theirs = new Map(entries);
   for (const [id, text] of items.shared.entries(range)) {
     if (id < from || (until !== null && id >= until)) continue;
-    if (theirs.get(id) !== spellLanes(hashItem(id, text))) draft.ship(id);
+    if (theirs.get(id) !== formatLanes(hashItem(id, text))) draft.ship(id);
   }
   for (const [id, hash] of entries) if (items.hash(id) !== hash) draft.want(id);
 }

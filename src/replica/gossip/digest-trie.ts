@@ -44,14 +44,14 @@ export function placeOf(id: string): number {
 }
 
 /** 16 hexadecimal digits. */
-export function spellLanes([high, low]: Lanes): string {
-  return spellLane(high) + spellLane(low);
+export function formatLanes([high, low]: Lanes): string {
+  return formatLane(high) + formatLane(low);
 }
 
 /** The two digits of each byte. `toString(16)` is slow for numbers of 32 bits. */
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-function spellLane(lane: number): string {
+function formatLane(lane: number): string {
   return `${HEX[lane >>> 24]}${HEX[(lane >>> 16) & 255]}${HEX[(lane >>> 8) & 255]}${HEX[lane & 255]}`;
 }
 
@@ -129,17 +129,17 @@ export class DigestTrie {
   /** The digest of a range: 16 hexadecimal digits, or the empty string when nothing is in it. */
   digest(range: string): string {
     const node = this.#find(range);
-    if (node !== null && isWhole(node)) return spell(node.node);
-    return spellSum(this.#within(range));
+    if (node !== null && isWhole(node)) return formatDigest(node.node);
+    return formatSum(this.#within(range));
   }
 
   /** The digests of the sixteen parts of a range. */
   digests(range: string): readonly string[] {
     const found = this.#find(range);
-    if (found !== null && isWhole(found) && !found.node.isLeaf) return found.node.children.map(spell);
+    if (found !== null && isWhole(found) && !found.node.isLeaf) return found.node.children.map(formatDigest);
     const parts: Entry[][] = Array.from({ length: 16 }, () => []);
     for (const entry of this.#within(range)) parts[digitOf(entry[0], range.length)]?.push(entry);
-    return parts.map(spellSum);
+    return parts.map(formatSum);
   }
 
   /** How many items are in a range. */
@@ -311,11 +311,11 @@ function sumOf(entries: Iterable<Entry>): Lanes {
   return [high, low];
 }
 
-function spell(node: TrieNode | null): string {
-  return countOf(node) === 0 || node === null ? '' : spellLanes([node.high, node.low]);
+function formatDigest(node: TrieNode | null): string {
+  return countOf(node) === 0 || node === null ? '' : formatLanes([node.high, node.low]);
 }
 
-function spellSum(entries: Iterable<Entry>): string {
+function formatSum(entries: Iterable<Entry>): string {
   const all = [...entries];
-  return all.length === 0 ? '' : spellLanes(sumOf(all));
+  return all.length === 0 ? '' : formatLanes(sumOf(all));
 }

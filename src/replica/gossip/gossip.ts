@@ -1,18 +1,18 @@
 import type { Subject } from 'rxjs';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossip.machine.ts';
 import type { Content, GossipMessage, MessageOf } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
-import type { Item } from '../../../machines/store/items.ts';
-import { type ActorStep, Cell, emit, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import { createGate } from '../../runtime/step.ts';
+import { createStepper } from '../../runtime/step.ts';
 import { answer, itemBytes, MESSAGE_BYTES, opening } from './comparison.ts';
 import { placeOf } from './digest-trie.ts';
-import { Items, idOf, isTombstone, isTombstoneText, readItem, spellItem } from './items.ts';
+import { Items, idOf, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
 import { Link } from './link.ts';
 import { Tombstones } from './tombstones.ts';
 
-const gate = createGate(gossipMachine);
+const stepper = createStepper(gossipMachine);
 
 /** The time that a peer has to start before the first message to it. */
 const START_DELAY_MS = 500;
@@ -53,7 +53,7 @@ export type GossipHost = {
 type Peer = {
   readonly name: string;
   readonly link: Link;
-  readonly cell: Cell<typeof gossipMachine>;
+  readonly actor: ChartActor<typeof gossipMachine>;
   /** The epochs of all nodes, as the peer has last reported them. */
   view: readonly number[];
 };
@@ -86,10 +86,10 @@ export class Gossip {
     this.#epoch = host.epoch;
     for (const name of host.cluster) {
       if (name === host.id) continue;
-      const cell = new Cell(`gossip ${name}`, gate, steps);
-      const peer = { name, link: new Link(), cell, view: [] };
+      const actor = new ChartActor(`gossip ${name}`, stepper, steps);
+      const peer = { name, link: new Link(), actor, view: [] };
       this.#peers.set(name, peer);
-      listen(cell.outlet, (effect) => this.#carryOut(peer, effect));
+      listen(actor.outlet, (effect) => this.#carryOut(peer, effect));
     }
     this.#tombstones = new Tombstones({
       peers: [...this.#peers.keys()],
@@ -120,8 +120,8 @@ export class Gossip {
   start(): void {
     this.#scheduleSweep();
     const { id, seed, intervalMs, replyTimeoutMs } = this.#host;
-    for (const { name, cell } of this.#peers.values()) {
-      cell.start({
+    for (const { name, actor } of this.#peers.values()) {
+      actor.start({
         intervalMs,
         startDelayMs: START_DELAY_MS,
         replyTimeoutMs,
@@ -133,7 +133,7 @@ export class Gossip {
   /** Stores a changed item. @returns whether the change is this node's own */
   keep(item: Item): boolean {
     const id = idOf(item);
-    const text = spellItem(item);
+    const text = serializeItem(item);
     this.items.set(id, text);
     this.#host.onChange(id, text);
     this.#tombstones.track(id, isTombstone(item));
@@ -149,8 +149,8 @@ export class Gossip {
     if (this.#changed.size === 0) return;
     const chunks = this.#chunks(this.#changed);
     this.#changed.clear();
-    for (const { cell } of this.#peers.values()) {
-      for (const items of chunks) cell.inbox.next({ type: 'items.changed', items });
+    for (const { actor } of this.#peers.values()) {
+      for (const items of chunks) actor.inbox.next({ type: 'items.changed', items });
     }
   }
 
@@ -182,11 +182,11 @@ export class Gossip {
       this.passedOver += 1;
       return;
     }
-    const { taken, isNewLife, greets, outlivedBy } = peer.link.receive(message, this.#epoch);
+    const { taken, isNewIncarnation, needsHello, outlivedBy } = peer.link.receive(message, this.#epoch);
     if (outlivedBy !== null) this.#raiseEpoch(outlivedBy + 1);
-    if (outlivedBy !== null || isNewLife) this.#tombstones.startOver();
-    if (isNewLife) peer.cell.inbox.next({ type: 'peer.met' });
-    if (greets) this.#send(peer, { type: 'gossip.hello' });
+    if (outlivedBy !== null || isNewIncarnation) this.#tombstones.startOver();
+    if (isNewIncarnation) peer.actor.inbox.next({ type: 'peer.met' });
+    if (needsHello) this.#send(peer, { type: 'gossip.hello' });
     // Epochs protect the removal of tombstones. A CRDT has none, so its items are valid at any time.
     const isCrdt = message.type === 'gossip.push' && message.items[0]?.kind === 'crdt';
     if (taken || isCrdt) this.#take(peer, message);
@@ -209,7 +209,7 @@ export class Gossip {
         this.#merge(message);
         const { round, step } = message;
         const found = answer(this.items, message, round);
-        return peer.cell.inbox.next({ type: 'step.asked', round, step, answer: found });
+        return peer.actor.inbox.next({ type: 'step.asked', round, step, answer: found });
       }
       case 'gossip.differ':
         return this.#takeAnswer(peer, message);
@@ -228,7 +228,7 @@ export class Gossip {
     const received = this.#merge(message);
     const { round, step, cut } = message;
     const found = answer(this.items, message, round);
-    peer.cell.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
+    peer.actor.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
   }
 
   /** @returns how many items have changed */
@@ -240,7 +240,7 @@ export class Gossip {
       const before = this.items.text(id);
       this.#host.merge(item, from);
       if (this.items.text(id) !== before) changed += 1;
-      else if (this.items.isAside(id) && spellItem(item) !== before) this.#tombstones.doubt(id);
+      else if (this.items.isAside(id) && serializeItem(item) !== before) this.#tombstones.doubt(id);
     }
     this.#isMerging = false;
     return changed;
@@ -248,7 +248,7 @@ export class Gossip {
 
   #carryOut(peer: Peer, effect: GossipEffect): void {
     switch (effect.type) {
-      case 'greet':
+      case 'hello':
         return this.#send(peer, { type: 'gossip.hello' });
       case 'push':
         return this.#send(peer, { type: 'gossip.push', items: effect.items });
@@ -272,7 +272,7 @@ export class Gossip {
       case 'timer.set':
         return this.#host.timers.set(`gossip ${peer.name} ${effect.timer}`, effect.ms, () => {
           if (this.#stopped) return;
-          peer.cell.inbox.next({ type: `${effect.timer}.timeout` });
+          peer.actor.inbox.next({ type: `${effect.timer}.timeout` });
           this.#host.endTurn();
         });
       case 'timer.clear':

@@ -1,20 +1,20 @@
 import { invariant } from '../../../machines/assert.ts';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import { itemId } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { ClientRequest } from '../../../machines/maelstrom/events.ts';
 import type { ClientOutcome } from '../../../machines/operations.ts';
-import type { Item } from '../../../machines/store/items.ts';
 import type { Ports } from '../../runtime/ports.ts';
-import { Charts, type Handlers, type LeaderlessNode, type LeaderlessSolution } from '../handler.ts';
+import { type Callbacks, Charts, type LeaderlessHandler, type LeaderlessNode } from '../handler.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
 import { LeaderlessReplica } from './leaderless-replica.ts';
 
 /** With more peers than this, a node compares less often with each. Otherwise messages would grow quadratically. */
 const PEERS_PER_INTERVAL = 4;
 
-/** The replica of a leaderless solution. The values of its state are the items of `Gossip`. */
-export class SolutionReplica extends LeaderlessReplica {
-  readonly #handlers: Handlers;
+/** The replica of a leaderless handler. The values of its state are the items of `Gossip`. */
+export class HandlerReplica extends LeaderlessReplica {
+  readonly #handlers: Callbacks;
   /** The nodes that get every change of this one. */
   readonly #receivers: readonly string[];
   /** The ids of the items that this node has changed in this turn. */
@@ -24,18 +24,18 @@ export class SolutionReplica extends LeaderlessReplica {
     id: string,
     cluster: readonly string[],
     ports: Ports,
-    options: ReplicaOptions & { readonly solution: LeaderlessSolution },
+    options: ReplicaOptions & { readonly handler: LeaderlessHandler },
     streams: Streams,
   ) {
-    const { solution, incarnation, store } = options;
+    const { handler, incarnation, store } = options;
     const intervalMs = store.gossipIntervalMs * Math.max(1, (cluster.length - 1) / PEERS_PER_INTERVAL);
-    super(id, solution.replication === 'none' ? [id] : cluster, ports, options, streams, intervalMs);
-    this.#receivers = solution.replication === 'gossip' ? cluster.filter((name) => name !== id) : [];
-    this.#handlers = solution.start({
+    super(id, handler.replication === 'none' ? [id] : cluster, ports, options, streams, intervalMs);
+    this.#receivers = handler.replication === 'gossip' ? cluster.filter((name) => name !== id) : [];
+    this.#handlers = handler.start({
       id,
       cluster,
       // The number increases as long as the node has its disk. The random name covers a lost disk with a wrong clock.
-      incarnation: `${id}-${Math.floor(incarnation).toString(36)}-${store.life}`,
+      incarnation: `${id}-${Math.floor(incarnation).toString(36)}-${store.incarnationId}`,
       charts: new Charts(streams.steps),
       state: this.#state(),
       push: (to, names) =>
@@ -44,7 +44,7 @@ export class SolutionReplica extends LeaderlessReplica {
           names.map((name) => itemId('crdt', name)),
         ),
       setTimer: (ms, fire) =>
-        ports.timers.set('solution', ms, () => {
+        ports.timers.set('handler', ms, () => {
           fire();
           this.endTurn();
         }),

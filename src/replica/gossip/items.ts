@@ -1,9 +1,9 @@
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import { itemId } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { NO_VERSIONS, read, type Slot, type Versions } from '../../../machines/register/versions.ts';
-import type { Item } from '../../../machines/store/items.ts';
-import { DigestTrie, hashItem, spellLanes } from './digest-trie.ts';
+import { DigestTrie, formatLanes, hashItem } from './digest-trie.ts';
 
 /**
  * The text of an item: its content as canonical JSON without field names. Items are stored as texts, because a
@@ -14,9 +14,9 @@ import { DigestTrie, hashItem, spellLanes } from './digest-trie.ts';
  * - with version vectors: for each actor `[actor,count,value,vector]`, or `[actor,count]` if its version was replaced
  * - of a CRDT: its value
  */
-export function spellItem(item: Item): string {
+export function serializeItem(item: Item): string {
   if (item.kind === 'crdt') return canonical(item.value);
-  return item.kind === 'lww' ? spellEntry(item.entry) : spellVersions(item.versions);
+  return item.kind === 'lww' ? serializeEntry(item.entry) : serializeVersions(item.versions);
 }
 
 /** Reads an item from its id and its text. */
@@ -40,7 +40,7 @@ function nameOf(id: string): string {
   return id.slice(1);
 }
 
-function spellEntry({ ts, deleted, value }: LwwEntry): string {
+function serializeEntry({ ts, deleted, value }: LwwEntry): string {
   return canonical(deleted ? [ts] : [ts, value]);
 }
 
@@ -50,19 +50,19 @@ export function readEntry(text: string): LwwEntry {
   return value === undefined ? { ts, deleted: true, value: null } : { ts, deleted: false, value };
 }
 
-type SpelledSlot = readonly [string, number] | readonly [string, number, Json, Json];
+type SerializedSlot = readonly [string, number] | readonly [string, number, Json, Json];
 
-function spellVersions(versions: Versions): string {
+function serializeVersions(versions: Versions): string {
   return canonical(
     versions.map(
-      ({ actor, count, version }): SpelledSlot =>
+      ({ actor, count, version }): SerializedSlot =>
         version === null ? [actor, count] : [actor, count, version.value, version.vc],
     ),
   );
 }
 
 export function readVersions(text: string): Versions {
-  return (JSON.parse(text) as readonly SpelledSlot[]).map(([actor, count, value, vc]): Slot => {
+  return (JSON.parse(text) as readonly SerializedSlot[]).map(([actor, count, value, vc]): Slot => {
     if (value === undefined) return { actor, count, version: null };
     return { actor, count, version: { value, vc: vc as readonly (readonly [string, number])[] } };
   });
@@ -99,7 +99,7 @@ export class Items {
   /** The hash of an item, 16 hexadecimal digits; null if this node does not have it. */
   hash(id: string): string | null {
     const text = this.text(id);
-    return text === null ? null : spellLanes(hashItem(id, text));
+    return text === null ? null : formatLanes(hashItem(id, text));
   }
 
   set(id: string, text: string): void {

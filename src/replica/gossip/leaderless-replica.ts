@@ -1,16 +1,16 @@
 import { Subject } from 'rxjs';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import { isGossip } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { ClientAnswer, ClientRequest, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
-import type { Item } from '../../../machines/store/items.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import type { Replica, ReplicaOptions, Streams } from '../replica.ts';
 import { Gossip } from './gossip.ts';
+import { resumeCounting, type StoreCounters, StoreJournal } from './item-journal.ts';
 import { idOf } from './items.ts';
-import { resumeCounting, type StoreCounters, StoreJournal } from './store-journal.ts';
 
 /** How long a comparison waits for an answer, in intervals. */
 const REPLY_TIMEOUT_INTERVALS = 4;
@@ -58,7 +58,7 @@ export abstract class LeaderlessReplica implements Replica {
     { steps }: Streams,
     intervalMs = options.store.gossipIntervalMs,
   ) {
-    const { life, gossipIntervalMs, tombstoneGraceMs, restored } = options.store;
+    const { incarnationId, gossipIntervalMs, tombstoneGraceMs, restored } = options.store;
     this.isAlone = cluster.length === 1;
     this.#ports = ports;
     this.#queue = new PersistFirst(ports.disk, {
@@ -66,7 +66,7 @@ export abstract class LeaderlessReplica implements Replica {
       onSync: () => this.endTurn(),
       onFailure: (failure, waiting) => this.#fail(failure, waiting),
     });
-    const counters = resumeCounting(restored ?? null, life, options.incarnation);
+    const counters = resumeCounting(restored ?? null, incarnationId, options.incarnation);
     this.counters = counters;
     this.journal = restored === undefined ? null : new StoreJournal(this.#queue);
     this.gossip = new Gossip(

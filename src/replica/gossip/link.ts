@@ -5,9 +5,9 @@ export type Arrival = {
   /** The node handles the message. */
   readonly taken: boolean;
   /** It is the first message of this incarnation of the peer. */
-  readonly isNewLife: boolean;
+  readonly isNewIncarnation: boolean;
   /** The node answers with a hello, because the peer does not know the current incarnations. */
-  readonly greets: boolean;
+  readonly needsHello: boolean;
   /** The epoch that the peer knows for this node, if it is higher than the current one; otherwise null. */
   readonly outlivedBy: number | null;
 };
@@ -45,16 +45,16 @@ export class Link {
   receive(message: LinkFields, epoch: number): Arrival {
     const outlivedBy = message.to > epoch ? message.to : null;
     if (message.epoch < this.#theirEpoch) {
-      return { taken: false, isNewLife: false, greets: true, outlivedBy };
+      return { taken: false, isNewIncarnation: false, needsHello: true, outlivedBy };
     }
-    const isNewLife = message.epoch > this.#theirEpoch;
-    if (isNewLife) {
+    const isNewIncarnation = message.epoch > this.#theirEpoch;
+    if (isNewIncarnation) {
       this.#theirEpoch = message.epoch;
       this.#theirFence = 0;
     }
-    if (message.to !== epoch) return { taken: false, isNewLife, greets: true, outlivedBy };
+    if (message.to !== epoch) return { taken: false, isNewIncarnation, needsHello: true, outlivedBy };
     const taken = message.fence >= this.#theirFence;
     if (taken) this.#theirFence = message.fence;
-    return { taken, isNewLife, greets: false, outlivedBy };
+    return { taken, isNewIncarnation, needsHello: false, outlivedBy };
   }
 }

@@ -1,13 +1,13 @@
 import type { EventFromLogic, SnapshotFrom } from 'xstate';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import type { Stage, Statement } from '../../../machines/gossip/messages.ts';
 import {
   type TombstoneContext,
   type TombstoneEffect,
   tombstoneMachine,
 } from '../../../machines/gossip/tombstone.machine.ts';
-import type { Item } from '../../../machines/store/items.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
-import { createGate } from '../../runtime/step.ts';
+import { createStepper } from '../../runtime/step.ts';
 import { type Items, readItem } from './items.ts';
 
 /** The most statements in one message. */
@@ -74,7 +74,7 @@ class Outbox {
   }
 }
 
-const gate = createGate(tombstoneMachine);
+const stepper = createStepper(tombstoneMachine);
 
 /** How many tombstones one sweep checks. */
 const SWEEP_MAX = 4096;
@@ -108,7 +108,7 @@ export class Tombstones {
 
   constructor(host: TombstonesHost) {
     this.#host = host;
-    this.#fresh = gate.start({ peers: host.peers }).snapshot;
+    this.#fresh = stepper.start({ peers: host.peers }).snapshot;
     this.#outboxes = new Map(host.peers.map((peer) => [peer, new Outbox()]));
   }
 
@@ -181,12 +181,12 @@ export class Tombstones {
   }
 
   #step(id: string, event: EventFromLogic<typeof tombstoneMachine>): void {
-    const { snapshot, effects } = gate.step(this.#activate(id), event);
+    const { snapshot, effects } = stepper.step(this.#activate(id), event);
     const { context, value } = snapshot;
     if (snapshot.status === 'done') this.#records.delete(id);
     else this.#records.set(id, { value: value as State, context });
     this.#host.onStep({
-      cell: `tombstone ${id}`,
+      actor: `tombstone ${id}`,
       chart: tombstoneMachine.id,
       event,
       before: null,
@@ -198,7 +198,7 @@ export class Tombstones {
 
   #activate(id: string): SnapshotFrom<typeof tombstoneMachine> {
     const record = this.#records.get(id);
-    return record === undefined ? this.#fresh : gate.machine.resolveState(record);
+    return record === undefined ? this.#fresh : stepper.machine.resolveState(record);
   }
 
   #carryOut(id: string, effect: TombstoneEffect): void {

@@ -4,15 +4,15 @@ import { canonical } from '../../../machines/json.ts';
 import type { Operation, Outcome } from '../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
-import { createGate } from '../../runtime/step.ts';
+import { createStepper } from '../../runtime/step.ts';
 import type { ActorStore, ActorType } from '../actor-type.ts';
 
 /** The name of a register in the state is this prefix and the canonical text of its key. */
 export const KEY = 'key/';
 
-const gate = createGate(linearRegisterMachine);
-const absent = gate.start(undefined).snapshot;
-const present = gate.machine.resolveState({
+const stepper = createStepper(linearRegisterMachine);
+const absent = stepper.start(undefined).snapshot;
+const present = stepper.machine.resolveState({
   value: 'present',
   context: { value: null, written: 0, index: 1 },
 });
@@ -33,12 +33,12 @@ export class KeyRegisters implements ActorType<Operation> {
     const stored = this.#store.get(name);
     const before =
       stored === undefined
-        ? gate.at(absent, { value: null, written: 0, index })
-        : gate.at(present, { value: stored[1], written: stored[0], index });
-    const { snapshot, effects } = gate.step(before, op);
+        ? stepper.at(absent, { value: null, written: 0, index })
+        : stepper.at(present, { value: stored[1], written: stored[0], index });
+    const { snapshot, effects } = stepper.step(before, op);
     if (this.#steps?.observed) {
-      const cell = `register ${name.slice(KEY.length)}`;
-      emit(this.#steps, { cell, chart: gate.machine.id, event: op, before: null, snapshot, effects });
+      const actor = `register ${name.slice(KEY.length)}`;
+      emit(this.#steps, { actor, chart: stepper.machine.id, event: op, before: null, snapshot, effects });
     }
     const answer = effects[0];
     invariant(

@@ -10,13 +10,13 @@ import type {
 } from '../../../machines/raft/events.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../machines/raft/terms.ts';
-import { type ActorStep, Cell, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, listen } from '../../runtime/chart-actor.ts';
 import { PersistFirst, type PersistFirstHost } from '../../runtime/persist-first.ts';
 import type { Disk, DiskFailure } from '../../runtime/ports.ts';
-import { createGate } from '../../runtime/step.ts';
+import { createStepper } from '../../runtime/step.ts';
 
-/** The gate of the raft chart. */
-export const raftGate = createGate(raftMachine);
+/** The stepper of the raft chart. */
+export const raftStepper = createStepper(raftMachine);
 
 /** An effect that the node carries out; `RaftCore` handles all others itself. */
 export type RaftTask = Exclude<Released, { type: 'log.durable' }>;
@@ -32,27 +32,27 @@ type RaftCoreHost = {
 };
 
 /**
- * The raft cell and its outlet. Events come in turns: the chart replicates and commits once for all events of a turn,
+ * The raft actor and its outlet. Events come in turns: the chart replicates and commits once for all events of a turn,
  * and one sync makes all their writes durable.
  */
 export class RaftCore {
-  readonly cell: Cell<typeof raftMachine>;
+  readonly actor: ChartActor<typeof raftMachine>;
   readonly #id: string;
   readonly #outlet: Outlet;
   readonly #host: RaftCoreHost;
-  /** The cell has taken an event since the last turn ended. */
+  /** The actor has taken an event since the last turn ended. */
   #isOpen = false;
 
-  constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<ActorStep>, gate = raftGate) {
+  constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<ActorStep>, stepper = raftStepper) {
     this.#id = id;
     this.#host = host;
-    this.cell = new Cell('raft', gate, steps);
+    this.actor = new ChartActor('raft', stepper, steps);
     this.#outlet = new Outlet(disk, {
       release: (effect) => this.#release(effect),
       onSync: () => host.onSync(),
       onFailure: (failure) => host.onFailure(failure),
     });
-    listen(this.cell.outlet, (effect) => this.#outlet.take(effect));
+    listen(this.actor.outlet, (effect) => this.#outlet.take(effect));
   }
 
   /** No effect waits for the disk. */
@@ -61,22 +61,22 @@ export class RaftCore {
   }
 
   start(input: RaftInput): void {
-    this.cell.start(input);
+    this.actor.start(input);
   }
 
   /** Passes an event to the chart. Ignores it if the disk has failed. */
   tell(event: RaftEvent): void {
     if (this.#outlet.hasFailed) return;
     this.#isOpen = true;
-    this.cell.inbox.next(event);
+    this.actor.inbox.next(event);
   }
 
   /** Takes a message of another node. The term comes first: see `terms.ts`. */
   receive(message: RaftMessage): void {
-    let event = triage(this.cell.snapshot.context.term, message, false);
+    let event = triage(this.actor.snapshot.context.term, message, false);
     if (event?.type === 'term.seen') {
       this.tell(event);
-      event = triage(this.cell.snapshot.context.term, message, true);
+      event = triage(this.actor.snapshot.context.term, message, true);
     }
     if (event !== null) this.tell(event);
   }
@@ -90,7 +90,7 @@ export class RaftCore {
   endTurn(): boolean {
     if (!this.#isOpen || this.#outlet.hasFailed) return false;
     this.#isOpen = false;
-    this.cell.inbox.next({ type: 'turn.ended' });
+    this.actor.inbox.next({ type: 'turn.ended' });
     this.#outlet.endTurn();
     return true;
   }
@@ -103,7 +103,7 @@ export class RaftCore {
   #release(effect: Released): void {
     if (effect.type !== 'log.durable') return this.#host.release(effect);
     // Only a leader counts copies of the log, so other nodes skip this event.
-    if (this.cell.snapshot.context.leader === this.#id) this.tell(effect);
+    if (this.actor.snapshot.context.leader === this.#id) this.tell(effect);
   }
 }
 

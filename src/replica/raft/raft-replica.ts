@@ -34,7 +34,7 @@ const MAX_SESSIONS = 100_000;
 const MAX_READERS = 10_000;
 
 /**
- * The replica of workloads with a log: the `raft` cell, open requests, waiting reads, and the registers that the
+ * The replica of workloads with a log: the `raft` actor, open requests, waiting reads, and the registers that the
  * log changes.
  */
 export class RaftReplica {
@@ -82,7 +82,7 @@ export class RaftReplica {
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Replies of lin-kv contain no index, so there is nothing to remember for a client.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
-    this.registers = new ReplicatedState(steps, membershipOf(this.#input.voters), options.solution);
+    this.registers = new ReplicatedState(steps, membershipOf(this.#input.voters), options.handler);
     this.#state = new AppliedState(this.registers, ports.disk, {
       onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
       endTurn: () => this.endTurn(),
@@ -114,7 +114,7 @@ export class RaftReplica {
         onFailure: (failure) => this.#fail(failure),
       },
       steps,
-      options.raftGate,
+      options.raftStepper,
     );
     this.requests = new Requests(
       {
@@ -130,13 +130,13 @@ export class RaftReplica {
     listen(streams.leaderChanges, ({ leader }) => this.readers.changeLeader(leader === id));
   }
 
-  get raft(): RaftCore['cell'] {
-    return this.#core.cell;
+  get raft(): RaftCore['actor'] {
+    return this.#core.actor;
   }
 
   /** Whether the log has this node as its only member. That may change. */
   get isAlone(): boolean {
-    // If the disk fails at the start, the raft cell has no snapshot.
+    // If the disk fails at the start, the raft actor has no snapshot.
     if (this.#stopped) return false;
     const { peers, membership } = this.raft.snapshot.context;
     return peers.length === 0 && membership.voters.length > 0;
@@ -195,7 +195,7 @@ export class RaftReplica {
     return lastIndex(this.raft.snapshot.context.log) > before;
   }
 
-  /** Asks the raft cell to transfer its leadership to another node, if it leads. */
+  /** Asks the raft actor to transfer its leadership to another node, if it leads. */
   transferLeadership(to: string): void {
     this.#core.tell({ type: 'transfer.requested', to });
     this.endTurn();

@@ -11,13 +11,13 @@ import {
 import type { SettledRead, Submission } from '../../../machines/requests/events.ts';
 import { type RywReadEffect, rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
-import { type ActorStep, Cell, emit, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import { createGate } from '../../runtime/step.ts';
+import { createStepper } from '../../runtime/step.ts';
 
-const sessionGate = createGate(sessionMachine);
-const fresh = sessionGate.start(undefined).snapshot;
-const tracking: SnapshotFrom<typeof sessionMachine> = sessionGate.machine.resolveState({
+const sessionStepper = createStepper(sessionMachine);
+const fresh = sessionStepper.start(undefined).snapshot;
+const tracking: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.resolveState({
   value: 'tracking',
   context: { shownIndex: 0 },
 });
@@ -70,12 +70,13 @@ export class Sessions {
       return;
     }
     const known = this.#shown.get(client);
-    const before = known === undefined ? this.#remembered() : sessionGate.at(tracking, { shownIndex: known });
+    const before =
+      known === undefined ? this.#remembered() : sessionStepper.at(tracking, { shownIndex: known });
     const event = { type: 'index.shown', index } as const;
-    const { snapshot, effects } = sessionGate.step(before, event);
+    const { snapshot, effects } = sessionStepper.step(before, event);
     if (this.#steps?.observed) {
-      const cell = `session ${client}`;
-      emit(this.#steps, { cell, chart: sessionGate.machine.id, event, before: null, snapshot, effects });
+      const actor = `session ${client}`;
+      emit(this.#steps, { actor, chart: sessionStepper.machine.id, event, before: null, snapshot, effects });
     }
     this.#shown.delete(client);
     this.#shown.set(client, snapshot.context.shownIndex);
@@ -86,7 +87,7 @@ export class Sessions {
   #remembered(): typeof tracking {
     return this.#forgottenIndex === 0
       ? fresh
-      : sessionGate.at(tracking, { shownIndex: this.#forgottenIndex });
+      : sessionStepper.at(tracking, { shownIndex: this.#forgottenIndex });
   }
 
   #forgetOne(): void {
@@ -98,13 +99,13 @@ export class Sessions {
   }
 }
 
-const gate = createGate(rywReadMachine);
+const stepper = createStepper(rywReadMachine);
 
 /**
  * All reads start from this snapshot. Entering the first state again would cost several times as much as a
  * transition.
  */
-const beginning = gate.start({
+const beginning = stepper.start({
   id: '',
   key: null,
   token: 0,
@@ -139,9 +140,9 @@ type ReadersHost = {
   answer(answer: ClientAnswer): void;
 };
 
-type Reader = { readonly cell: Cell<typeof rywReadMachine>; readonly request: ReadRequest };
+type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly request: ReadRequest };
 
-/** The reads by token that wait at this node. Each has a cell, which is removed when the read ends. */
+/** The reads by token that wait at this node. Each has an actor, which is removed when the read ends. */
 export class Readers {
   readonly #host: ReadersHost;
   readonly #steps: Subject<ActorStep>;
@@ -174,12 +175,12 @@ export class Readers {
     }
     const number = this.#nextNumber;
     this.#nextNumber += 1;
-    const cell = new Cell(`ryw-read ${number}`, gate, this.#steps);
-    this.#waiting.set(number, { cell, request });
-    listen(cell.outlet, (effect) => this.#carryOut(number, request, effect));
+    const actor = new ChartActor(`ryw-read ${number}`, stepper, this.#steps);
+    this.#waiting.set(number, { actor, request });
+    listen(actor.outlet, (effect) => this.#carryOut(number, request, effect));
     const { key, preferFollower } = request.op;
-    cell.resume(
-      gate.at(beginning, {
+    actor.resume(
+      stepper.at(beginning, {
         id,
         key,
         token,
@@ -198,8 +199,8 @@ export class Readers {
 
   /** The node has applied the log up to `index`, so reads with lower tokens can be served. */
   advance(index: number): void {
-    for (const [number, { cell }] of this.#waiting) {
-      if (cell.snapshot.context.token > index) continue;
+    for (const [number, { actor }] of this.#waiting) {
+      if (actor.snapshot.context.token > index) continue;
       this.#tell(number, { type: 'applied', index, nowMs: this.#host.nowMs() });
     }
   }
@@ -224,15 +225,15 @@ export class Readers {
     for (const number of [...this.#waiting.keys()]) this.#tell(number, { type: 'input.ended' });
   }
 
-  #tell(number: number, event: Parameters<Cell<typeof rywReadMachine>['inbox']['next']>[0]): void {
+  #tell(number: number, event: Parameters<ChartActor<typeof rywReadMachine>['inbox']['next']>[0]): void {
     const reader = this.#waiting.get(number);
     if (reader === undefined) return;
-    reader.cell.inbox.next(event);
+    reader.actor.inbox.next(event);
     this.#forgetEnded(number);
   }
 
   #forgetEnded(number: number): void {
-    if (this.#waiting.get(number)?.cell.snapshot.status === 'done') this.#waiting.delete(number);
+    if (this.#waiting.get(number)?.actor.snapshot.status === 'done') this.#waiting.delete(number);
   }
 
   #carryOut(number: number, request: ReadRequest, effect: RywReadEffect): void {

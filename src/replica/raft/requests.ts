@@ -19,15 +19,15 @@ import type { RequestEvent, Result, SettledRead, Submission } from '../../../mac
 import { outcomeMessages, requestMessages } from '../../../machines/requests/forwarding.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
-import { createGate } from '../../runtime/step.ts';
+import { createStepper } from '../../runtime/step.ts';
 import { Incarnation } from './incarnation.ts';
 import { LeaderLink, type LeaderLinkSettings, largeBytes } from './leader-link.ts';
 
 type Snapshot = SnapshotFrom<typeof requestMachine>;
 
-const gate = createGate(requestMachine);
+const stepper = createStepper(requestMachine);
 /** All charts start from this snapshot, because entering the first state costs several times as much as a transition. */
-const arrived = gate.start({
+const arrived = stepper.start({
   first: 1,
   requests: [
     {
@@ -264,7 +264,7 @@ export class Requests {
   #start(requests: readonly Submission[]): Snapshot {
     const input = { first: this.#nextNumber, requests };
     this.#nextNumber += requests.length;
-    const snapshot = gate.at(arrived, createRequestContext({ input }));
+    const snapshot = stepper.at(arrived, createRequestContext({ input }));
     this.#largeBytes += largeBytes(snapshot.context);
     this.#report({ type: 'started' }, null, snapshot, []);
     return snapshot;
@@ -282,7 +282,7 @@ export class Requests {
   }
 
   #step(before: Snapshot, event: RequestEvent): Snapshot {
-    const { snapshot, effects } = gate.step(before, event);
+    const { snapshot, effects } = stepper.step(before, event);
     this.#report(event, before, snapshot, effects);
     if (snapshot.status !== 'active') this.#largeBytes -= largeBytes(before.context);
     for (const effect of effects) {
@@ -344,7 +344,7 @@ export class Requests {
     effects: ActorStep['effects'],
   ): void {
     if (!this.#steps?.observed) return;
-    const cell = `request ${snapshot.context.first}`;
-    emit(this.#steps, { cell, chart: gate.machine.id, event, before, snapshot, effects });
+    const actor = `request ${snapshot.context.first}`;
+    emit(this.#steps, { actor, chart: stepper.machine.id, event, before, snapshot, effects });
   }
 }

@@ -5,8 +5,8 @@ import type { Json } from '../../../machines/json.ts';
 import {
   ERROR,
   type LoggedOperation,
-  type LookOperation,
   type Outcome,
+  type ReadActorOperation,
   type TrailOperation,
   type UnloggedOperation,
 } from '../../../machines/operations.ts';
@@ -19,7 +19,7 @@ import type { Result } from '../../../machines/requests/events.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { StateChange } from '../../runtime/ports.ts';
 import type { ActorStore, ActorType, Stored } from '../actor-type.ts';
-import { type Solution, solutionActors } from '../handler.ts';
+import { handlerActors, type WorkloadHandler } from '../handler.ts';
 import { Repeats } from './idempotency.ts';
 import { KeyRegisters } from './key-registers.ts';
 import { Origins } from './origins.ts';
@@ -55,7 +55,7 @@ export type ActorHooks = {
   onCommit(change: CommitOperation, index: number, term: number): void;
   /** Called when a checkpoint has replaced the state. */
   onRestore(): void;
-  read(op: LookOperation | TrailOperation): Outcome;
+  read(op: ReadActorOperation | TrailOperation): Outcome;
 };
 
 /**
@@ -83,18 +83,19 @@ export class ReplicatedState {
   /**
    * @param steps emits each step; costs nothing without an observer
    * @param membership the members before the first entry
-   * @param solution applies the calls in the log
+   * @param handler applies the calls in the log
    */
-  constructor(steps?: Subject<ActorStep>, membership: Membership = membershipOf([]), solution?: Solution) {
+  constructor(
+    steps?: Subject<ActorStep>,
+    membership: Membership = membershipOf([]),
+    handler?: WorkloadHandler,
+  ) {
     this.#membership = membership;
     const store: ActorStore = {
       get: (name) => this.#stored.get(name),
       set: (name, stored) => this.#set(name, stored),
     };
-    const all: readonly ActorType[] = [
-      new KeyRegisters(store, steps),
-      solutionActors(solution, store, steps),
-    ];
+    const all: readonly ActorType[] = [new KeyRegisters(store, steps), handlerActors(handler, store, steps)];
     this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
   }
 

@@ -1,7 +1,7 @@
 import { type AnyStateMachine, type EventObject, StateMachine } from 'xstate';
 import { Plans } from './plans.ts';
 import { Programs } from './programs.ts';
-import { Twin } from './recording-copy.ts';
+import { RecordingCopy } from './recording-copy.ts';
 import { isDirect } from './scope.ts';
 import { differenceFromXState } from './self-test.ts';
 import { internalsOf, type Machine, type Snapshot } from './xstate.ts';
@@ -64,7 +64,7 @@ export function replaying<M extends AnyStateMachine>(
 ): M {
   const accelerated = machine.provide({}) as M;
   const internals = internalsOf(accelerated);
-  const plans = new Plans(internals, () => new Twin(internalsOf(machine.provide({}))), limit);
+  const plans = new Plans(internals, () => new RecordingCopy(internalsOf(machine.provide({}))), limit);
   const programs = new Programs(plans, compileAfter);
   const stock = internals.transition;
   const transition: Machine['transition'] = (snapshot, event, scope) => {

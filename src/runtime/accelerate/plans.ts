@@ -1,7 +1,7 @@
 import type { EventObject } from 'xstate';
 import type { Test } from './guards.ts';
 import { type Operation, Slot } from './operations.ts';
-import type { Twin } from './recording-copy.ts';
+import type { RecordingCopy } from './recording-copy.ts';
 import type { DirectScope } from './scope.ts';
 import type { Machine, Snapshot, StateNode } from './xstate.ts';
 
@@ -39,11 +39,11 @@ export type Choice = {
 
 /** The active state nodes in order, and what was recorded for them. */
 export type Configuration = {
-  readonly twin: Twin;
+  readonly copy: RecordingCopy;
   readonly nodes: readonly StateNode[];
   readonly value: unknown;
   readonly tags: ReadonlySet<string>;
-  /** The snapshot of the twin for this configuration. */
+  /** The snapshot of the recording copy for this configuration. */
   readonly likeness: Snapshot;
   readonly choices: Map<string, Choice>;
   /** The compiled programs, by type of event. */
@@ -67,18 +67,18 @@ type Known = readonly StateNode[] & { readonly [MET]?: Met };
 export class Plans {
   readonly machine: Machine;
   readonly #nodes: readonly StateNode[];
-  readonly #makeTwin: () => Twin;
+  readonly #makeCopy: () => RecordingCopy;
   readonly #limit: number;
-  #twin: Twin;
+  #copy: RecordingCopy;
   #size = 0;
   #configurations = new Map<string, Configuration>();
 
   /** @param limit the most configurations, choices and plans in the cache */
-  constructor(machine: Machine, makeTwin: () => Twin, limit: number) {
+  constructor(machine: Machine, makeCopy: () => RecordingCopy, limit: number) {
     this.machine = machine;
     this.#nodes = [...machine.idMap.values()];
-    this.#makeTwin = makeTwin;
-    this.#twin = makeTwin();
+    this.#makeCopy = makeCopy;
+    this.#copy = makeCopy();
     this.#limit = limit;
   }
 
@@ -90,8 +90,8 @@ export class Plans {
   /** The configuration of a snapshot; null if XState cannot have created the snapshot from its nodes. */
   configurationOf(snapshot: Snapshot): Configuration | null {
     const met = (snapshot._nodes as Known)[MET];
-    // A configuration of another twin belongs to another machine, or was cleared.
-    if (met !== undefined && met.value === snapshot.value && met.configuration.twin === this.#twin)
+    // A configuration of another recording copy belongs to another machine, or was cleared.
+    if (met !== undefined && met.value === snapshot.value && met.configuration.copy === this.#copy)
       return met.configuration;
     const orders: number[] = [];
     for (const node of snapshot._nodes) {
@@ -129,30 +129,30 @@ export class Plans {
 
   /** The error that XState throws when the predicate of a choice throws `error`. */
   errorOf({ configuration, type, answers }: Choice, error: unknown): unknown {
-    return configuration.twin.errorOf(configuration.likeness, type, answers, error);
+    return configuration.copy.errorOf(configuration.likeness, type, answers, error);
   }
 
   /** The error that XState throws when the machine exceeds the limit of microsteps. */
-  limitError({ twin, likeness }: Configuration, limit: number): unknown {
-    return twin.limitError(likeness, limit);
+  limitError({ copy, likeness }: Configuration, limit: number): unknown {
+    return copy.limitError(likeness, limit);
   }
 
   #learn(configuration: Configuration, type: string | null, answers: readonly boolean[]): Choice {
     this.#grow();
-    const { twin, likeness } = configuration;
-    const { test, transitions } = twin.select(likeness, type, answers);
+    const { copy, likeness } = configuration;
+    const { test, transitions } = copy.select(likeness, type, answers);
     const isTaken = transitions !== null && transitions.length > 0;
     const plan = isTaken ? this.#plan(configuration, transitions) : null;
     return { configuration, type, answers, test, plan, uses: 0, yes: null, no: null };
   }
 
-  #plan(configuration: Configuration, transitions: Parameters<Twin['take']>[1]): Plan {
-    const { twin, likeness, plans } = configuration;
-    const name = twin.nameOf(transitions);
+  #plan(configuration: Configuration, transitions: Parameters<RecordingCopy['take']>[1]): Plan {
+    const { copy, likeness, plans } = configuration;
+    const name = copy.nameOf(transitions);
     const known = plans.get(name);
     if (known !== undefined) return known;
     this.#grow();
-    const { operations, snapshot } = twin.take(likeness, transitions);
+    const { operations, snapshot } = copy.take(likeness, transitions);
     const plan = {
       operations,
       next: snapshot._nodes === likeness._nodes ? configuration : this.#reached(snapshot),
@@ -164,7 +164,7 @@ export class Plans {
     return plan;
   }
 
-  /** The configuration after a step of the twin. */
+  /** The configuration after a step of the recording copy. */
   #reached(snapshot: Snapshot): Configuration {
     const orders = snapshot._nodes.map(({ order }) => order);
     return this.#configurations.get(orders.join()) ?? this.#keep(snapshot, orders);
@@ -172,17 +172,17 @@ export class Plans {
 
   /** The configuration of a snapshot that was not created here. */
   #meet(snapshot: Snapshot, orders: readonly number[]): Configuration {
-    const likeness = this.#twin.snapshotAt(snapshot, orders, snapshot.value);
-    return this.#keep(this.#twin.recomputed(likeness), orders);
+    const likeness = this.#copy.snapshotAt(snapshot, orders, snapshot.value);
+    return this.#keep(this.#copy.recomputed(likeness), orders);
   }
 
   #keep(like: Snapshot, orders: readonly number[]): Configuration {
     this.#grow();
-    const likeness = this.#twin.snapshotAt(like, orders, like.value);
+    const likeness = this.#copy.snapshotAt(like, orders, like.value);
     const nodes = orders.map((order) => this.#nodes[order] as StateNode);
     const { value, tags } = likeness;
     const learnt = { choices: new Map(), programs: new Map(), eventless: null, plans: new Map() };
-    const configuration: Configuration = { twin: this.#twin, nodes, value, tags, likeness, ...learnt };
+    const configuration: Configuration = { copy: this.#copy, nodes, value, tags, likeness, ...learnt };
     this.#configurations.set(orders.join(), configuration);
     note(nodes, { configuration, value });
     return configuration;
@@ -202,8 +202,8 @@ export class Plans {
 
   #forget(): void {
     this.#size = 0;
-    // XState stores something for every type of event at every state node. A new twin frees that memory.
-    this.#twin = this.#makeTwin();
+    // XState stores something for every type of event at every state node. A new recording copy frees that memory.
+    this.#copy = this.#makeCopy();
     this.#configurations = new Map();
   }
 }

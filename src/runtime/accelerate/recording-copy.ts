@@ -21,13 +21,13 @@ import type {
   UserFunction,
 } from './xstate.ts';
 
-/** Records what XState does in one microstep of a twin, in order. */
+/** Records what XState does in one microstep of a recording copy, in order. */
 export class Recording {
   readonly operations: Operation[] = [];
   /** The event of the step. If an output is computed for another event, that is an internal event of XState. */
   readonly #event: EventObject;
   #slots = 0;
-  /** XState's queue of internal events. In a twin, only XState adds events to it, for final states. */
+  /** XState's queue of internal events. In a recording copy, only XState adds events to it, for final states. */
   #queue: readonly EventTemplate[] = [];
   #seen = 0;
 
@@ -66,7 +66,7 @@ export class Recording {
   }
 }
 
-/** An action for a twin. XState resolves it like its own actions, and it only calls `tell`. */
+/** An action for a recording copy. XState resolves it like its own actions, and it only calls `tell`. */
 function tellingAction(tell: (queue: readonly EventTemplate[]) => void): UserFunction {
   const resolve: BuiltIn['resolve'] = (_scope, snapshot, _args, _params, _action, { internalQueue }) => {
     tell(internalQueue);
@@ -75,7 +75,7 @@ function tellingAction(tell: (queue: readonly EventTemplate[]) => void): UserFun
   return Object.assign(() => {}, { resolve });
 }
 
-/** An output for a twin, which only calls `tell`. */
+/** An output for a recording copy, which only calls `tell`. */
 function tellingOutput(tell: (event: EventObject) => Slot): (args: ActionArgs) => Slot {
   return ({ event }) => tell(event);
 }
@@ -100,7 +100,7 @@ const ONLY_EVENTLESS: EventObject = { type: 'xstate.init' };
  * outputs are only recorded. So the accelerator can find out what XState would do in any case, without side effects.
  * All its knowledge of how statecharts step comes from here.
  */
-export class Twin {
+export class RecordingCopy {
   readonly #machine: Machine;
   readonly #nodes: readonly StateNode[];
   readonly #numbers = new Map<Transition, number>();
@@ -132,7 +132,7 @@ export class Twin {
     this.#prepareGuards();
   }
 
-  /** A snapshot of the twin in which the nodes with these numbers are active. */
+  /** A snapshot of the recording copy in which the nodes with these numbers are active. */
   snapshotAt(like: Snapshot, orders: readonly number[], value: unknown): Snapshot {
     const nodes = orders.map((order) => this.#nodes[order] as StateNode);
     const own = { machine: this.#machine, _nodes: nodes, value, context: {}, children: {}, historyValue: {} };

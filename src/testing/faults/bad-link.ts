@@ -8,11 +8,11 @@ export const badLink: Fault<'slow' | 'lossy' | null> = {
   parameter: { words: { slow: 'it is slow', lossy: 'it loses messages' } },
   perSecond: 0.2,
   drawn: { share: 0.25, as: ['@0.2', ':slow@0.5', ':lossy@0.5'] },
-  strike({ dice, nodes, disturb }, kind) {
-    const [a, b] = dice.shuffled(nodes.map(({ name }) => name));
+  inject({ prng, nodes, disturb }, kind) {
+    const [a, b] = prng.shuffled(nodes.map(({ name }) => name));
     if (a === undefined || b === undefined) return null;
-    const isSlow = kind === 'slow' || (kind === null && dice.chance(0.5));
-    const delayMs = isSlow ? Math.round(dice.between(50, 400)) : 0;
+    const isSlow = kind === 'slow' || (kind === null && prng.chance(0.5));
+    const delayMs = isSlow ? Math.round(prng.between(50, 400)) : 0;
     const undo = disturb(isSlow ? { delayMs } : { loss: 0.5 }, [
       [a, b],
       [b, a],

@@ -10,7 +10,7 @@ export const bandwidth: Fault<number> = {
   perSecond: null,
   needsLargeValues: true,
   drawn: { share: 0.1, as: [':1', ':5'] },
-  strike: ({ disturb }, bandwidthMb) => ({
+  inject: ({ disturb }, bandwidthMb) => ({
     nodes: [],
     text: `${bandwidthMb} MB/s`,
     end: disturb({ bandwidthMb }),

@@ -13,7 +13,7 @@ export const bitFlip: Fault<null> = {
   perSecond: 0.1,
   damagesRecords: () => true,
   drawn: { share: 0.25, as: ['@0.1', '@0.3'] },
-  strike(cluster) {
+  inject(cluster) {
     const node = cluster.draw();
     if (node === null || !cluster.mayLose(node)) return null;
     const record = node.drive.flipBit();

@@ -9,7 +9,7 @@ export const clientLoss: Fault<number> = {
   needsSimulator: true,
   perSecond: null,
   drawn: { share: 0.25, as: [':0.02', ':0.2'] },
-  strike: ({ disturb }, clientLoss) => ({
+  inject: ({ disturb }, clientLoss) => ({
     nodes: [],
     text: `${clientLoss} of the requests and answers`,
     end: disturb({ clientLoss }),

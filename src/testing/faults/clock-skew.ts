@@ -9,11 +9,11 @@ export const clockSkew: Fault<number> = {
   shiftsClocks: true,
   perSecond: 1,
   drawn: { share: 0.5, as: [':20@1', ':2000@1', ':3600000@0.2'] },
-  strike({ dice, nodes }, mostMs) {
+  inject({ prng, nodes }, mostMs) {
     // Sometimes all clocks jump, as if a time server was wrong.
-    const struck = dice.chance(0.2) ? nodes : [dice.pick(nodes)];
-    for (const node of struck) node.clockOffsetMs = Math.round(dice.between(-mostMs, mostMs));
-    const text = struck.map(({ clockOffsetMs }) => `${clockOffsetMs} ms`).join(', ');
-    return { nodes: struck.map(({ name }) => name), text };
+    const affected = prng.chance(0.2) ? nodes : [prng.pick(nodes)];
+    for (const node of affected) node.clockOffsetMs = Math.round(prng.between(-mostMs, mostMs));
+    const text = affected.map(({ clockOffsetMs }) => `${clockOffsetMs} ms`).join(', ');
+    return { nodes: affected.map(({ name }) => name), text };
   },
 };

@@ -18,13 +18,13 @@ export const deploy: Fault<'kill' | null> = {
   needsSimulator: true,
   perSecond: 0.5,
   drawn: { share: 0.5, as: ['@0.5', '@2', ':kill@1'] },
-  strike(cluster, how) {
-    const { dice, nodes } = cluster;
-    const node = cluster.draw(dice.chance(0.5));
+  inject(cluster, how) {
+    const { prng, nodes } = cluster;
+    const node = cluster.draw(prng.chance(0.5));
     if (node === null || !node.isRunning) return null;
     const latest = Math.max(...nodes.map(({ build = 0 }) => build));
     const next = (node.build ?? 0) < latest ? latest : Math.min(LAST_BUILD, latest + 1);
-    node.build = dice.chance(0.25) ? Math.max(0, (node.build ?? 0) - 1) : next;
+    node.build = prng.chance(0.25) ? Math.max(0, (node.build ?? 0) - 1) : next;
     const text = `${node.name} gets build ${node.build}`;
     if (how === 'kill') return { ...killed(cluster, [node], 'lost'), text };
     node.handOver?.();

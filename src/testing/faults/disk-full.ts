@@ -9,7 +9,7 @@ export const diskFull: Fault<null> = {
   needsSimulator: true,
   perSecond: 0.1,
   drawn: { share: 0.25, as: ['@0.1', '@0.3'] },
-  strike({ draw, revive }) {
+  inject({ draw, revive }) {
     const node = draw();
     if (node === null) return null;
     node.drive.isFull = true;

@@ -8,7 +8,7 @@ export const duplicate: Fault<number> = {
   parameter: { unit: 'SHARE', min: 0, max: 1, usual: 0.05 },
   perSecond: null,
   drawn: { share: 0.4, as: [':0.02', ':0.2'] },
-  strike: ({ disturb }, duplicate) => ({
+  inject: ({ disturb }, duplicate) => ({
     nodes: [],
     text: `${duplicate} of the messages`,
     end: disturb({ duplicate }),

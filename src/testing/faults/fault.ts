@@ -1,4 +1,4 @@
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 
 /**
  * Something that can go wrong in a cluster. Each fault is one object in one file, and `index.ts` lists them. These
@@ -14,7 +14,7 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   readonly stops?: 'down' | 'paused';
   /** The parameter after the name, as in `loss:0.05` or `kill:leader`; null if there is none. */
   readonly parameter: Words | Range | null;
-  /** How many times a second it strikes by default. Null if it lasts for the whole run. */
+  /** How many times a second it is injected by default. Null if it lasts for the whole run. */
   readonly perSecond: number | null;
   /** How a seed selects it. */
   readonly drawn: {
@@ -46,11 +46,11 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   /** It sets wall clocks, so real processes must start with a clock that can be set. */
   readonly shiftsClocks?: true;
   /**
-   * Strikes a cluster, simulated or of real processes.
-   * @param isFirst the first strike of this fault on real processes. A short run has no other, so it should not be mild
-   * @returns null if it cannot strike now
+   * Injects the fault into a cluster, simulated or of real processes.
+   * @param isFirst the first injection of this fault on real processes. A short run has no other, so it should not be mild
+   * @returns null if it cannot be injected now
    */
-  strike(cluster: FaultyCluster, parameter: P, isFirst?: boolean): Strike | null;
+  inject(cluster: FaultyCluster, parameter: P, isFirst?: boolean): InjectedFault | null;
 };
 
 export type ParameterValue = string | number | null;
@@ -67,7 +67,7 @@ export type Range = {
 };
 
 /** A fault that has begun. */
-export type Strike = {
+export type InjectedFault = {
   /** The affected nodes. */
   readonly nodes: readonly string[];
   /** Details for the reader of a report. */
@@ -91,7 +91,7 @@ export type FaultBand = {
 };
 
 /** What a crash leaves of a batch that was being written to the disk: nothing, a first part, or all of it. */
-export type Fate = 'lost' | 'torn' | 'kept';
+export type WriteOutcome = 'lost' | 'torn' | 'kept';
 
 /** The interface of a node, simulated or a real process, for faults. */
 export type FaultyNode = {
@@ -128,7 +128,7 @@ export type FaultyNode = {
 export type DiskCopy = readonly (readonly [key: string, value: unknown])[];
 
 /** Faults of links between nodes. Shares are from 0 to 1. */
-export type LinkTrouble = {
+export type LinkFault = {
   readonly loss?: number;
   readonly duplicate?: number;
   /** The share of messages that are delayed by up to half a second, so that later ones overtake them. */
@@ -157,7 +157,7 @@ export type MemberChange = {
 
 /** The interface of a cluster for faults. */
 export type FaultyCluster = {
-  readonly dice: Dice;
+  readonly prng: Prng;
   /** The nodes that run or have run. */
   readonly nodes: readonly FaultyNode[];
   /** Draws a node; null if this fault already affects that node. @param leader draw the leader, if there is one */
@@ -165,11 +165,11 @@ export type FaultyCluster = {
   /** Blocks all messages on these links. @returns a function that undoes it */
   cut(links: readonly Link[]): () => void;
   /** @param links all links if absent. @returns a function that undoes it */
-  disturb(trouble: LinkTrouble, links?: readonly Link[]): () => void;
+  disturb(fault: LinkFault, links?: readonly Link[]): () => void;
   /** Pauses a node. @returns a function that resumes it */
   pause(node: FaultyNode): () => void;
   /** Crashes a node. @returns how many records of an unfinished batch are on its disk; null if there was no batch */
-  crash(node: FaultyNode, fate: Fate): number | null;
+  crash(node: FaultyNode, outcome: WriteOutcome): number | null;
   /** Starts a node from its disk, unless it runs. */
   start(node: FaultyNode): void;
   /** Restarts a node that stopped because its disk failed. */

@@ -1,23 +1,23 @@
-import { Dice } from '../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import { inWords, numberOption, UsageError } from '../../util/usage.ts';
 import type { Fault, ParameterValue } from './fault.ts';
 import { FAULTS } from './index.ts';
 
 /**
  * The value of `--nemesis`: `none`, `all`, or faults separated by commas. A fault may have a parameter after `:`, and
- * after `@` the number of its strikes per second: `kill@0.5,partition:one-way@0.2,loss:0.05`.
+ * after `@` the number of its injections per second: `kill@0.5,partition:one-way@0.2,loss:0.05`.
  */
 
 /** One fault of a nemesis. */
 export type Injection = {
   readonly fault: string;
   readonly parameter: ParameterValue;
-  /** Strikes per second; null for the default. */
+  /** Injections per second; null for the default. */
   readonly perSecond: number | null;
 };
 
-/** One strike of a fault: its time in milliseconds, and the seed that chooses its nodes and its duration. */
-export type FixedStrike = Omit<Injection, 'perSecond'> & {
+/** One injection of a fault: its time in milliseconds, and the seed that chooses its nodes and its duration. */
+export type TimedFault = Omit<Injection, 'perSecond'> & {
   /** 0 for a fault that lasts for the whole run. */
   readonly atMs: number;
   readonly seed: number;
@@ -64,7 +64,7 @@ function readParameter({ name, parameter }: Fault, text: string | undefined): Pa
 }
 
 /** Formats these faults so that `readNemesis` can read them. */
-export function spellNemesis(injections: readonly Injection[]): string {
+export function formatNemesis(injections: readonly Injection[]): string {
   if (injections.length === 0) return 'none';
   return injections
     .map(({ fault, parameter, perSecond }) => {
@@ -78,7 +78,7 @@ export function spellNemesis(injections: readonly Injection[]): string {
  * Reads the value of `--strikes`: `none`, or a list of MS:FAULT~SEED, such as `812:kill:leader~7,0:loss:0.2~0`.
  * @throws UsageError that names the wrong part
  */
-export function readStrikes(text: string): readonly FixedStrike[] {
+export function readTimedFaults(text: string): readonly TimedFault[] {
   if (text === 'none') return [];
   return text.split(',').map((part) => {
     const [, atMs, name, seed] = /^(\d+(?:\.\d+)?):([^@]+)~(\d+)$/.exec(part) ?? [];
@@ -93,11 +93,11 @@ export function readStrikes(text: string): readonly FixedStrike[] {
   });
 }
 
-/** Formats these strikes so that `readStrikes` can read them. */
-export function spellStrikes(strikes: readonly FixedStrike[]): string {
-  const spell = (one: FixedStrike) =>
-    `${one.atMs}:${spellNemesis([{ ...one, perSecond: null }])}~${one.seed}`;
-  return strikes.map(spell).join(',') || 'none';
+/** Formats these faults so that `readTimedFaults` can read them. */
+export function formatTimedFaults(timedFaults: readonly TimedFault[]): string {
+  const format = (one: TimedFault) =>
+    `${one.atMs}:${formatNemesis([{ ...one, perSecond: null }])}~${one.seed}`;
+  return timedFaults.map(format).join(',') || 'none';
 }
 
 /** The lines of a help that list the faults. @param column where the explanations begin */
@@ -128,9 +128,9 @@ export function someFault(
  * and another is absent (swarm testing, Groce et al., ISSTA 2012).
  */
 export function drawInjections(seed: number, faults: readonly Fault[]): readonly Injection[] {
-  const dice = new Dice(seed ^ 0xfa17);
+  const prng = new Prng(seed ^ 0xfa17);
   return FAULTS.flatMap((fault) => {
-    const own = dice.fork();
+    const own = prng.fork();
     const { share, as } = fault.drawn;
     const isPresent = own.chance(share);
     const text = `${fault.name}${own.pick(as)}`;

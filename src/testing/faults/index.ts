@@ -22,7 +22,7 @@ import { stuckDisk } from './stuck-disk.ts';
 import { transfer } from './transfer.ts';
 import { veryLate } from './very-late.ts';
 
-/** All faults. Each has its own dice, by its position here, so new ones belong at the end. */
+/** All faults. Each has its own PRNG, by its position here, so new ones belong at the end. */
 export const FAULTS: readonly Fault[] = [
   kill,
   killAll,

@@ -13,7 +13,7 @@ export const ioError: Fault<'sync' | null> = {
   perSecond: 0.1,
   damagesRecords: () => true,
   drawn: { share: 0.25, as: ['@0.1', '@0.3', ':sync@0.1', ':sync@0.3'] },
-  strike({ draw, revive }, kind) {
+  inject({ draw, revive }, kind) {
     const node = draw();
     if (node === null) return null;
     node.drive.failNext(kind ?? 'io');

@@ -13,7 +13,7 @@ export const killAll: Fault<'torn' | null> = {
   isTraced: true,
   damagesRecords: (how) => how === 'torn',
   drawn: { share: 0.2, as: ['@0.05', '@0.3', ':torn@0.3'] },
-  strike(cluster, how) {
+  inject(cluster, how) {
     const nodes = cluster.nodes.filter(({ isDown }) => !isDown);
     return nodes.length === 0 ? null : killed(cluster, nodes, how ?? 'lost');
   },

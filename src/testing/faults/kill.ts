@@ -1,4 +1,4 @@
-import type { Fate, Fault, FaultyCluster, FaultyNode, Strike } from './fault.ts';
+import type { Fault, FaultyCluster, FaultyNode, InjectedFault, WriteOutcome } from './fault.ts';
 
 /** The explanation of `torn` in the help. */
 export const TORN = 'a part of an unfinished write stays on the disk';
@@ -15,15 +15,19 @@ export const kill: Fault<'leader' | 'torn' | null> = {
   isTraced: true,
   damagesRecords: (how) => how === 'torn',
   drawn: { share: 0.5, as: ['@0.1', '@0.5', ':leader@0.3', ':torn@0.5'] },
-  strike(cluster, how) {
+  inject(cluster, how) {
     const node = cluster.draw(how === 'leader');
     return node === null || node.isDown ? null : killed(cluster, [node], how === 'torn' ? 'torn' : 'lost');
   },
 };
 
 /** Crashes these nodes. They restart together. */
-export function killed(cluster: FaultyCluster, nodes: readonly FaultyNode[], fate: Fate): Strike {
-  const left = nodes.map((node) => cluster.crash(node, fate));
+export function killed(
+  cluster: FaultyCluster,
+  nodes: readonly FaultyNode[],
+  outcome: WriteOutcome,
+): InjectedFault {
+  const left = nodes.map((node) => cluster.crash(node, outcome));
   const isTorn = left.some((count) => count !== null && count > 0);
   return {
     nodes: nodes.map(({ name }) => name),

@@ -8,5 +8,5 @@ export const late: Fault<number> = {
   parameter: { unit: 'SHARE', min: 0, max: 1, usual: 0.02 },
   perSecond: null,
   drawn: { share: 0.25, as: [':0.01', ':0.1'] },
-  strike: ({ disturb }, late) => ({ nodes: [], text: `${late} of the messages`, end: disturb({ late }) }),
+  inject: ({ disturb }, late) => ({ nodes: [], text: `${late} of the messages`, end: disturb({ late }) }),
 };

@@ -1,7 +1,7 @@
-import type { Dice } from '../../util/prng.ts';
-import type { Link, LinkTrouble } from './fault.ts';
+import type { Prng } from '../../util/prng.ts';
+import type { Link, LinkFault } from './fault.ts';
 
-const NO_TROUBLE: Required<LinkTrouble> = {
+const NO_FAULT: Required<LinkFault> = {
   loss: 0,
   duplicate: 0,
   reorder: 0,
@@ -13,16 +13,16 @@ const NO_TROUBLE: Required<LinkTrouble> = {
 };
 
 /** @param links names of links; null for all */
-type Trouble = { readonly trouble: LinkTrouble; readonly links: readonly string[] | null };
+type ActiveFault = { readonly fault: LinkFault; readonly links: readonly string[] | null };
 
 /** The current faults of the links between nodes. Faults may overlap; each is undone by itself. */
 export class Links {
   /** For each link, in one direction: how many faults cut it now. */
   readonly #cut = new Map<string, number>();
-  readonly #troubles = new Set<Trouble>();
-  /** The trouble that all links have, and the whole trouble of links that have more. */
-  #common = NO_TROUBLE;
-  readonly #special = new Map<string, Required<LinkTrouble>>();
+  readonly #faults = new Set<ActiveFault>();
+  /** The faults that all links have, and the combined faults of links that have more. */
+  #common = NO_FAULT;
+  readonly #special = new Map<string, Required<LinkFault>>();
 
   /** Blocks messages on these links. @returns a function that undoes it */
   cut(links: readonly Link[]): () => void {
@@ -38,12 +38,12 @@ export class Links {
   }
 
   /** Disturbs all links, or only these. @returns a function that undoes it */
-  disturb(trouble: LinkTrouble, links?: readonly Link[]): () => void {
-    const added: Trouble = { trouble, links: links?.map(nameOf) ?? null };
-    this.#troubles.add(added);
+  disturb(fault: LinkFault, links?: readonly Link[]): () => void {
+    const added: ActiveFault = { fault, links: links?.map(nameOf) ?? null };
+    this.#faults.add(added);
     this.#combine();
     return () => {
-      this.#troubles.delete(added);
+      this.#faults.delete(added);
       this.#combine();
     };
   }
@@ -61,21 +61,21 @@ export class Links {
     return [`${a} ${b}`, `${b} ${a}`].every((name) => !this.#cut.has(name) && !this.#special.has(name));
   }
 
-  troubleOf(src: string, dest: string): Required<LinkTrouble> {
+  faultOf(src: string, dest: string): Required<LinkFault> {
     if (this.#special.size === 0) return this.#common;
     return this.#special.get(`${src} ${dest}`) ?? this.#common;
   }
 
-  /** For each kind of trouble, the worst value counts. */
+  /** For each kind of fault, the worst value counts. */
   #combine(): void {
-    const troubles = [...this.#troubles];
+    const faults = [...this.#faults];
     const worstOf = (link: string | null) =>
-      troubles
+      faults
         .filter(({ links }) => links === null || (link !== null && links.includes(link)))
-        .reduce((worst, { trouble }) => worseOf(worst, trouble), NO_TROUBLE);
+        .reduce((worst, { fault }) => worseOf(worst, fault), NO_FAULT);
     this.#common = worstOf(null);
     this.#special.clear();
-    for (const link of troubles.flatMap(({ links }) => links ?? [])) this.#special.set(link, worstOf(link));
+    for (const link of faults.flatMap(({ links }) => links ?? [])) this.#special.set(link, worstOf(link));
   }
 }
 
@@ -96,25 +96,25 @@ const VERY_LATE_MS = [60_000, 180_000] as const;
  * Draws what happens to one message.
  * @returns for each copy that arrives, its extra delay in milliseconds; empty when the message is lost
  */
-export function fateOf(trouble: Required<LinkTrouble>, dice: Dice): readonly number[] {
-  const { loss, duplicate, reorder, late, veryLate, delayMs } = trouble;
+export function deliveriesOf(fault: Required<LinkFault>, prng: Prng): readonly number[] {
+  const { loss, duplicate, reorder, late, veryLate, delayMs } = fault;
   // A share of 0 uses no random number, so an absent fault does not change the draws for the others.
-  if (loss > 0 && dice.chance(loss)) return [];
-  const reorderMs = reorder > 0 && dice.chance(reorder) ? dice.between(0, REORDER_DELAY_MS) : 0;
-  const lateMs = late > 0 && dice.chance(late) ? dice.between(...LATE_MS) : 0;
-  const veryLateMs = veryLate > 0 && dice.chance(veryLate) ? dice.between(...VERY_LATE_MS) : 0;
+  if (loss > 0 && prng.chance(loss)) return [];
+  const reorderMs = reorder > 0 && prng.chance(reorder) ? prng.between(0, REORDER_DELAY_MS) : 0;
+  const lateMs = late > 0 && prng.chance(late) ? prng.between(...LATE_MS) : 0;
+  const veryLateMs = veryLate > 0 && prng.chance(veryLate) ? prng.between(...VERY_LATE_MS) : 0;
   const firstMs = delayMs + reorderMs + lateMs + veryLateMs;
-  if (duplicate === 0 || !dice.chance(duplicate)) return [firstMs];
-  return [firstMs, delayMs + dice.between(0, DUPLICATE_DELAY_MS)];
+  if (duplicate === 0 || !prng.chance(duplicate)) return [firstMs];
+  return [firstMs, delayMs + prng.between(0, DUPLICATE_DELAY_MS)];
 }
 
 function nameOf([src, dest]: Link): string {
   return `${src} ${dest}`;
 }
 
-function worseOf(a: Required<LinkTrouble>, b: LinkTrouble): Required<LinkTrouble> {
-  const worse: { -readonly [F in keyof LinkTrouble]-?: number } = { ...a };
-  for (const [field, value] of Object.entries(b) as [keyof LinkTrouble, number][]) {
+function worseOf(a: Required<LinkFault>, b: LinkFault): Required<LinkFault> {
+  const worse: { -readonly [F in keyof LinkFault]-?: number } = { ...a };
+  for (const [field, value] of Object.entries(b) as [keyof LinkFault, number][]) {
     worse[field] = field === 'bandwidthMb' ? Math.min(worse[field], value) : Math.max(worse[field], value);
   }
   return worse;

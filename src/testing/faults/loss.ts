@@ -8,5 +8,5 @@ export const loss: Fault<number> = {
   parameter: { unit: 'SHARE', min: 0, max: 1, usual: 0.05 },
   perSecond: null,
   drawn: { share: 0.5, as: [':0.02', ':0.2'] },
-  strike: ({ disturb }, loss) => ({ nodes: [], text: `${loss} of the messages`, end: disturb({ loss }) }),
+  inject: ({ disturb }, loss) => ({ nodes: [], text: `${loss} of the messages`, end: disturb({ loss }) }),
 };

@@ -11,7 +11,7 @@ export const lostDisk: Fault<'old-copy' | null> = {
   perSecond: 0.1,
   drawn: { share: 0.25, as: ['@0.5', ':old-copy@0.5'] },
   needsLog: true,
-  strike(cluster, kind) {
+  inject(cluster, kind) {
     const node = cluster.draw();
     if (node === null || !cluster.isFounded() || !cluster.mayLose(node)) return null;
     const copy = kind === 'old-copy' ? node.drive.copy() : [];

@@ -1,4 +1,4 @@
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import type { Fault, FaultyCluster, MemberChange } from './fault.ts';
 
 /**
@@ -14,9 +14,9 @@ export const membership: Fault<null> = {
   drawn: { share: 0.4, as: ['@0.5', '@2'] },
   needsLog: true,
   needsSpares: true,
-  strike({ dice, members, changeMembers }) {
+  inject({ prng, members, changeMembers }) {
     const present = members();
-    const change = present === null ? null : draw(dice, present);
+    const change = present === null ? null : draw(prng, present);
     const via = change === null ? null : changeMembers(change);
     if (change === null || via === null) return null;
     const parts = Object.entries(change).filter(([, names]) => names.length > 0);
@@ -30,9 +30,9 @@ export const membership: Fault<null> = {
 type Members = NonNullable<ReturnType<FaultyCluster['members']>>;
 
 /** @returns null when the drawn change would change nothing */
-function draw(dice: Dice, { leader, voters, learners, outside }: Members): MemberChange | null {
-  const one = (names: readonly string[]) => (names.length === 0 ? [] : [dice.pick(names)]);
-  const some = (names: readonly string[]) => dice.shuffled(names).slice(0, 1 + dice.below(2));
+function draw(prng: Prng, { leader, voters, learners, outside }: Members): MemberChange | null {
+  const one = (names: readonly string[]) => (names.length === 0 ? [] : [prng.pick(names)]);
+  const some = (names: readonly string[]) => prng.shuffled(names).slice(0, 1 + prng.below(2));
   const draws: readonly (() => Partial<MemberChange>)[] = [
     () => ({ learners: one(outside) }),
     () => ({ add: some(learners) }),
@@ -43,6 +43,6 @@ function draw(dice: Dice, { leader, voters, learners, outside }: Members): Membe
     // The old and the new voters may share only the leader, or no node at all.
     () => ({ add: some([...learners, ...outside]), remove: some(voters) }),
   ];
-  const change = { add: [], learners: [], remove: [], ...dice.pick(draws)() };
+  const change = { add: [], learners: [], remove: [], ...prng.pick(draws)() };
   return change.add.length + change.learners.length + change.remove.length === 0 ? null : change;
 }

@@ -9,16 +9,16 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
   perSecond: 0.2,
   isTraced: true,
   drawn: { share: 0.5, as: ['@0.2', '@1', ':one-way@0.5', ':leader@0.5'] },
-  strike({ dice, nodes, draw, cut }, kind, isFirst) {
+  inject({ prng, nodes, draw, cut }, kind, isFirst) {
     if (nodes.length < 2) return null;
-    const names = dice.shuffled(nodes.map(({ name }) => name));
+    const names = prng.shuffled(nodes.map(({ name }) => name));
     const leader = kind === 'leader' ? draw(true) : null;
     if (kind === 'leader' && leader === null) return null;
-    const size = 1 + dice.below(names.length - 1);
+    const size = 1 + prng.below(names.length - 1);
     const here = leader === null ? names.slice(0, size) : [leader.name];
     const there = names.filter((name) => !here.includes(name));
     // A node that hears only some of the others is a harder case than one that hears none.
-    const isSingle = leader === null && dice.chance(0.3) && !isFirst;
+    const isSingle = leader === null && prng.chance(0.3) && !isFirst;
     const links = here.flatMap((a) => there.map((b): Link => [a, b])).slice(0, isSingle ? 1 : undefined);
     const back = kind === 'one-way' ? [] : links.map(([a, b]): Link => [b, a]);
     const text = isSingle ? `${here[0]} | ${there[0]}` : `${here.join(' ')} | ${there.join(' ')}`;

@@ -10,7 +10,7 @@ export const pause: Fault<'leader' | null> = {
   perSecond: 0.2,
   isTraced: true,
   drawn: { share: 0.4, as: ['@0.1', '@0.5', ':leader@0.2'] },
-  strike({ draw, pause }, whom) {
+  inject({ draw, pause }, whom) {
     const node = draw(whom === 'leader');
     if (!node?.isRunning) return null;
     return { nodes: [node.name], lastsMs: [50, 1500], end: pause(node) };

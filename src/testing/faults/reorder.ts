@@ -8,7 +8,7 @@ export const reorder: Fault<number> = {
   parameter: { unit: 'SHARE', min: 0, max: 1, usual: 0.1 },
   perSecond: null,
   drawn: { share: 0.4, as: [':0.02', ':0.2'] },
-  strike: ({ disturb }, reorder) => ({
+  inject: ({ disturb }, reorder) => ({
     nodes: [],
     text: `${reorder} of the messages`,
     end: disturb({ reorder }),

@@ -1,8 +1,16 @@
 import type { Tracer } from '../../trace/tracer.ts';
-import { Dice } from '../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import type { Circumstances } from '../histories/index.ts';
-import type { Fate, Fault, FaultBand, FaultyCluster, FaultyNode, Link, Strike } from './fault.ts';
-import type { FixedStrike, Injection } from './grammar.ts';
+import type {
+  Fault,
+  FaultBand,
+  FaultyCluster,
+  FaultyNode,
+  InjectedFault,
+  Link,
+  WriteOutcome,
+} from './fault.ts';
+import type { Injection, TimedFault } from './grammar.ts';
 import { FAULTS } from './index.ts';
 import { kill, killed } from './kill.ts';
 import { type Load, steadyTurnsOf, type Turn, turnsOf } from './turns.ts';
@@ -13,9 +21,9 @@ export type FaultSchedulerOptions = {
     readonly nowMs: number;
     after(delayMs: number, run: () => void, drawDelayMs?: () => number): unknown;
   };
-  readonly dice: Dice;
-  readonly cluster: Omit<FaultyCluster, 'dice' | 'draw'>;
-  /** Faults without a rate take turns within this load. If absent, they strike at random, at their default rates. */
+  readonly prng: Prng;
+  readonly cluster: Omit<FaultyCluster, 'prng' | 'draw'>;
+  /** Faults without a rate take turns within this load. If absent, they occur at random, at their default rates. */
   readonly load?: Load;
   /** Called when a fault begins, and as `<name>-end` when it ends. @param text details; empty at the end */
   record(fault: string, nodes: readonly string[], text: string): void;
@@ -35,18 +43,18 @@ type Clock = NonNullable<Circumstances['clocks']>[number];
 
 /** The duration of a temporary fault that does not define its own, in milliseconds. */
 const LASTS_MS = [500, 3000] as const;
-/** In the simulator, the share of faults whose first strike is early, and the time of that strike in milliseconds. */
+/** In the simulator, the share of faults whose first injection is early, and its time in milliseconds. */
 const EARLY_SHARE = 0.5;
 const EARLY_MS = [100, 1000] as const;
-/** A fault that cannot strike at the start of its turn, as without a leader, tries again after this time. */
+/** A fault that cannot be injected at the start of its turn, as without a leader, tries again after this time. */
 const RETRY_MS = 100;
 
 /** Starts the faults of a run, each at its own rate, and ends them. */
 export class FaultScheduler {
   /** All faults so far, in the order in which they began. */
   readonly bands: FaultBand[] = [];
-  /** The strikes of the nemesis so far. `repeat` takes them. */
-  readonly strikes: FixedStrike[] = [];
+  /** The faults that the nemesis has injected so far. `repeat` takes them. */
+  readonly timedFaults: TimedFault[] = [];
   /** Possible causes of lost writes: cut links and wrong clocks. */
   readonly circumstances: { readonly cuts: Cut[]; readonly clocks: Clock[] } = { cuts: [], clocks: [] };
   readonly #options: FaultSchedulerOptions;
@@ -63,50 +71,50 @@ export class FaultScheduler {
     return [...this.#open].map(({ fault }) => fault.name);
   }
 
-  /** Starts the faults. Each has its own dice, so that a run without one of them has the same other faults. */
+  /** Starts the faults. Each has its own PRNG, so that a run without one of them has the same other faults. */
   begin(injections: readonly Injection[]): void {
-    const { dice, load } = this.#options;
+    const { prng, load } = this.#options;
     const byTurns = injections.filter(({ perSecond }) => perSecond === null);
     for (const fault of FAULTS) {
-      const own = dice.fork();
+      const own = prng.fork();
       for (const injection of injections) {
         if (injection.fault !== fault.name) continue;
         const cluster = this.#clusterFor(fault, own.fork());
-        const strike = () => this.#strike(fault, cluster, injection.parameter);
+        const inject = () => this.#inject(fault, cluster, injection.parameter);
         const perSecond = injection.perSecond ?? fault.perSecond;
         if (injection.perSecond === null && load !== undefined) {
           const turns =
             perSecond === null
               ? steadyTurnsOf(load)
-              : turnsOf(load, byTurns.indexOf(injection), cluster.dice);
-          for (const turn of turns) this.#takeTurn(turn, fault, strike);
-        } else if (perSecond === null) this.#begin(fault, strike, null);
+              : turnsOf(load, byTurns.indexOf(injection), cluster.prng);
+          for (const turn of turns) this.#takeTurn(turn, fault, inject);
+        } else if (perSecond === null) this.#begin(fault, inject, null);
         else {
           // Many bugs need a fault during the first election, or before the first entries are on all disks.
-          const isEarly = load === undefined && cluster.dice.chance(EARLY_SHARE);
-          const firstMs = isEarly ? cluster.dice.between(...EARLY_MS) : cluster.dice.waitMs(perSecond);
-          this.#often(perSecond, fault, cluster.dice, strike, firstMs);
+          const isEarly = load === undefined && cluster.prng.chance(EARLY_SHARE);
+          const firstMs = isEarly ? cluster.prng.between(...EARLY_MS) : cluster.prng.waitMs(perSecond);
+          this.#often(perSecond, fault, cluster.prng, inject, firstMs);
         }
       }
     }
   }
 
-  /** Schedules a strike of an earlier run. Call it at time 0. */
-  repeat({ fault: name, parameter, atMs, seed }: FixedStrike): void {
+  /** Schedules a fault of an earlier run. Call it at time 0. */
+  repeat({ fault: name, parameter, atMs, seed }: TimedFault): void {
     const fault = FAULTS.find((one) => one.name === name) as Fault;
-    const dice = new Dice(seed);
-    const strike = () => this.#strike(fault, this.#clusterFor(fault, dice), parameter);
-    if (atMs === 0) return this.#begin(fault, strike, null);
+    const prng = new Prng(seed);
+    const inject = () => this.#inject(fault, this.#clusterFor(fault, prng), parameter);
+    if (atMs === 0) return this.#begin(fault, inject, null);
     this.#options.clock.after(atMs, () => {
-      // A copy of the dice gives the same duration each time.
-      const lasts = ({ lastsMs = LASTS_MS }: Strike) => new Dice(dice.state).between(...lastsMs);
-      if (!this.#isOver) this.#begin(fault, strike, lasts);
+      // A copy of the PRNG gives the same duration each time.
+      const lasts = ({ lastsMs = LASTS_MS }: InjectedFault) => new Prng(prng.state).between(...lastsMs);
+      if (!this.#isOver) this.#begin(fault, inject, lasts);
     });
   }
 
   /** Begins a fault that lasts until `lift` or `heal`. */
-  impose(fault: Fault, strike: (cluster: FaultyCluster) => Strike | null): void {
-    this.#begin(fault, () => strike(this.#clusterFor(fault, this.#options.dice)), null);
+  impose(fault: Fault, inject: (cluster: FaultyCluster) => InjectedFault | null): void {
+    this.#begin(fault, () => inject(this.#clusterFor(fault, this.#options.prng)), null);
   }
 
   /** Ends the active faults for which `isMeant` holds. */
@@ -114,13 +122,13 @@ export class FaultScheduler {
     for (const open of [...this.#open]) if (isMeant(open.fault, open.nodes, open.cuts)) this.#end(open);
   }
 
-  /** Crashes a node, and restarts it after `forMs`. @param fate what becomes of an unfinished write */
-  kill(node: FaultyNode, fate: Fate, forMs: number): void {
+  /** Crashes a node, and restarts it after `forMs`. @param outcome what becomes of an unfinished write */
+  kill(node: FaultyNode, outcome: WriteOutcome, forMs: number): void {
     if (node.isDown || this.#isOver) return;
-    const { dice } = this.#options;
+    const { prng } = this.#options;
     this.#begin(
       kill,
-      () => killed(this.#clusterFor(kill, dice), [node], fate),
+      () => killed(this.#clusterFor(kill, prng), [node], outcome),
       () => forMs,
     );
   }
@@ -131,40 +139,41 @@ export class FaultScheduler {
     this.lift(() => true);
   }
 
-  #strike(fault: Fault, cluster: FaultyCluster, parameter: Injection['parameter']): Strike | null {
-    const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.dice.state };
-    const isFirst = this.#options.load !== undefined && !this.strikes.some((one) => one.fault === fault.name);
-    const strike = fault.strike(cluster, parameter, isFirst);
-    if (strike !== null) this.strikes.push(fixed);
-    return strike;
+  #inject(fault: Fault, cluster: FaultyCluster, parameter: Injection['parameter']): InjectedFault | null {
+    const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.prng.state };
+    const isFirst =
+      this.#options.load !== undefined && !this.timedFaults.some((one) => one.fault === fault.name);
+    const injected = fault.inject(cluster, parameter, isFirst);
+    if (injected !== null) this.timedFaults.push(fixed);
+    return injected;
   }
 
   #often(
     perSecond: number,
     fault: Fault,
-    dice: Dice,
-    strike: () => Strike | null,
-    waitMs = dice.waitMs(perSecond),
+    prng: Prng,
+    inject: () => InjectedFault | null,
+    waitMs = prng.waitMs(perSecond),
   ): void {
     this.#options.clock.after(
       waitMs,
       () => {
         if (this.#isOver) return;
-        this.#begin(fault, strike, ({ lastsMs = LASTS_MS }) => dice.between(...lastsMs));
-        this.#often(perSecond, fault, dice, strike);
+        this.#begin(fault, inject, ({ lastsMs = LASTS_MS }) => prng.between(...lastsMs));
+        this.#often(perSecond, fault, prng, inject);
       },
-      () => dice.waitMs(perSecond),
+      () => prng.waitMs(perSecond),
     );
   }
 
   /** @param turn its times count from now */
-  #takeTurn({ fromMs, toMs }: Turn, fault: Fault, strike: () => Strike | null): void {
+  #takeTurn({ fromMs, toMs }: Turn, fault: Fault, inject: () => InjectedFault | null): void {
     const { clock } = this.#options;
     const endMs = clock.nowMs + (toMs ?? Number.POSITIVE_INFINITY);
     const attempt = (): void => {
       if (this.#isOver) return;
       const before = this.bands.length;
-      this.#begin(fault, strike, toMs === null ? null : () => Math.max(0, endMs - clock.nowMs));
+      this.#begin(fault, inject, toMs === null ? null : () => Math.max(0, endMs - clock.nowMs));
       if (this.bands.length === before && clock.nowMs + RETRY_MS < endMs) clock.after(RETRY_MS, attempt);
     };
     if (fromMs === 0) attempt();
@@ -172,14 +181,18 @@ export class FaultScheduler {
   }
 
   /** @param lasts returns the duration in milliseconds; null for a fault that lasts until `heal` */
-  #begin(fault: Fault, begin: () => Strike | null, lasts: ((strike: Strike) => number) | null): void {
+  #begin(
+    fault: Fault,
+    begin: () => InjectedFault | null,
+    lasts: ((injected: InjectedFault) => number) | null,
+  ): void {
     const { clock, cluster } = this.#options;
     const leader = cluster.nodes.find(({ leads }) => leads)?.name;
     const cutBefore = this.circumstances.cuts.length;
-    const strike = begin();
-    if (strike === null) return;
-    const { nodes, end } = strike;
-    const text = describe(strike, leader);
+    const injected = begin();
+    if (injected === null) return;
+    const { nodes, end } = injected;
+    const text = describe(injected, leader);
     const fromMs = clock.nowMs;
     const place = this.bands.length;
     this.bands.push({ fault: fault.name, nodes, text, fromMs, toMs: end === undefined ? fromMs : null });
@@ -190,9 +203,9 @@ export class FaultScheduler {
     this.#open.add(open);
     if (lasts !== null)
       clock.after(
-        lasts(strike),
+        lasts(injected),
         () => this.#end(open),
-        () => lasts(strike),
+        () => lasts(injected),
       );
   }
 
@@ -242,19 +255,19 @@ export class FaultScheduler {
     };
   }
 
-  #clusterFor(fault: Fault, dice: Dice): FaultyCluster {
+  #clusterFor(fault: Fault, prng: Prng): FaultyCluster {
     const { cluster } = this.#options;
     const draw = (isLeader = false) => {
       const leader = isLeader ? cluster.nodes.find(({ isRunning, leads }) => isRunning && leads) : undefined;
-      const node = leader ?? dice.pick(cluster.nodes);
-      return this.#strikes(fault, node) ? null : node;
+      const node = leader ?? prng.pick(cluster.nodes);
+      return this.#isAffected(fault, node) ? null : node;
     };
     const cut = (links: readonly Link[]) => this.#cut(links);
-    return Object.create(cluster, { dice: { value: dice }, draw: { value: draw }, cut: { value: cut } });
+    return Object.create(cluster, { prng: { value: prng }, draw: { value: draw }, cut: { value: cut } });
   }
 
   /** Whether this fault affects this node, and no other, now. */
-  #strikes(fault: Fault, { name }: FaultyNode): boolean {
+  #isAffected(fault: Fault, { name }: FaultyNode): boolean {
     for (const open of this.#open) {
       if (open.fault === fault && open.nodes.length === 1 && open.nodes[0] === name) return true;
     }
@@ -263,7 +276,7 @@ export class FaultScheduler {
 }
 
 /** `n3 (it leads): 350 ms longer`. A text that already names the nodes is used alone. */
-function describe({ nodes, text = '' }: Strike, leader: string | undefined): string {
+function describe({ nodes, text = '' }: InjectedFault, leader: string | undefined): string {
   const names = nodes.map((name) => (name === leader ? `${name} (it leads)` : name)).join(', ');
   if (text === '' || names === '') return names + text;
   return nodes.every((name) => text.includes(name)) ? text : `${names}: ${text}`;

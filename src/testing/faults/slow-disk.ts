@@ -22,7 +22,7 @@ export const slowDisk: Fault<'one' | 'leader' | null> = {
   needsOwnNodes: true,
   perSecond: 0.2,
   drawn: { share: 0.4, as: ['@0.1', '@0.5', ':one@0.3', ':leader@0.2'] },
-  strike({ draw }, kind) {
+  inject({ draw }, kind) {
     const node = draw(kind === 'leader');
     if (node === null) return null;
     const { slowMs, lastsMs } = KINDS[kind ?? 'any'];

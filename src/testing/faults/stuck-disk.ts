@@ -13,12 +13,12 @@ export const stuckDisk: Fault<null> = {
   needsSimulator: true,
   perSecond: 0.2,
   drawn: { share: 0.4, as: ['@0.3', '@1'] },
-  strike(cluster) {
-    const { dice, draw } = cluster;
+  inject(cluster) {
+    const { prng, draw } = cluster;
     const node = draw();
     if (!node?.isRunning) return null;
     // Often the term is still written, and the first entries are not.
-    node.drive.sticksAfter = dice.pick([0, 1, 1, 2]);
+    node.drive.sticksAfter = prng.pick([0, 1, 1, 2]);
     const end = () => {
       if (!node.isDown) cluster.crash(node, 'lost');
       cluster.start(node);

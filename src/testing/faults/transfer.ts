@@ -10,10 +10,10 @@ export const transfer: Fault<null> = {
   perSecond: 0.2,
   drawn: { share: 0.3, as: ['@0.1', '@0.5'] },
   needsLog: true,
-  strike({ dice, nodes, draw }) {
+  inject({ prng, nodes, draw }) {
     const leader = draw(true);
     if (leader === null) return null;
-    const drawn = dice.pick(nodes);
+    const drawn = prng.pick(nodes);
     const to = (drawn === leader ? nodes.find((node) => node !== leader) : drawn)?.name;
     if (to === undefined) return null;
     leader.transferLeadership(to);

@@ -1,4 +1,4 @@
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 
 /** The times at which faults of real processes are on. Times are milliseconds since the load began. */
 
@@ -26,14 +26,14 @@ const LONG_SHARE = { alone: 1 / 3, among: 0.45 };
  * The other lengths are random, so that several faults overlap in different ways.
  * @param place the place of this fault among those of the run, which selects the long turn
  */
-export function turnsOf({ loadMs, intervalMs }: Load, place: number, dice: Dice): Turn[] {
+export function turnsOf({ loadMs, intervalMs }: Load, place: number, prng: Prng): Turn[] {
   const sure = Math.min(SURE_TURNS, Math.floor(loadMs / MS_PER_SURE_TURN));
   const count = Math.max(1, sure, Math.round(loadMs / (2 * intervalMs)));
   const longMs = Math.min(intervalMs, loadMs * (count === 1 ? LONG_SHARE.alone : LONG_SHARE.among));
   // The periods are off, on, off, on, and so on.
   const long = 2 * (place % Math.max(1, count - 1)) + 1;
   const weights = Array.from({ length: Math.max(3, 2 * count) }, (_, period) =>
-    period === long ? 0 : dice.between(0.6, 1.4),
+    period === long ? 0 : prng.between(0.6, 1.4),
   );
   const unitMs = (loadMs - longMs) / weights.reduce((sum, weight) => sum + weight);
   let timeMs = 0;

@@ -9,7 +9,7 @@ export const veryLate: Fault<number> = {
   perSecond: null,
   drawn: { share: 0, as: [''] },
   needsSimulator: true,
-  strike: ({ disturb }, veryLate) => ({
+  inject: ({ disturb }, veryLate) => ({
     nodes: [],
     text: `${veryLate} of the messages`,
     end: disturb({ veryLate }),

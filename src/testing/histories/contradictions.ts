@@ -1,3 +1,4 @@
+import { storeHistory } from './conflict-store-history.ts';
 import type { HistoryEvent } from './history.ts';
 import type { IndicesResult } from './indices.ts';
 import { show } from './json.ts';
@@ -5,8 +6,7 @@ import type { LinearizabilityResult } from './linearizability.ts';
 import { type Circumstances, explainLosses } from './losses.ts';
 import { type Operation, operations } from './operations.ts';
 import type { SessionsResult } from './sessions.ts';
-import { storeHistory } from './store-writes.ts';
-import { fatesOf } from './survival.ts';
+import { outcomesOf } from './survival.ts';
 
 /** A small group of operations that violates a guarantee, for the text and the pictures of a report. */
 export type Contradiction = {
@@ -66,7 +66,7 @@ export function contradictionsIn(
  */
 export function lossesIn(events: readonly HistoryEvent[], circumstances?: Circumstances): Contradiction[] {
   const history = storeHistory(events);
-  const lost = fatesOf(history).flatMap(({ write, fate }) => (fate === 'lost' ? [write] : []));
+  const lost = outcomesOf(history).flatMap(({ write, outcome }) => (outcome === 'lost' ? [write] : []));
   const all = lost.length === 0 ? [] : operations(events);
   const losses = explainLosses(lost, history, circumstances).slice(0, MOST);
   return losses.map(({ write, winner, witness, text }) => {

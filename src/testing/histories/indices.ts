@@ -1,7 +1,7 @@
 import { describe } from './explanation.ts';
 import type { HistoryEvent } from './history.ts';
 import { show } from './json.ts';
-import { claimOf, highestShownBefore, Sights } from './observed-versions.ts';
+import { claimOf, highestShownBefore, ObservedVersions } from './observed-versions.ts';
 import { type Operation, operations } from './operations.ts';
 import type { Verdict } from './search.ts';
 import type { Version } from './versions.ts';
@@ -45,12 +45,12 @@ export function checkIndices(
   options: { readonly maxViolations?: number } = {},
 ): IndicesResult {
   const all = operations(events);
-  const sights = new Sights(all);
+  const observedVersions = new ObservedVersions(all);
   const found = [
-    ...sharedPlaces(all, sights),
+    ...sharedPlaces(all, observedVersions),
     ...outOfTime(all),
     ...belowToken(all),
-    ...wrongValues(all, sights),
+    ...wrongValues(all, observedVersions),
   ];
   const checked = all.filter((operation) => shownBy(operation) !== undefined).length;
   return {
@@ -61,11 +61,11 @@ export function checkIndices(
   };
 }
 
-function sharedPlaces(all: readonly Operation[], sights: Sights): IndexViolation[] {
+function sharedPlaces(all: readonly Operation[], observedVersions: ObservedVersions): IndexViolation[] {
   const holders = new Map<number, Operation>();
   const found: IndexViolation[] = [];
   for (const operation of all) {
-    const version = sights.versionOf(operation);
+    const version = observedVersions.versionOf(operation);
     if (version?.placeKnown !== true) continue;
     const holder = holders.get(version.low);
     if (holder === undefined) holders.set(version.low, operation);
@@ -106,24 +106,24 @@ function belowToken(all: readonly Operation[]): IndexViolation[] {
   });
 }
 
-function wrongValues(all: readonly Operation[], sights: Sights): IndexViolation[] {
+function wrongValues(all: readonly Operation[], observedVersions: ObservedVersions): IndexViolation[] {
   return all.flatMap((operation) => {
-    if (!sights.isObservation(operation)) return [];
-    const sight = sights.of(operation);
-    if (sight === undefined) {
+    if (!observedVersions.isObservation(operation)) return [];
+    const observed = observedVersions.of(operation);
+    if (observed === undefined) {
       return [
         violation('No write that had begun by then can have left the state that this operation saw', [
           operation,
         ]),
       ];
     }
-    if (sight.agrees) return [];
+    if (observed.agrees) return [];
     const claim = claimOf(operation) as number;
-    const last = sights.lastAt(operation, claim);
+    const last = observedVersions.lastAt(operation, claim);
     const held = last.operation === undefined ? 'the key had not been written' : `the key held ${last.value}`;
     const overwriting = last.operation === undefined ? [] : [last.operation];
     const problem = `This operation reports index ${claim}, where ${held}`;
-    return [violation(problem, [...overwriting, operation], sights.sourcesOf(operation))];
+    return [violation(problem, [...overwriting, operation], observedVersions.sourcesOf(operation))];
   });
 }
 

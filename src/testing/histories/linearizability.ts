@@ -1,6 +1,6 @@
 import { explain, type Violation } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
-import { show, spelling } from './json.ts';
+import { canonicalJson, show } from './json.ts';
 import { type Operation, operations } from './operations.ts';
 import { isEnabled, type Step, stepOf } from './register.ts';
 import { type SearchResult, search, type Verdict } from './search.ts';
@@ -50,7 +50,7 @@ export type LinearizabilityResult = {
  * The limit of the first attempt for each register, so that a difficult register does not use up the budget of the
  * others.
  */
-const FIRST_LOOK_STATES = 10_000;
+const FIRST_PASS_STATES = 10_000;
 const MAX_STATES_PER_KEY = 1_000_000;
 const MAX_STATES = 10_000_000;
 
@@ -75,11 +75,11 @@ export function checkLinearizability(
   const checked = registers.filter(({ steps }) => steps.some((step) => Number.isFinite(step.returnedAt)));
   const perKey = options.maxStatesPerKey ?? MAX_STATES_PER_KEY;
   let left = options.maxStates ?? MAX_STATES;
-  for (const limit of [Math.min(FIRST_LOOK_STATES, perKey), perKey]) {
+  for (const limit of [Math.min(FIRST_PASS_STATES, perKey), perKey]) {
     for (const register of checked) {
       if (!isOpen(register.result, Math.min(limit, left))) continue;
       const maxStates = Math.min(limit, left);
-      register.result = look(register.steps, maxStates, options.cancelled);
+      register.result = searchRegister(register.steps, maxStates, options.cancelled);
       register.states += register.result.states;
       left = Math.max(0, left - register.result.states);
     }
@@ -106,7 +106,7 @@ export function linearizableEvents(events: readonly HistoryEvent[]): HistoryEven
 function byKey(all: readonly Operation[], ignoresCasCodes = false): Register[] {
   const registers = new Map<string, Register>();
   for (const operation of all) {
-    const name = spelling(operation.key);
+    const name = canonicalJson(operation.key);
     const register = registers.get(name) ?? { key: operation.key, steps: [], states: 0 };
     registers.set(name, register);
     const step = stepOf(operation, ignoresCasCodes);
@@ -120,7 +120,7 @@ function isOpen(result: SearchResult | undefined, limit: number): boolean {
   return result === undefined || (result.stopped === 'budget' && result.states <= limit);
 }
 
-function look(
+function searchRegister(
   steps: readonly Step[],
   maxStates: number,
   cancelled: (() => boolean) | undefined,

@@ -1,4 +1,9 @@
-import { describeWrite, type StoreHistory, type StoreRead, type StoreWrite } from './store-writes.ts';
+import {
+  describeWrite,
+  type StoreHistory,
+  type StoreRead,
+  type StoreWrite,
+} from './conflict-store-history.ts';
 
 /**
  * Explains why a conflict store has lost acknowledged writes: which write replaced each of them, and for what reason.

@@ -1,4 +1,4 @@
-import { spelling } from './json.ts';
+import { canonicalJson } from './json.ts';
 import type { Operation } from './operations.ts';
 import { NEED, type Step, stepOf } from './register.ts';
 import { ABSENCE, type Bounds, KeyVersions, type Version } from './versions.ts';
@@ -9,7 +9,7 @@ import { ABSENCE, type Bounds, KeyVersions, type Version } from './versions.ts';
  */
 
 /** The version that an operation saw: it was written between these two log indices, both included. */
-export type Sight = Bounds & {
+export type ObservedVersion = Bounds & {
   /** The index of the state that the operation read, according to its reply; undefined if the reply has none. */
   readonly claim: number | undefined;
   /** Whether the key can have had this value at that index; true without a claim. */
@@ -18,7 +18,7 @@ export type Sight = Bounds & {
 
 const ANYWHERE: Bounds = { low: 1, high: Number.POSITIVE_INFINITY };
 
-export class Sights {
+export class ObservedVersions {
   readonly #keys = new Map<string, KeyVersions>();
   readonly #versions = new Map<Operation, Version>();
   readonly #observations = new Map<Operation, Step>();
@@ -39,7 +39,7 @@ export class Sights {
       const version = versionOf(step, shown.get(operation));
       if (version === undefined) continue;
       this.#versions.set(operation, version);
-      const name = spelling(operation.key);
+      const name = canonicalJson(operation.key);
       const versions = byKey.get(name);
       if (versions === undefined) byKey.set(name, [version]);
       else versions.push(version);
@@ -60,23 +60,23 @@ export class Sights {
 
   /** The latest version of the operation's key that is known to have an index up to `index`. */
   lastAt(operation: Operation, index: number): Version {
-    return this.#keys.get(spelling(operation.key))?.lastAt(index) ?? ABSENCE;
+    return this.#keys.get(canonicalJson(operation.key))?.lastAt(index) ?? ABSENCE;
   }
 
   /** The versions with the value that the operation saw, as far as their writes had begun when it ended. */
   sourcesOf(operation: Operation): readonly Version[] {
     const step = this.#observations.get(operation);
-    return (step && this.#keys.get(spelling(operation.key))?.sourcesOf(step)) ?? [];
+    return (step && this.#keys.get(canonicalJson(operation.key))?.sourcesOf(step)) ?? [];
   }
 
   /** The version that the operation saw. Undefined if it observed nothing, or no write can explain what it saw. */
-  of(operation: Operation): Sight | undefined {
+  of(operation: Operation): ObservedVersion | undefined {
     const step = this.#observations.get(operation);
     if (step === undefined) return undefined;
     const claim = claimOf(operation);
     // The key was present, with any value.
     if (step.need === NEED.presentButNot) return { ...ANYWHERE, claim, agrees: true };
-    const key = this.#keys.get(spelling(operation.key)) ?? new KeyVersions([]);
+    const key = this.#keys.get(canonicalJson(operation.key)) ?? new KeyVersions([]);
     const candidates = claim === undefined ? [] : key.candidates(step, claim);
     if (claim === undefined || candidates.length === 0) {
       const bounds = key.boundsOf(step);
@@ -90,7 +90,7 @@ export class Sights {
   /** If only one write of unknown index can explain an observation, this narrows the bounds of its index. */
   #learnFrom(step: Step): void {
     const claim = claimOf(step.operation);
-    const key = this.#keys.get(spelling(step.operation.key));
+    const key = this.#keys.get(canonicalJson(step.operation.key));
     if (claim === undefined || key === undefined || step.need === NEED.presentButNot) return;
     const [only, ...others] = key.candidates(step, claim);
     if (only === undefined || others.length > 0 || only.placeKnown) return;

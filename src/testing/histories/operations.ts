@@ -1,5 +1,5 @@
 import { HistoryError, type HistoryEvent, type Json } from './history.ts';
-import { show, spelling } from './json.ts';
+import { canonicalJson, show } from './json.ts';
 
 /** An invocation with its completion. */
 export type Operation = {
@@ -117,7 +117,7 @@ function checkCompletion(event: HistoryEvent, current: Pair | undefined): void {
   if (event.f !== f) {
     throw new HistoryError(placeOf(event), 'f', `is ${show(event.f)}, but event ${index} began a ${show(f)}`);
   }
-  if (event.key !== undefined && spelling(event.key) !== spelling(key as Json)) {
+  if (event.key !== undefined && canonicalJson(event.key) !== canonicalJson(key as Json)) {
     throw new HistoryError(
       placeOf(event),
       'key',

@@ -5,7 +5,7 @@ import {
   KEY_DOES_NOT_EXIST,
   PRECONDITION_FAILED,
 } from './history.ts';
-import { show, spelling } from './json.ts';
+import { canonicalJson, show } from './json.ts';
 import { type Operation, placeOf } from './operations.ts';
 
 /** The state that an operation needs at the moment when it takes effect. The numbers are stored in typed arrays. */
@@ -119,14 +119,14 @@ function readStep(operation: Operation): Step | undefined {
   if (operation.outcome !== 'ok') return undefined;
   const value = requiredValue(operation.completion as HistoryEvent, 'the value that was read');
   if (value === null) return step(operation, NEED.nullOrAbsent, '', undefined);
-  return step(operation, NEED.value, spelling(value), undefined);
+  return step(operation, NEED.value, canonicalJson(value), undefined);
 }
 
 function writeStep(operation: Operation): Step | undefined {
   const value = requiredValue(operation.invocation, 'the value to write');
   checkEcho(operation, value);
   if (operation.outcome === 'fail') return undefined;
-  return step(operation, NEED.nothing, '', spelling(value));
+  return step(operation, NEED.nothing, '', canonicalJson(value));
 }
 
 function casStep(operation: Operation, ignoresCodes: boolean): Step | undefined {
@@ -136,7 +136,7 @@ function casStep(operation: Operation, ignoresCodes: boolean): Step | undefined 
     throw new HistoryError(placeOf(operation.invocation), 'value', problem);
   }
   checkEcho(operation, value);
-  const [from, to] = value.map(spelling) as [string, string];
+  const [from, to] = value.map(canonicalJson) as [string, string];
   const creates = operation.invocation.createIfNotExists === true;
   if (operation.outcome === 'fail') return refusalStep(operation, from, creates, ignoresCodes);
   if (creates) return step(operation, NEED.absentOr, from, to);
@@ -175,7 +175,7 @@ function requiredValue(event: HistoryEvent, meaning: string): Json {
 
 /** A completion may leave the value out, but must not have another one. */
 function checkEcho({ invocation, completion }: Operation, value: Json): void {
-  if (completion?.value === undefined || spelling(completion.value) === spelling(value)) return;
+  if (completion?.value === undefined || canonicalJson(completion.value) === canonicalJson(value)) return;
   const problem = `is ${show(completion.value)}, but event ${invocation.index} began with ${show(value)}`;
   throw new HistoryError(placeOf(completion), 'value', problem);
 }

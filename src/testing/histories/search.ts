@@ -137,7 +137,7 @@ class Search {
     for (;;) {
       const open = this.#settle();
       if (this.#left === 0) return { verdict: 'ok', states: seen.size, order: this.#order };
-      const configuration = this.#spell(open);
+      const configuration = this.#serialize(open);
       const moves = seen.has(configuration) ? [] : this.#movesFrom(open);
       if (moves.length === 0) this.#remember();
       if (!seen.has(configuration)) {
@@ -194,7 +194,7 @@ class Search {
    * The configuration as a text. The open steps and the placed optional ones determine all others. All values that no
    * remaining step names count as one state.
    */
-  #spell(open: readonly Node[]): string {
+  #serialize(open: readonly Node[]): string {
     const numbers = open.map(({ number }) => number);
     for (const { isPlaced, number } of this.#optional) if (isPlaced) numbers.push(number);
     const state = this.#state;

@@ -1,7 +1,7 @@
 import { describe } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
-import { show, spelling } from './json.ts';
-import { claimOf, type Sight, Sights } from './observed-versions.ts';
+import { canonicalJson, show } from './json.ts';
+import { claimOf, type ObservedVersion, ObservedVersions } from './observed-versions.ts';
 import { type Operation, operations } from './operations.ts';
 import type { Verdict } from './search.ts';
 
@@ -91,20 +91,20 @@ export function checkSessions(
   options: SessionsOptions = {},
 ): SessionsResult {
   const all = operations(events);
-  const judge = new SessionsJudge(new Sights(all), options.maxViolations ?? 100);
+  const checker = new SessionsChecker(new ObservedVersions(all), options.maxViolations ?? 100);
   const begins = new Map(all.map((operation) => [operation.invocation, operation]));
   const ends = new Map(all.map((operation) => [operation.completion, operation]));
   for (const event of events) {
     const begun = begins.get(event);
-    if (begun !== undefined) judge.began(begun);
+    if (begun !== undefined) checker.began(begun);
     const ended = ends.get(event);
-    if (ended !== undefined) judge.ended(ended);
+    if (ended !== undefined) checker.ended(ended);
   }
-  return judge.result();
+  return checker.result();
 }
 
-class SessionsJudge {
-  readonly #sights: Sights;
+class SessionsChecker {
+  readonly #observedVersions: ObservedVersions;
   readonly #maxViolations: number;
   readonly #sessions = new Map<string, Session>();
   readonly #bonds = new Map<Operation, Bonds>();
@@ -112,8 +112,8 @@ class SessionsJudge {
   readonly #checked = each(() => 0);
   readonly #broken = each(() => 0);
 
-  constructor(sights: Sights, maxViolations: number) {
-    this.#sights = sights;
+  constructor(observedVersions: ObservedVersions, maxViolations: number) {
+    this.#observedVersions = observedVersions;
     this.#maxViolations = maxViolations;
   }
 
@@ -121,7 +121,7 @@ class SessionsJudge {
     const { session: name } = operation.invocation;
     if (name === undefined) return;
     const session = this.#session(name);
-    const key = spelling(operation.key);
+    const key = canonicalJson(operation.key);
     const { write, read, saw, wroteKeys, sawKeys } = session;
     this.#bonds.set(operation, { write, read, saw, wroteKey: wroteKeys.get(key), sawKey: sawKeys.get(key) });
   }
@@ -131,18 +131,18 @@ class SessionsJudge {
     if (bonds === undefined) return;
     this.#bonds.delete(operation);
     const session = this.#session(operation.invocation.session as string);
-    const sight = this.#sights.of(operation);
-    if (this.#sights.isObservation(operation)) {
-      this.#judgeRead('read-your-writes', operation, sight, bonds.write, bonds.wroteKey);
-      this.#judgeRead('monotonic-reads', operation, sight, bonds.read, bonds.sawKey);
+    const observed = this.#observedVersions.of(operation);
+    if (this.#observedVersions.isObservation(operation)) {
+      this.#checkRead('read-your-writes', operation, observed, bonds.write, bonds.wroteKey);
+      this.#checkRead('monotonic-reads', operation, observed, bonds.read, bonds.sawKey);
     }
-    const version = operation.outcome === 'ok' ? this.#sights.versionOf(operation) : undefined;
+    const version = operation.outcome === 'ok' ? this.#observedVersions.versionOf(operation) : undefined;
     if (version?.placeKnown === true) {
-      this.#judgeWrite('monotonic-writes', operation, version.low, [bonds.write]);
-      this.#judgeWrite('writes-follow-reads', operation, version.low, [bonds.read, bonds.saw]);
+      this.#checkWrite('monotonic-writes', operation, version.low, [bonds.write]);
+      this.#checkWrite('writes-follow-reads', operation, version.low, [bonds.read, bonds.saw]);
     }
     // The reply to a refused cas contains no index, so the client cannot include it in its token.
-    if (sight !== undefined && operation.outcome === 'ok') learnRead(session, operation, sight);
+    if (observed !== undefined && operation.outcome === 'ok') learnRead(session, operation, observed);
     if (version !== undefined) learnWrite(session, operation, version.low, version.placeKnown);
   }
 
@@ -160,31 +160,31 @@ class SessionsJudge {
    * @param shown the lowest index that the reply may have
    * @param held the oldest write that the read may return
    */
-  #judgeRead(
+  #checkRead(
     guarantee: Guarantee,
     read: Operation,
-    sight: Sight | undefined,
+    observed: ObservedVersion | undefined,
     shown: Bond | undefined,
     held: Bond | undefined,
   ): void {
     const claim = claimOf(read);
-    const judgedByClaim = shown !== undefined && claim !== undefined;
-    const judgedByValue = held !== undefined && sight !== undefined;
-    if (judgedByClaim || judgedByValue) this.#checked[guarantee] += 1;
-    if (judgedByClaim && claim < shown.index) {
+    const checkedByClaim = shown !== undefined && claim !== undefined;
+    const checkedByValue = held !== undefined && observed !== undefined;
+    if (checkedByClaim || checkedByValue) this.#checked[guarantee] += 1;
+    if (checkedByClaim && claim < shown.index) {
       const problem = `The read returned the state at index ${claim}, but the session had already seen index ${shown.index}.`;
       this.#report(guarantee, shown.operation, read, problem);
-    } else if (judgedByValue && sight.high < held.index) {
+    } else if (checkedByValue && observed.high < held.index) {
       const seen =
-        sight.high === 0
+        observed.high === 0
           ? 'the absence of the key, before any write'
-          : `a write at index ${sight.high} or before`;
+          : `a write at index ${observed.high} or before`;
       const problem = `The read saw ${seen}, but the session had already seen a write at index ${held.index} or after.`;
       this.#report(guarantee, held.operation, read, problem);
     }
   }
 
-  #judgeWrite(
+  #checkWrite(
     guarantee: Guarantee,
     write: Operation,
     index: number,
@@ -226,7 +226,7 @@ class SessionsJudge {
   }
 }
 
-function learnRead(session: Session, operation: Operation, { claim, low }: Sight): void {
+function learnRead(session: Session, operation: Operation, { claim, low }: ObservedVersion): void {
   if (claim !== undefined) session.read = later(session.read, { operation, index: claim });
   const saw = { operation, index: low };
   session.saw = later(session.saw, saw);
@@ -240,7 +240,7 @@ function learnWrite(session: Session, operation: Operation, index: number, place
 }
 
 function learnKey(bonds: Map<string, Bond>, key: Json, bond: Bond): void {
-  const name = spelling(key);
+  const name = canonicalJson(key);
   bonds.set(name, later(bonds.get(name), bond));
 }
 

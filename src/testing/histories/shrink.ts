@@ -17,9 +17,9 @@ const MAX_STATES_PER_TRY = 20_000;
  *   a contradiction that the history does not have.)
  */
 export function shrink(steps: readonly Step[]): readonly Step[] {
-  const judge = new Judge();
-  const core = removeGreedily(earliestIllegalPrefix(steps, judge), judge);
-  const kept = new Set((withRead(core, steps, judge) ?? core).map((step) => step.operation));
+  const checker = new Checker();
+  const core = removeGreedily(earliestIllegalPrefix(steps, checker), checker);
+  const kept = new Set((withRead(core, steps, checker) ?? core).map((step) => step.operation));
   return steps.filter((step) => kept.has(step.operation));
 }
 
@@ -27,11 +27,11 @@ export function shrink(steps: readonly Step[]): readonly Step[] {
  * A wrong read is easier to understand than a wrongly refused cas. So this returns a contradiction with a read, if
  * there is one with at most one more step.
  */
-function withRead(core: readonly Step[], steps: readonly Step[], judge: Judge): readonly Step[] | null {
+function withRead(core: readonly Step[], steps: readonly Step[], checker: Checker): readonly Step[] | null {
   if (core.some(isRead)) return null;
   const readsAndWrites = steps.filter((step) => step.written !== undefined || isRead(step));
-  if (!judge.isIllegal(readsAndWrites)) return null;
-  const other = removeGreedily(earliestIllegalPrefix(readsAndWrites, judge), judge);
+  if (!checker.isIllegal(readsAndWrites)) return null;
+  const other = removeGreedily(earliestIllegalPrefix(readsAndWrites, checker), checker);
   return other.some(isRead) && other.length <= core.length + 1 ? other : null;
 }
 
@@ -39,7 +39,7 @@ function isRead({ operation }: Step): boolean {
   return operation.f === 'read';
 }
 
-class Judge {
+class Checker {
   #work = 0;
 
   isIllegal(steps: readonly Step[]): boolean {
@@ -51,14 +51,14 @@ class Judge {
 }
 
 /** Cuts after the earliest completion at which the history is illegal. All longer prefixes are illegal, too. */
-function earliestIllegalPrefix(steps: readonly Step[], judge: Judge): readonly Step[] {
+function earliestIllegalPrefix(steps: readonly Step[], checker: Checker): readonly Step[] {
   const returns = steps.map((step) => step.returnedAt).filter(Number.isFinite);
   returns.sort((a, b) => a - b);
   let low = 0;
   let high = returns.length - 1;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (judge.isIllegal(cutAfter(steps, returns[middle] as number))) high = middle;
+    if (checker.isIllegal(cutAfter(steps, returns[middle] as number))) high = middle;
     else low = middle + 1;
   }
   const prefix = cutAfter(steps, returns[high] ?? Number.POSITIVE_INFINITY);
@@ -73,13 +73,13 @@ function cutAfter(steps: readonly Step[], index: number): readonly Step[] {
 }
 
 /** Removes ever smaller runs of steps, and repeats this until no single step can be removed. */
-function removeGreedily(steps: readonly Step[], judge: Judge): readonly Step[] {
+function removeGreedily(steps: readonly Step[], checker: Checker): readonly Step[] {
   let core = steps;
   for (let size = core.length >>> 1; size >= 1; ) {
     const before = core.length;
     for (let start = 0; start < core.length; ) {
       const rest = withoutRun(core, start, size);
-      if (rest.length < core.length && judge.isIllegal(rest)) core = rest;
+      if (rest.length < core.length && checker.isIllegal(rest)) core = rest;
       else start += size;
     }
     if (size === 1 && core.length === before) break;

@@ -1,14 +1,14 @@
-import type { HistoryEvent } from './history.ts';
-import { show } from './json.ts';
-import { type Circumstances, explainLosses, type LossReason } from './losses.ts';
-import type { Verdict } from './search.ts';
 import {
   describeWrite,
   type FinalRead,
   type StoreHistory,
   type StoreWrite,
   storeHistory,
-} from './store-writes.ts';
+} from './conflict-store-history.ts';
+import type { HistoryEvent } from './history.ts';
+import { show } from './json.ts';
+import { type Circumstances, explainLosses, type LossReason } from './losses.ts';
+import type { Verdict } from './search.ts';
 
 export type SurvivalResult = {
   /** illegal when a guarantee of the mode is violated; unknown when a key was not read at the end; otherwise ok. */
@@ -62,9 +62,9 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
   const history = storeHistory(events);
   const held = heldValues(history.finals);
   const unread = unreadKeys(history);
-  const fates = fatesOf(history);
-  const count = (fate: Fate) => fates.filter((one) => one.fate === fate).length;
-  const lost = fates.filter(({ fate }) => fate === 'lost').map(({ write }) => write);
+  const outcomes = outcomesOf(history);
+  const count = (outcome: SurvivalOutcome) => outcomes.filter((one) => one.outcome === outcome).length;
+  const lost = outcomes.filter(({ outcome }) => outcome === 'lost').map(({ write }) => write);
   const explained = explainLosses(lost, history, circumstances);
   const losses = explained.map(({ text }) => text);
   const lostTo = (reason: LossReason) => explained.filter((loss) => loss.reason === reason).length;
@@ -77,8 +77,8 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
     ...(mode === 'vv' ? [...losses, ...resurrections(history, held)] : outranked(history, held)),
   ];
   return {
-    ...judge(violations, unread, fates.length),
-    acknowledged: fates.length,
+    ...verdictOf(violations, unread, outcomes.length),
+    acknowledged: outcomes.length,
     held: count('held'),
     covered: count('covered'),
     forgotten: count('forgotten'),
@@ -96,18 +96,20 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
   };
 }
 
-type Fate = 'held' | 'covered' | 'forgotten' | 'lost';
+type SurvivalOutcome = 'held' | 'covered' | 'forgotten' | 'lost';
 
-/** The fate of every acknowledged write to a key that was read at the end, in the order of the writes. */
-export function fatesOf(history: StoreHistory): { readonly write: StoreWrite; readonly fate: Fate }[] {
+/** The outcome of every acknowledged write to a key that was read at the end, in the order of the writes. */
+export function outcomesOf(
+  history: StoreHistory,
+): { readonly write: StoreWrite; readonly outcome: SurvivalOutcome }[] {
   const held = heldValues(history.finals);
   const covered = coveredWrites(history.writes);
   const unread = unreadKeys(history);
-  const fateOf = ({ id, forgotten }: StoreWrite): Fate =>
+  const outcomeOf = ({ id, forgotten }: StoreWrite): SurvivalOutcome =>
     held.has(id) ? 'held' : covered.has(id) ? 'covered' : forgotten ? 'forgotten' : 'lost';
   return [...history.writes.values()]
     .filter(({ f, acknowledged, key }) => f === 'write' && acknowledged && !unread.has(key))
-    .map((write) => ({ write, fate: fateOf(write) }));
+    .map((write) => ({ write, outcome: outcomeOf(write) }));
 }
 
 function heldValues(finals: readonly FinalRead[]): ReadonlySet<string> {
@@ -183,7 +185,7 @@ function unreadKeys({ writes, finals }: StoreHistory): ReadonlySet<string> {
   return new Set([...writes.values()].map(({ key }) => key).filter((key) => !read.has(key)));
 }
 
-function judge(
+function verdictOf(
   violations: readonly string[],
   unread: ReadonlySet<string>,
   acknowledged: number,

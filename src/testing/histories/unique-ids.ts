@@ -1,5 +1,5 @@
 import type { HistoryEvent } from './history.ts';
-import { show, spelling } from './json.ts';
+import { canonicalJson, show } from './json.ts';
 import { type Operation, operations } from './operations.ts';
 import { type CheckResult, contradiction, Problems } from './problems.ts';
 
@@ -18,8 +18,8 @@ export function checkUniqueIds(events: readonly HistoryEvent[]): UniqueIdsResult
   for (const operation of operations(events, false)) {
     if (operation.outcome !== 'ok') continue;
     const id = operation.completion?.value ?? null;
-    const first = firsts.get(spelling(id));
-    if (first === undefined) firsts.set(spelling(id), operation);
+    const first = firsts.get(canonicalJson(id));
+    if (first === undefined) firsts.set(canonicalJson(id), operation);
     else {
       problems.add('duplicate-id', () => {
         const label = `${operation.f} → ${show(id)}`;

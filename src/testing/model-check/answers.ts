@@ -34,7 +34,7 @@ export class Answers {
     for (let i = 0; i < sent.length; i += 1) {
       const message = sent[i] as number;
       const receiver = this.#effects.receivers[message] as number;
-      if (this.#effects.fateOf(to[start + HEADER + receiver] as number, message) === DEAD) continue;
+      if (this.#effects.outcomeOf(to[start + HEADER + receiver] as number, message) === DEAD) continue;
       if (!this.#effects.kept[message] || !has(to, first, end, message)) to[end++] = message;
     }
     return end;
@@ -59,7 +59,7 @@ export class Answers {
       const receiver = this.#effects.receivers[message] as number;
       if ((k < this.old && receiver !== actor) || !this.#effects.kept[message]) continue;
       const local = to[start + HEADER + receiver] as number;
-      if (this.#effects.fateOf(local, message) !== ANSWERED) continue;
+      if (this.#effects.outcomeOf(local, message) !== ANSWERED) continue;
       const effects = this.#effects.of(receiver, local, message);
       const before = end;
       let hasEnded = true;

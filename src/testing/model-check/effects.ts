@@ -51,7 +51,7 @@ export type Effect = {
 /** An event from outside, and the shared state after it. */
 type Intruding = { readonly event: number; readonly shared: number; readonly isCertain: boolean };
 
-/** What becomes of a message under way at an actor in a certain state: see `fateOf`. */
+/** What becomes of a message under way at an actor in a certain state: see `outcomeOf`. */
 export const WAITS = 1;
 export const DEAD = 2;
 export const ANSWERED = 3;
@@ -61,7 +61,7 @@ export const IDLE = 4;
 export const NOTHING_LEFT = -1;
 const MAX_ACTORS = 14;
 /** The events for which a state has room at first. */
-const FATES = 64;
+const OUTCOMES = 64;
 
 /**
  * The functions of a model, on ids instead of values. Each is called once for each combination of arguments: most states of a
@@ -80,7 +80,7 @@ export class Effects<L, E, S> {
   readonly #effects: (readonly Effect[])[] = [];
   readonly #effectsOf = new PairMap();
   /** By the state's id, and then by the event's; 0 for unknown ones. */
-  readonly #fates: Uint8Array[] = [];
+  readonly #outcomes: Uint8Array[] = [];
   readonly #recorded = new PairMap();
   readonly #remainders = new PairMap();
   readonly #timeouts: (readonly number[])[] = [];
@@ -148,23 +148,23 @@ export class Effects<L, E, S> {
    * What becomes of a message under way: it waits for its delivery (WAITS), can never have an effect (DEAD), changes nothing now
    * (IDLE), or changes nothing but has answers or leaves something simpler (ANSWERED).
    */
-  fateOf(local: number, event: number): number {
-    const fates = this.#fates[local];
-    const known = fates?.[event];
+  outcomeOf(local: number, event: number): number {
+    const outcomes = this.#outcomes[local];
+    const known = outcomes?.[event];
     if (known !== undefined && known !== 0) return known;
-    const fate = this.#judge(local, event);
-    let room = this.#fates[local] ?? new Uint8Array(FATES);
+    const outcome = this.#classify(local, event);
+    let room = this.#outcomes[local] ?? new Uint8Array(OUTCOMES);
     if (event >= room.length) {
       const more = new Uint8Array(2 ** Math.ceil(Math.log2(event + 1)));
       more.set(room);
       room = more;
     }
-    room[event] = fate;
-    this.#fates[local] = room;
-    return fate;
+    room[event] = outcome;
+    this.#outcomes[local] = room;
+    return outcome;
   }
 
-  #judge(local: number, event: number): number {
+  #classify(local: number, event: number): number {
     const { event: content } = this.events.values[event] as Sent<E>;
     if (this.#model.isDead?.(this.locals.values[local] as L, content) === true) return DEAD;
     if (!this.kept[event]) return WAITS;

@@ -7,7 +7,7 @@ import { PairMap } from './tables.ts';
  * Checks the properties of a model in the records of a search. Most properties do not read the messages. So most records need no
  * check: their actors and shared state were seen together before.
  */
-export class Judge<L, E, S> {
+export class PropertyChecker<L, E, S> {
   readonly #names: readonly string[];
   readonly #effects: Effects<L, E, S>;
   readonly #seen = new PairMap();

@@ -3,11 +3,11 @@ import { ANSWERED, DEAD, type Effect, Effects, IDLE, isSettled, WAITS } from './
 import { Fingerprint } from './fingerprint.ts';
 import { Frontier, Origins } from './frontier.ts';
 import type { Model } from './model.ts';
-import { Judge } from './property-checker.ts';
+import { PropertyChecker } from './property-checker.ts';
 import type { Found, Progress, SearchOptions, Violation } from './result.ts';
 import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
 import { INTRUSION, type Taken, TIMEOUT, traceOf } from './trace.ts';
-import type { Crew, Share } from './worker-pool.ts';
+import type { Share, WorkerPool } from './worker-pool.ts';
 
 /**
  * Explores every state that a system can reach, breadth first, so a violation is found with a shortest trace.
@@ -40,7 +40,7 @@ export class Search<L, E, S> {
   readonly #places: readonly (readonly number[])[];
   readonly #effects: Effects<L, E, S>;
   readonly #visited = new States();
-  readonly #judge: Judge<L, E, S>;
+  readonly #checker: PropertyChecker<L, E, S>;
   #next = new Frontier();
   readonly #origins = new Origins();
   #steps = 0;
@@ -59,7 +59,7 @@ export class Search<L, E, S> {
   #isCut = false;
   /** How many states have no more steps to take. */
   #expanded = 0;
-  #crew: Crew | null = null;
+  #pool: WorkerPool | null = null;
 
   constructor(model: Model<L, E, S>, options: SearchOptions = {}) {
     const { actors } = model;
@@ -73,7 +73,7 @@ export class Search<L, E, S> {
     this.#answers = new Answers(this.#effects as never, actors.length);
     this.#sums = new Fingerprint(symmetries.length);
     this.#sumsAfter = new Fingerprint(symmetries.length);
-    this.#judge = new Judge(model, this.#effects);
+    this.#checker = new PropertyChecker(model, this.#effects);
   }
 
   run(): Found<L, S, E> {
@@ -82,30 +82,30 @@ export class Search<L, E, S> {
       const before = this.#visited.size;
       const level = this.#next;
       this.#next = new Frontier();
-      const joins = this.#crew === null && found >= ENOUGH_FOR_ALL && this.#options.crew !== undefined;
+      const joins = this.#pool === null && found >= ENOUGH_FOR_ALL && this.#options.pool !== undefined;
       if (joins) this.#join();
       this.#expandAll(level, joins);
-      found = this.#visited.size - (joins && this.#crew?.index !== 0 ? 0 : before);
-      const all = this.#crew === null ? found : this.#crew.endDepth(found, this.#share);
+      found = this.#visited.size - (joins && this.#pool?.index !== 0 ? 0 : before);
+      const all = this.#pool === null ? found : this.#pool.endDepth(found, this.#share);
       if (all > 0) this.#depth += 1;
-      isOpen = all > 0 && this.#failure === null && !this.#isCut && this.#crew?.isStopped !== true;
+      isOpen = all > 0 && this.#failure === null && !this.#isCut && this.#pool?.isStopped !== true;
     }
     let steps = this.#failure?.steps ?? null;
-    let never = this.#judge.neverHeld;
-    this.#crew?.finish(steps, never);
-    if (this.#crew !== null) ({ steps, never } = this.#crew.results());
+    let never = this.#checker.neverHeld;
+    this.#pool?.finish(steps, never);
+    if (this.#pool !== null) ({ steps, never } = this.#pool.results());
     const progress = this.#progress();
     return {
       ...progress,
       complete: steps === null && progress.open === 0,
       violation: steps === null ? null : this.#trace(first, steps),
-      never: this.#judge.namesOf(never),
+      never: this.#checker.namesOf(never),
     };
   }
 
   #join(): void {
-    this.#crew = (this.#options.crew as NonNullable<SearchOptions['crew']>)(this.#visited);
-    if (this.#crew.index === 0) return;
+    this.#pool = (this.#options.pool as NonNullable<SearchOptions['pool']>)(this.#visited);
+    if (this.#pool.index === 0) return;
     // The first thread reports what all have done so far.
     this.#steps = 0;
     this.#expanded = 0;
@@ -114,7 +114,7 @@ export class Search<L, E, S> {
   /** Takes all steps from the states of one depth. @param isShared whether each thread takes only a part of them */
   #expandAll(level: Frontier, isShared: boolean): void {
     const { maxStates = Number.POSITIVE_INFINITY, onProgress } = this.#options;
-    const { index = 0, count = 1 } = isShared && this.#crew !== null ? this.#crew : {};
+    const { index = 0, count = 1 } = isShared && this.#pool !== null ? this.#pool : {};
     for (let part = level.shift(); part !== null; part = level.shift()) {
       for (let at = 0; at < part.end; this.#state += 1) {
         const length = HEADER + this.#count + 1 + ((part.block[at] as number) & MAX_MESSAGES);
@@ -123,15 +123,15 @@ export class Search<L, E, S> {
           this.#expand();
           this.#expanded += 1;
           if (this.#expanded % REPORT_EVERY === 0) {
-            this.#crew?.report(this.#share);
+            this.#pool?.report(this.#share);
           }
-          if (this.#crew === null && this.#visited.isFull(this.#visited.size + MARGIN)) this.#visited.grow();
+          if (this.#pool === null && this.#visited.isFull(this.#visited.size + MARGIN)) this.#visited.grow();
           const isDue = this.#expanded % PROGRESS_EVERY === 0;
           // The limit is for all threads: the memory that they share has room for so many states.
-          const states = this.#crew?.total().states ?? this.#visited.size;
+          const states = this.#pool?.total().states ?? this.#visited.size;
           this.#isCut = states >= maxStates || (isDue && onProgress?.(this.#progress()) === true);
-          if (this.#isCut || this.#failure !== null) this.#crew?.stop();
-          if (this.#isCut || this.#failure !== null || this.#crew?.isStopped === true) return;
+          if (this.#isCut || this.#failure !== null) this.#pool?.stop();
+          if (this.#isCut || this.#failure !== null || this.#pool?.isStopped === true) return;
         }
         at += length;
       }
@@ -144,8 +144,8 @@ export class Search<L, E, S> {
   }
 
   #progress(): Progress {
-    const { states, steps, expanded } = this.#crew?.total() ?? this.#share;
-    const bytes = this.#visited.bytes + (this.#origins.bytes + this.#next.bytes) * (this.#crew?.count ?? 1);
+    const { states, steps, expanded } = this.#pool?.total() ?? this.#share;
+    const bytes = this.#visited.bytes + (this.#origins.bytes + this.#next.bytes) * (this.#pool?.count ?? 1);
     return { states, steps, depth: this.#depth, open: states - expanded, bytes };
   }
 
@@ -163,7 +163,7 @@ export class Search<L, E, S> {
     block[at] = (block[at] as number) | (this.#sums.least() << 12);
     this.#visited.visit(this.#sums.words, this.#sums.least(), ALL_AWAKE);
     this.#origins.add(0, 0);
-    if (this.#judge.brokenIn(block, at) !== null) this.#failure = { steps: [] };
+    if (this.#checker.brokenIn(block, at) !== null) this.#failure = { steps: [] };
     this.#next.keep(end - at);
     return block.slice(at, end);
   }
@@ -202,7 +202,7 @@ export class Search<L, E, S> {
       const local = block[locals + actor] as number;
       const isKept = this.#effects.kept[event] as boolean;
       // The answers to a message that changes nothing are under way already: see `Answers.settle`.
-      const isIdle = isKept ? this.#effects.fateOf(local, event) === IDLE : isRepeated(block, messages, k);
+      const isIdle = isKept ? this.#effects.outcomeOf(local, event) === IDLE : isRepeated(block, messages, k);
       if (!isIdle && !(sleeps && !isTouched)) {
         const effects = this.#effects.of(actor, local, event);
         for (let i = 0; i < effects.length; i += 1) {
@@ -289,9 +289,9 @@ export class Search<L, E, S> {
     for (let k = 0; k < total; k += 1) {
       const message = block[messages + k] as number;
       const isForActor = local !== before && this.#effects.receivers[message] === actor;
-      const fate = isForActor ? this.#effects.fateOf(local, message) : WAITS;
-      if (fate === ANSWERED) asks = actor;
-      if (fate !== DEAD && (k !== cause || this.#effects.kept[message])) to[end++] = message;
+      const outcome = isForActor ? this.#effects.outcomeOf(local, message) : WAITS;
+      if (outcome === ANSWERED) asks = actor;
+      if (outcome !== DEAD && (k !== cause || this.#effects.kept[message])) to[end++] = message;
       else sums.subtract(this.#effects.events.hashes, message);
     }
     const answers = this.#answers;
@@ -320,7 +320,7 @@ export class Search<L, E, S> {
     if (!this.#visited.visit(sums.words, symmetry, notes)) return;
     this.#next.keep(end - start);
     this.#origins.add(this.#state, code);
-    if (this.#judge.brokenIn(to, start) !== null) this.#fail(code);
+    if (this.#checker.brokenIn(to, start) !== null) this.#fail(code);
   }
 
   /** A step from the current state leads to a violation. */
@@ -340,9 +340,9 @@ export class Search<L, E, S> {
       record = (this.#repeated as Taken).record;
     }
     return {
-      property: taken.at(-1)?.error ?? this.#judge.firstBroken(record),
-      start: this.#judge.worldOf(first, 0),
-      trace: traceOf(taken, this.#effects, this.#judge),
+      property: taken.at(-1)?.error ?? this.#checker.firstBroken(record),
+      start: this.#checker.worldOf(first, 0),
+      trace: traceOf(taken, this.#effects, this.#checker),
     };
   }
 }

@@ -7,7 +7,7 @@ import { PROTOCOLS } from './protocols/index.ts';
 import type { SearchOptions } from './result.ts';
 import { modelOf as scenarioModel } from './scenario.ts';
 import { Search } from './search.ts';
-import { Crew, type CrewMemory, crewMemory } from './worker-pool.ts';
+import { type PoolMemory, poolMemory, WorkerPool } from './worker-pool.ts';
 
 /** How each thread makes the model: functions cannot be sent to it. */
 export type Recipe =
@@ -15,7 +15,7 @@ export type Recipe =
   | { readonly guessed: string }
   | { readonly module: string; readonly name: string };
 
-type Task = { readonly recipe: Recipe; readonly memory: CrewMemory; readonly index: number };
+type Task = { readonly recipe: Recipe; readonly memory: PoolMemory; readonly index: number };
 
 /** The bundle that threads run. It exists only in the built package. */
 const SCRIPT = new URL('./check-worker.js', import.meta.url);
@@ -30,16 +30,16 @@ export function threadsFor(
   recipe: Recipe,
   count: number,
   maxStates: number,
-): { readonly crew?: NonNullable<SearchOptions['crew']>; readonly end: () => void } {
+): { readonly pool?: NonNullable<SearchOptions['pool']>; readonly end: () => void } {
   if (count < 2 || !existsSync(fileURLToPath(SCRIPT))) return { end: () => {} };
   const workers: Worker[] = [];
   return {
-    crew(states) {
-      const memory = crewMemory(count, maxStates);
+    pool(states) {
+      const memory = poolMemory(count, maxStates);
       for (let index = 1; index < count; index += 1) {
         workers.push(new Worker(SCRIPT, { workerData: { recipe, memory, index } satisfies Task }));
       }
-      return new Crew(memory, 0, states);
+      return new WorkerPool(memory, 0, states);
     },
     end: () => {
       for (const worker of workers) void worker.terminate();
@@ -50,7 +50,7 @@ export function threadsFor(
 /** The work of one thread. */
 export async function searchInThread(): Promise<void> {
   const { recipe, memory, index } = workerData as Task;
-  new Search(await modelOf(recipe), { crew: (states) => new Crew(memory, index, states) }).run();
+  new Search(await modelOf(recipe), { pool: (states) => new WorkerPool(memory, index, states) }).run();
 }
 
 async function modelOf(recipe: Recipe): Promise<Model> {

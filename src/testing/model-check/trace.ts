@@ -1,7 +1,7 @@
 import type { Answer } from './answers.ts';
 import type { Effects } from './effects.ts';
 import type { Sent } from './model.ts';
-import type { Judge } from './property-checker.ts';
+import type { PropertyChecker } from './property-checker.ts';
 import type { TraceStep } from './result.ts';
 
 /** What causes a step, if it is not the delivery of the message at a place in the record. */
@@ -25,7 +25,7 @@ export type Taken = {
 export function traceOf<L, E, S>(
   taken: readonly Taken[],
   effects: Effects<L, E, S>,
-  judge: Judge<L, E, S>,
+  checker: PropertyChecker<L, E, S>,
 ): readonly TraceStep<L, S, E>[] {
   /** A message that was simplified, and what it was. */
   const originals = new Map<number, number>();
@@ -44,7 +44,7 @@ export function traceOf<L, E, S>(
     needed.add(event).add(rest);
     const { to, event: content } = effects.events.values[event] as Sent<E>;
     const kind = cause === TIMEOUT ? 'timeout' : cause === INTRUSION ? 'outside' : 'message';
-    trace.push({ actor: to, event: content, cause: kind, world: judge.worldOf(record, 0) });
+    trace.push({ actor: to, event: content, cause: kind, world: checker.worldOf(record, 0) });
   }
   return trace.reverse();
 }

@@ -8,7 +8,7 @@ import { type States, type StatesMemory, sharedMemory } from './states.ts';
  */
 
 /** The memory that threads share. `control` has the fields below, and then a part for each thread. */
-export type CrewMemory = {
+export type PoolMemory = {
   readonly states: StatesMemory;
   readonly control: Int32Array;
   readonly count: number;
@@ -40,22 +40,22 @@ const PATIENCE_MS = 60_000;
 export type Share = { readonly states: number; readonly steps: number; readonly expanded: number };
 
 /** @param maxStates the search must stop there. The table never needs more than this memory, because it grows when 60 % are full */
-export function crewMemory(count: number, maxStates: number): CrewMemory {
+export function poolMemory(count: number, maxStates: number): PoolMemory {
   const slots = 2 ** Math.ceil(Math.log2(Math.max(1 << 20, maxStates * 2)));
   const control = new Int32Array(new SharedArrayBuffer((PARTS + count * PART) * 4));
   return { states: sharedMemory(slots), control, count };
 }
 
-/** The place of one thread in the crew. */
-export class Crew {
+/** The place of one thread in the worker pool. */
+export class WorkerPool {
   readonly index: number;
   readonly count: number;
   readonly #control: Int32Array;
   readonly #part: number;
   readonly #states: States;
 
-  /** Joins the crew, and waits for the others. The first thread brings its states. */
-  constructor(memory: CrewMemory, index: number, states: States) {
+  /** Joins the worker pool, and waits for the others. The first thread brings its states. */
+  constructor(memory: PoolMemory, index: number, states: States) {
     this.index = index;
     this.count = memory.count;
     this.#control = memory.control;

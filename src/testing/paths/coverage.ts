@@ -8,14 +8,14 @@ import {
 import type { Step } from '../../runtime/step.ts';
 import { build, configOf, setTransitions, stateConfig, transitionList } from './config.ts';
 import { isSame } from './is-same.ts';
-import { type Life, type Stage, stageOf } from './model.ts';
+import { type ChartRun, type Stage, stageOf } from './model.ts';
 import { isIdle, stateName, statesOf, transitionsOf, typeName } from './names.ts';
 import { stilled } from './still.ts';
 
 /** The coverage of a chart. A run is one sequence of events from the chart's start. */
 export type Report = {
   readonly chart: string;
-  readonly lives: number;
+  readonly runs: number;
   readonly steps: number;
   readonly states: number;
   /** States that no run has entered, in the order of the chart. */
@@ -36,39 +36,39 @@ const STOPPED = { setTimeout: () => 0, clearTimeout: () => {} };
 type GuardFunction = (args: unknown, params: unknown) => boolean;
 
 /**
- * Runs a chart twice with the same events: through the gate, as in a node, and as a plain XState actor, whose
+ * Runs a chart twice with the same events: through the stepper, as in a node, and as a plain XState actor, whose
  * inspector reports the transitions. Both must agree after every event. So the coverage of the actor is also that of
- * the gate.
+ * the stepper.
  */
 export class Coverage<M extends AnyStateMachine> implements Stage<M> {
-  readonly #behindGate: Stage<M>;
+  readonly #behindStepper: Stage<M>;
   /** The chart with guards that record their answers, separately for each transition. */
   readonly #observed: AnyStateMachine;
   readonly #entered = new Set<unknown>();
   readonly #taken = new Set<unknown>();
   readonly #said = new Map<string, Set<boolean>>();
-  #lives = 0;
+  #runs = 0;
   #steps = 0;
 
   constructor(machine: M) {
-    this.#behindGate = stageOf(machine);
+    this.#behindStepper = stageOf(machine);
     this.#observed = this.#observe(stilled(machine));
   }
 
-  /** @throws Error when the gate and plain XState disagree on the initial state */
-  start(input: InputFrom<M>): Life<M> {
-    this.#lives += 1;
-    const { first, step } = this.#behindGate.start(input);
-    const twin = this.#twin(input);
-    twin.agree('the start', first);
+  /** @throws Error when the stepper and plain XState disagree on the initial state */
+  start(input: InputFrom<M>): ChartRun<M> {
+    this.#runs += 1;
+    const { first, step } = this.#behindStepper.start(input);
+    const stock = this.#stock(input);
+    stock.agree('the start', first);
     return {
       first,
       step: (event) => {
         this.#steps += 1;
-        const look = step(event);
-        twin.send(event);
-        twin.agree(event.type, { snapshot: look.after, effects: look.effects });
-        return look;
+        const observed = step(event);
+        stock.send(event);
+        stock.agree(event.type, { snapshot: observed.after, effects: observed.effects });
+        return observed;
       },
     };
   }
@@ -78,7 +78,7 @@ export class Coverage<M extends AnyStateMachine> implements Stage<M> {
     const transitions = transitionsOf(this.#observed.root).filter(({ transition }) => !isIdle(transition));
     return {
       chart: this.#observed.id,
-      lives: this.#lives,
+      runs: this.#runs,
       steps: this.#steps,
       states: states.length,
       unentered: states.filter((node) => !this.#entered.has(node)).map(stateName),
@@ -134,8 +134,8 @@ export class Coverage<M extends AnyStateMachine> implements Stage<M> {
     for (const node of (snapshot as AnyMachineSnapshot)._nodes) this.#entered.add(node);
   }
 
-  /** Starts the plain XState actor, which checks each step of the gate. */
-  #twin(input: InputFrom<M>): Twin<M> {
+  /** Starts the plain XState actor, which checks each step of the stepper. */
+  #stock(input: InputFrom<M>): StockActor<M> {
     let effects: unknown[] = [];
     let failure: unknown = null;
     const actor = createActor(this.#observed, {
@@ -160,7 +160,7 @@ export class Coverage<M extends AnyStateMachine> implements Stage<M> {
         if (failure !== null) throw failure;
         const theirs = actor.getSnapshot();
         this.#see(theirs);
-        if (!isSame(look(ours.snapshot, ours.effects), look(theirs, effects))) {
+        if (!isSame(observed(ours.snapshot, ours.effects), observed(theirs, effects))) {
           throw new Error(
             `the same steps gave two results after ${after}: does the chart use random numbers or the time?`,
           );
@@ -171,9 +171,9 @@ export class Coverage<M extends AnyStateMachine> implements Stage<M> {
   }
 }
 
-type Twin<M extends AnyStateMachine> = {
+type StockActor<M extends AnyStateMachine> = {
   send(event: { readonly type: string }): void;
-  /** @throws Error when the actor and the gate disagree about this step, or the actor has failed */
+  /** @throws Error when the actor and the stepper disagree about this step, or the actor has failed */
   agree(after: string, ours: Step<M>): void;
 };
 
@@ -185,7 +185,7 @@ function plain(name: string): string {
   return name.replace(/ \[(.*?) at .*\]$/, ' [$1]');
 }
 
-function look(snapshot: unknown, effects: readonly EmittedFrom<AnyStateMachine>[]) {
+function observed(snapshot: unknown, effects: readonly EmittedFrom<AnyStateMachine>[]) {
   const { value, context, status } = snapshot as AnyMachineSnapshot;
   return { value, context, status, effects };
 }

@@ -6,9 +6,9 @@
  */
 export { Coverage, type Report } from './coverage.ts';
 export {
-  type Life,
-  type Look,
+  type ChartRun,
   type Model,
+  type ObservedStep,
   type PartialModel,
   type Reference,
   type Stage,

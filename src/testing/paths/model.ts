@@ -8,7 +8,7 @@ import {
   type SnapshotFrom,
   transition,
 } from 'xstate';
-import { createGate, type Gate, type Step } from '../../runtime/step.ts';
+import { createStepper, type Step, type Stepper } from '../../runtime/step.ts';
 import { isPure } from './still.ts';
 
 /** The events and states of a chart, from which tests are generated. */
@@ -42,7 +42,7 @@ export type PartialModel<M extends AnyStateMachine> = Pick<Model<M>, 'machine'> 
   };
 
 /** One step of a chart, for the reference. */
-export type Look<M extends AnyStateMachine> = {
+export type ObservedStep<M extends AnyStateMachine> = {
   readonly before: SnapshotFrom<M>;
   readonly event: EventFromLogic<M>;
   readonly after: SnapshotFrom<M>;
@@ -60,38 +60,38 @@ export type Look<M extends AnyStateMachine> = {
 export type Reference<M extends AnyStateMachine> = (
   input: InputFrom<M>,
   first: Step<M>,
-) => (look: Look<M>) => void;
+) => (observed: ObservedStep<M>) => void;
 
 /** One run of a chart. */
-export type Life<M extends AnyStateMachine> = {
+export type ChartRun<M extends AnyStateMachine> = {
   readonly first: Step<M>;
   /** @throws Error when the chart does not declare the event, or an invariant is broken */
-  step(event: EventFromLogic<M>): Look<M>;
+  step(event: EventFromLogic<M>): ObservedStep<M>;
 };
 
 /** Starts runs of a chart. */
 export type Stage<M extends AnyStateMachine> = {
   /** @throws Error when entering the first state fails */
-  start(input: InputFrom<M>): Life<M>;
+  start(input: InputFrom<M>): ChartRun<M>;
 };
 
 /**
- * Runs a chart. Charts of this project run through the gate, as in a node. Others take their steps with XState's pure
+ * Runs a chart. Charts of this project run through the stepper, as in a node. Others take their steps with XState's pure
  * functions: no actor is started, no time passes, and no action with side effects is executed.
  */
 export function stageOf<M extends AnyStateMachine>(machine: M): Stage<M> {
-  const gate = gateOf(machine);
+  const stepper = stepperOf(machine);
   return {
     start(input) {
-      const first = gate.start(input);
+      const first = stepper.start(input);
       let before = first.snapshot;
       return {
         first,
         step(event) {
-          const { snapshot: after, effects } = gate.step(before, event);
-          const look = { before, event, after, effects };
+          const { snapshot: after, effects } = stepper.step(before, event);
+          const observed = { before, event, after, effects };
           before = after;
-          return look;
+          return observed;
         },
       };
     },
@@ -99,23 +99,23 @@ export function stageOf<M extends AnyStateMachine>(machine: M): Stage<M> {
 }
 
 /** Steps a chart as described at `stageOf`. */
-export function gateOf<M extends AnyStateMachine>(machine: M): Pick<Gate<M>, 'start' | 'step'> {
-  const gate = isPure(machine) ? createGate(machine) : pureSteps(machine);
+export function stepperOf<M extends AnyStateMachine>(machine: M): Pick<Stepper<M>, 'start' | 'step'> {
+  const stepper = isPure(machine) ? createStepper(machine) : pureSteps(machine);
   return {
     start(input) {
-      const first = gate.start(input);
+      const first = stepper.start(input);
       // XState does not throw errors on entering the first state, but stores them in the snapshot.
       const { status, error } = first.snapshot as AnyMachineSnapshot;
       if (status === 'error') throw error;
       return first;
     },
-    step: (snapshot, event) => gate.step(snapshot, event),
+    step: (snapshot, event) => stepper.step(snapshot, event),
   };
 }
 
 type Action = { readonly type: string; readonly params: unknown };
 
-function pureSteps<M extends AnyStateMachine>(machine: M): Pick<Gate<M>, 'start' | 'step'> {
+function pureSteps<M extends AnyStateMachine>(machine: M): Pick<Stepper<M>, 'start' | 'step'> {
   const stepOf = ([snapshot, actions]: readonly [unknown, readonly Action[]]): Step<M> => ({
     snapshot: snapshot as SnapshotFrom<M>,
     effects: actions

@@ -7,7 +7,7 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import { eventNames, eventsIn } from './events.ts';
-import { gateOf, type PartialModel, type Reference, type Stage } from './model.ts';
+import { type PartialModel, type Reference, type Stage, stepperOf } from './model.ts';
 
 /** The input and the events of one run. */
 export type Path<M extends AnyStateMachine> = {
@@ -51,8 +51,8 @@ export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>)
   let states = 0;
   for (const input of inputs) {
     const isNew = serialize === undefined ? tenOfEach() : oneOfEach(serialize);
-    const gate = gateOf(machine);
-    const start = startOrExplain(gate, input);
+    const stepper = stepperOf(machine);
+    const start = startOrExplain(stepper, input);
     isNew(start);
     const open: Omit<FoundPath<M>, 'input'>[] = [{ events: [], name: '', state: start }];
     for (const { events, name, state } of open) {
@@ -66,7 +66,7 @@ export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>)
         const next = {
           events: [...events, event],
           name: here,
-          state: stepOrExplain(gate, state, event, here),
+          state: stepOrExplain(stepper, state, event, here),
         };
         paths.push({ input, ...next });
         if (isNew(next.state)) open.push(next);
@@ -91,11 +91,11 @@ function canRest({ type, always = [], parent }: AnyStateNode): boolean {
 
 /** @throws Error with a hint if the machine cannot start without input */
 function startOrExplain<M extends AnyStateMachine>(
-  gate: ReturnType<typeof gateOf<M>>,
+  stepper: ReturnType<typeof stepperOf<M>>,
   input: InputFrom<M>,
 ): SnapshotFrom<M> {
   try {
-    return gate.start(input).snapshot;
+    return stepper.start(input).snapshot;
   } catch (cause) {
     if (input !== undefined) throw cause;
     const said = cause instanceof Error ? cause.message : String(cause);
@@ -105,13 +105,13 @@ function startOrExplain<M extends AnyStateMachine>(
 
 /** @throws Error with the path to a step that fails */
 function stepOrExplain<M extends AnyStateMachine>(
-  gate: ReturnType<typeof gateOf<M>>,
+  stepper: ReturnType<typeof stepperOf<M>>,
   state: SnapshotFrom<M>,
   event: EventFromLogic<M>,
   path: string,
 ): SnapshotFrom<M> {
   try {
-    return gate.step(state, event).snapshot;
+    return stepper.step(state, event).snapshot;
   } catch (cause) {
     const said = cause instanceof Error ? cause.message : String(cause);
     const isEnd = event.type.startsWith('xstate.done.actor.');
@@ -158,10 +158,10 @@ export function takePath<M extends AnyStateMachine>(
   const happened: EventFromLogic<M>[] = [];
   telling(input, happened, () => {
     const { first, step } = stage.start(input);
-    const judge = reference(input, first);
+    const check = reference(input, first);
     for (const event of events) {
       happened.push(event);
-      judge(step(event));
+      check(step(event));
     }
   });
 }
@@ -186,16 +186,16 @@ export function takeWalk<M extends AnyStateMachine>(
   const happened: EventFromLogic<M>[] = [];
   telling(input, happened, () => {
     const { first, step } = stage.start(input);
-    const judge = reference(input, first);
+    const check = reference(input, first);
     let { snapshot } = first;
     for (const choice of rest) {
       const possible = eventsIn(model, snapshot);
       const event = possible[choice % possible.length];
       if (event === undefined) return;
       happened.push(event);
-      const look = step(event);
-      judge(look);
-      snapshot = look.after;
+      const observed = step(event);
+      check(observed);
+      snapshot = observed.after;
     }
   });
   return { input, events: happened };

@@ -43,7 +43,7 @@ const LEAST_MEMBERS = 3;
 /** Injects faults into a cluster of real processes. Slow actions run in the background; `settled` waits for them. */
 export class FaultyProcesses {
   /** The interface for faults. */
-  readonly target: Omit<FaultyCluster, 'dice' | 'draw'>;
+  readonly target: Omit<FaultyCluster, 'prng' | 'draw'>;
   readonly #options: FaultyProcessesOptions;
   readonly #nodes: readonly ProcessNode[];
   readonly #running = new Set<Promise<unknown>>();
@@ -61,7 +61,7 @@ export class FaultyProcesses {
         return members();
       },
       cut: (links) => this.#cut(links),
-      disturb: (trouble, links) => options.network.links.disturb(trouble, links),
+      disturb: (fault, links) => options.network.links.disturb(fault, links),
       pause: (node) => this.#pause(nodeOf(node)),
       crash: (node) => this.#crash(nodeOf(node)),
       start: (node) => nodeOf(node).next(() => this.#restart(nodeOf(node))),

@@ -1,8 +1,8 @@
 import type { Tracer } from '../../trace/tracer.ts';
 import { MessageLog } from '../../util/message-log.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
-import { fateOf, Links } from '../faults/links.ts';
+import { deliveriesOf, Links } from '../faults/links.ts';
 import { DelayLine } from './delay-line.ts';
 import { type Body, exactBody, exactLine, type Message, readMessage, withId } from './envelope.ts';
 import type { NodeProcess } from './node-process.ts';
@@ -27,7 +27,7 @@ export type Latency = {
 
 export type NetworkOptions = {
   readonly latency: Latency;
-  readonly dice: Dice;
+  readonly prng: Prng;
   /** Milliseconds since the run began. */
   readonly nowMs: () => number;
   /** Called when a node does something that Maelstrom would reject. */
@@ -73,8 +73,8 @@ export class Network {
   #operators: OutsideClients | null = null;
   /** The current faults of links between nodes. */
   readonly links = new Links();
-  /** Separate dice, so that faults do not change the other random draws. */
-  readonly #faultDice: Dice;
+  /** A separate PRNG, so that faults do not change the other random draws. */
+  readonly #faultPrng: Prng;
   readonly onViolation: (node: string, problem: string) => void;
   readonly onNote: (node: string, text: string) => void;
 
@@ -83,8 +83,8 @@ export class Network {
     this.onViolation = options.onViolation;
     this.onNote = options.onNote ?? (() => {});
     this.#delayed = new DelayLine(options.nowMs);
-    this.#faultDice = options.dice.fork();
-    this.#services = createServices(options.dice.fork());
+    this.#faultPrng = options.prng.fork();
+    this.#services = createServices(options.prng.fork());
   }
 
   /** From now on, this process receives the messages to its node. */
@@ -197,7 +197,7 @@ export class Network {
     const transit = this.#count(message, text, sender);
     // As in Maelstrom, a message with a client as `src` is not delayed.
     const delayMs = this.#clients.has(src) ? 0 : this.#drawDelayMs();
-    const copies = fateOf(this.links.troubleOf(src, dest), this.#faultDice);
+    const copies = deliveriesOf(this.links.faultOf(src, dest), this.#faultPrng);
     if (copies.length === 0) this.#lose(transit, 'loss');
     for (const laterMs of copies) this.#after(delayMs + laterMs, () => this.#arrive(transit, src, dest));
   }
@@ -234,15 +234,15 @@ export class Network {
   }
 
   #drawDelayMs(): number {
-    const { latency, dice } = this.#options;
+    const { latency, prng } = this.#options;
     if (latency.meanMs === 0) return 0;
     switch (latency.kind) {
       case 'constant':
         return latency.meanMs;
       case 'uniform':
-        return dice.fraction() * 2 * latency.meanMs;
+        return prng.fraction() * 2 * latency.meanMs;
       case 'exponential':
-        return -Math.log(1 - dice.fraction()) * latency.meanMs;
+        return -Math.log(1 - prng.fraction()) * latency.meanMs;
     }
   }
 }

@@ -1,4 +1,4 @@
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 
 /** Starts operations at a given rate over all clients: at random moments, evenly on average, as Jepsen's stagger. */
 
@@ -9,7 +9,7 @@ const TOLERANCE_MS = 0.5;
 
 export class Pace {
   readonly #meanMs: number;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #nowMs: () => number;
   readonly #waiting: ((go: boolean) => void)[] = [];
   #timer: NodeJS.Timeout | undefined;
@@ -17,9 +17,9 @@ export class Pace {
   #over = false;
 
   /** @param perSecond operations a second; Infinity lets every operation begin at once, and 0 none */
-  constructor(perSecond: number, dice: Dice, nowMs: () => number) {
+  constructor(perSecond: number, prng: Prng, nowMs: () => number) {
     this.#meanMs = 1000 / perSecond;
-    this.#dice = dice;
+    this.#prng = prng;
     this.#nowMs = nowMs;
     this.#nextMs = nowMs();
   }
@@ -51,7 +51,7 @@ export class Pace {
     const nowMs = this.#nowMs();
     while (this.#waiting.length > 0 && this.#nextMs <= nowMs + TOLERANCE_MS) {
       this.#waiting.shift()?.(true);
-      this.#nextMs = Math.max(this.#nextMs, nowMs - CATCH_UP_MS) + this.#dice.fraction() * 2 * this.#meanMs;
+      this.#nextMs = Math.max(this.#nextMs, nowMs - CATCH_UP_MS) + this.#prng.fraction() * 2 * this.#meanMs;
     }
     this.#arm();
   }

@@ -36,7 +36,7 @@ export function reportLines(
     ...formatPairs(written),
     '',
     ...runs.flatMap((run) => findingLines(run, runs.length > 1)),
-    ...runs.flatMap(({ source }) => source.judgement.headlines.map((headline) => styled(headline, style))),
+    ...runs.flatMap(({ source }) => source.verdict.headlines.map((headline) => styled(headline, style))),
   ];
 }
 
@@ -81,7 +81,7 @@ function errorLines(summary: Summary | undefined): string[] {
 
 /** The failures of nodes, then the first anomaly of each type in full; results.json contains the others. */
 function findingLines({ source }: Reported, isOneOfSeveral: boolean): string[] {
-  const { anomalies, notes = [] } = source.judgement;
+  const { anomalies, notes = [] } = source.verdict;
   const prefix = isOneOfSeveral ? `${source.mode}: ` : '';
   const ofNodes = anomalies.filter(({ node }) => node !== undefined);
   const ofHistory = anomalies.filter(({ node }) => node === undefined);

@@ -2,7 +2,7 @@ import { counted, formatMs, formatShare } from '../../util/html/numbers.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { isServed } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
-import { type Headline, type Judgement, worstOf } from '../workloads/workload.ts';
+import { type Headline, type Verdict, worstOf } from '../workloads/workload.ts';
 import { describeFinding } from './findings.ts';
 import type { Reported } from './report.ts';
 import type { Run } from './run.ts';
@@ -32,7 +32,7 @@ export function combined(all: readonly Results[]) {
 }
 
 /** Describes a finished run. @param command the command that repeats it */
-export function sourceOf(run: Run, judgement: Judgement, command: string): RunSource {
+export function sourceOf(run: Run, verdict: Verdict, command: string): RunSource {
   const { options, recorder, network, leaders, faults, load } = run;
   const { nodes, workload, seed, concurrency, rate, latency, clockOffsetsMs } = options;
   return {
@@ -60,7 +60,7 @@ export function sourceOf(run: Run, judgement: Judgement, command: string): RunSo
     recoveryMs: workload.settles ? null : recoveryMsOf(run),
     ...(workload.settles ? { settleMs: options.settleMs ?? 0 } : {}),
     notExercised: notExercised(run),
-    judgement,
+    verdict,
   };
 }
 
@@ -115,7 +115,7 @@ export function clockText(node: string, offsetMs: number): string {
 }
 
 const NO_LEADER =
-  'faults of the leader struck any node, because no leader was recognized: only its messages show it, such as append_entries with a term';
+  'faults of the leader hit any node, because no leader was recognized: only its messages show it, such as append_entries with a term';
 
 const MORE_LOAD =
   'to exercise every fault, raise --time-limit, --rate or the rate of the fault; a partition needs two nodes';
@@ -142,19 +142,18 @@ const FAILURES = {
  * @param servedShare the share of operations that were served; null if there were none
  * @param availability the least share of operations that must be served; null for none
  */
-export function judgeRun(
+export function checkRun(
   run: Run,
-  checked: Judgement,
+  checked: Verdict,
   servedShare: number | null,
   interrupted: boolean,
   availability: number | null,
-): Judgement {
+): Verdict {
   const { findings, load, options } = run;
   const { nemesis, program } = options;
   const share = servedShare ?? 0;
   const isTooLittle = availability !== null && share < availability && options.rate > 0;
-  const judgement =
-    options.rate === 0 && !options.workload.settles ? { ...checked, ...WITHOUT_LOAD } : checked;
+  const verdict = options.rate === 0 && !options.workload.settles ? { ...checked, ...WITHOUT_LOAD } : checked;
   const kinds = [...new Set(findings.kept.map(({ kind }) => FAILURES[kind]))];
   const more = findings.count - findings.kept.length;
   const missed = notExercised(run);
@@ -171,25 +170,22 @@ export function judgeRun(
               text: `${formatShare(share)} of the operations were served, less than --availability`,
             },
           ]
-        : judgement.valid === false
+        : verdict.valid === false
           ? []
           : interrupted
             ? [{ kind: 'fair', mark: 'UNKNOWN', text: 'interrupted before the end' }]
             : share > 0 || options.rate === 0
               ? []
               : [{ kind: 'fair', mark: 'UNKNOWN', text: 'no operation was served under load' }];
-  const valid = worstOf([
-    judgement.valid,
-    ...overall.map(({ kind }) => (kind === 'bad' ? false : 'unknown')),
-  ]);
+  const valid = worstOf([verdict.valid, ...overall.map(({ kind }) => (kind === 'bad' ? false : 'unknown'))]);
   // A checker knows only the history, so its VALID must not stand above another verdict.
   const headlines = [
-    ...judgement.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'),
+    ...verdict.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'),
     ...overall,
   ];
   const isPartial = valid === true && missed.length > 0;
   return {
-    ...judgement,
+    ...verdict,
     valid,
     headlines: headlines.map((one) =>
       isPartial && one === headlines.at(-1)
@@ -203,7 +199,7 @@ export function judgeRun(
         timeMs: finding.timeMs,
         text: describeFinding(finding),
       })),
-      ...judgement.anomalies,
+      ...verdict.anomalies,
       ...(isTooLittle
         ? [
             {
@@ -221,15 +217,15 @@ export function judgeRun(
       ...(valid !== true && load !== null && !program.isOurs && beyond.length > 0
         ? [`Maelstrom makes partitions only, and this run had other faults, too: ${beyond.join(', ')}`]
         : []),
-      ...(judgement.notes ?? []),
+      ...(verdict.notes ?? []),
     ],
   };
 }
 
 /** All results of a run. Times are milliseconds since the run began, latencies milliseconds. */
 export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
-  const { workload, mode, seed, nodes, judgement, leaderships, faults, recoveryMs, load } = source;
-  const { valid, anomalies, notes = [], headlines, details } = judgement;
+  const { workload, mode, seed, nodes, verdict, leaderships, faults, recoveryMs, load } = source;
+  const { valid, anomalies, notes = [], headlines, details } = verdict;
   return {
     /** false: something is wrong. unknown: nothing is known to be wrong, but not everything could be checked. */
     valid,

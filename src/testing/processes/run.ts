@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import type { Operators } from '../../maelstrom/admin/operators.ts';
 import { counted } from '../../util/html/numbers.ts';
-import { Dice } from '../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import type { FaultBand, ParameterValue } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
@@ -50,7 +50,7 @@ export class Run {
   load: RunSource['load'] = null;
   readonly #host: RunHost;
   readonly #startMs: number;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #timeoutMs: number;
   /** Aborted when the run must end early: the user interrupts it, or a node has crashed, which decides the verdict. */
   readonly #abandon = new AbortController();
@@ -61,7 +61,7 @@ export class Run {
   readonly #clocks: WallClocks | undefined;
   #faulty: FaultyProcesses | null = null;
   #faults: FaultScheduler | null = null;
-  #door: Operators | null = null;
+  #adminSocket: Operators | null = null;
   #clients = FIRST_CLIENT;
 
   constructor(options: RunOptions, host: RunHost) {
@@ -69,7 +69,7 @@ export class Run {
     this.options = options;
     this.#host = host;
     this.#startMs = nowMs();
-    this.#dice = new Dice(options.seed);
+    this.#prng = new Prng(options.seed);
     this.#timeoutMs = timeoutMsOf(options);
     interrupted.addEventListener('abort', () => this.#abandon.abort());
     // Every wait in the run listens to this signal.
@@ -77,7 +77,7 @@ export class Run {
     this.trace = trace ? new RunTrace(trace, this.#startMs, () => this.sinceStartMs()) : null;
     this.network = new Network({
       latency: options.latency,
-      dice: this.#dice.fork(),
+      prng: this.#prng.fork(),
       nowMs: () => this.sinceStartMs(),
       onTraffic: (event, text) =>
         options.logs?.includes(event) && host.log?.(this.sinceStartMs(), `${event} ${text}`),
@@ -119,7 +119,7 @@ export class Run {
 
   /** The parameter of each of `faults`, such as `leader`. */
   get faultParameters(): readonly ParameterValue[] {
-    return this.#faults?.strikes.map(({ parameter }) => parameter) ?? [];
+    return this.#faults?.timedFaults.map(({ parameter }) => parameter) ?? [];
   }
 
   /** Possible causes of lost writes: wrong clocks and cut links. */
@@ -147,7 +147,7 @@ export class Run {
     if (!(await this.#startNodes())) return;
     const { workload, concurrency, rate, mix, keys, nodes, settings } = this.options;
     const clients = workload.clients({
-      dice: this.#dice.fork(),
+      prng: this.#prng.fork(),
       count: concurrency,
       nodes: () => this.members,
       mix,
@@ -169,7 +169,8 @@ export class Run {
     const { listen } = this.#host;
     const all = this.#cluster.members.map(({ id }) => id);
     try {
-      if (listen) this.#door = await startServer(listen, this.network, all, (text) => this.#tell(text));
+      if (listen)
+        this.#adminSocket = await startServer(listen, this.network, all, (text) => this.#tell(text));
       await this.#loadAndFaults(runner);
       // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
       if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);
@@ -177,7 +178,7 @@ export class Run {
         this.findings.requireEachKind(this.recorder.events, workload.eachKindMustSucceed === true);
     } finally {
       runner.close();
-      await this.#door?.close();
+      await this.#adminSocket?.close();
       this.network.close();
       await this.#cluster.stop();
     }
@@ -202,7 +203,7 @@ export class Run {
 
   async #loadAndFaults(runner: ClientRunner): Promise<void> {
     const { rate, concurrency, timeMs } = this.options;
-    const pace = new Pace(rate, this.#dice.fork(), this.#host.nowMs);
+    const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
     const working = runner.run(concurrency, pace);
@@ -238,7 +239,7 @@ export class Run {
         // After the end of all faults nothing waits for these timers, and they do nothing.
         after: (delayMs, run) => setTimeout(run, delayMs).unref(),
       },
-      dice: this.#dice.fork(),
+      prng: this.#prng.fork(),
       cluster: faulty.target,
       load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
@@ -255,8 +256,8 @@ export class Run {
     const { nemesis, spares } = this.options;
     this.#faults?.heal();
     await this.#faulty?.settled();
-    await this.#door?.close();
-    if (spares.length > 0 || this.#door !== null) {
+    await this.#adminSocket?.close();
+    if (spares.length > 0 || this.#adminSocket !== null) {
       const known = await this.#faulty?.learnMembers(this.sinceStartMs() + SETTLE_TIMEOUT_MS);
       if (!known) this.#noteLate(this.members.join(' '), 'did not report the members', SETTLE_TIMEOUT_MS);
     }

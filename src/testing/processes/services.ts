@@ -1,7 +1,7 @@
 import { ERROR } from '../../../machines/operations.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import type { Json } from '../histories/index.ts';
-import { show, spelling } from '../histories/json.ts';
+import { canonicalJson, show } from '../histories/json.ts';
 import type { Body } from './envelope.ts';
 
 /** Maelstrom's services: stores and a clock that nodes may send requests to. Each is as weak as its name allows. */
@@ -17,8 +17,8 @@ const SERVICES = {
 };
 
 /** New, empty services by their names. */
-export function createServices(dice: Dice): ReadonlyMap<string, Service> {
-  return new Map(Object.entries(SERVICES).map(([name, create]) => [name, create(dice)]));
+export function createServices(prng: Prng): ReadonlyMap<string, Service> {
+  return new Map(Object.entries(SERVICES).map(([name, create]) => [name, create(prng)]));
 }
 
 function timestamps(): Service {
@@ -49,17 +49,20 @@ const KEPT_STATES = 32;
  * A request sees any state from the last one that its node saw to the latest. Only a request that would change that
  * state moves on to the latest one. So a read may be stale, and so may a cas that fails or changes nothing.
  */
-function sequential(dice: Dice): Service {
+function sequential(prng: Prng): Service {
   const versions = new Map<string, readonly Stamped[]>();
   const seen = new Map<string, number>();
   let latest = 0;
   return (node, request) => {
     const past = versions.get(keyOf(request)) ?? [];
     const oldest = Math.max(seen.get(node) ?? 0, latest - KEPT_STATES + 1);
-    const state = oldest + dice.below(latest - oldest + 1);
+    const state = oldest + prng.below(latest - oldest + 1);
     const value = past.findLast(({ stamp }) => stamp <= state)?.value;
     const stale = perform(request, value);
-    if (stale.written === undefined || (value !== undefined && spelling(stale.written) === spelling(value))) {
+    if (
+      stale.written === undefined ||
+      (value !== undefined && canonicalJson(stale.written) === canonicalJson(value))
+    ) {
       seen.set(node, state);
       return stale.reply;
     }
@@ -79,7 +82,7 @@ const MERGE_SHARE = 1 / 4;
  * Each request goes to either of two replicas with Lamport clocks. So a node may miss its own write, two cas from the
  * same value may both succeed, and a later write may lose to an earlier one. Without writes, the replicas converge.
  */
-function lastWriteWins(dice: Dice): Service {
+function lastWriteWins(prng: Prng): Service {
   const replica = (id: number) => ({
     id,
     clock: 0,
@@ -88,8 +91,8 @@ function lastWriteWins(dice: Dice): Service {
   });
   const [a, b] = [replica(0), replica(1)];
   return (_, request) => {
-    const [own, other] = dice.chance(0.5) ? [a, b] : [b, a];
-    if (dice.chance(MERGE_SHARE)) {
+    const [own, other] = prng.chance(0.5) ? [a, b] : [b, a];
+    if (prng.chance(MERGE_SHARE)) {
       own.clock = Math.max(own.clock, other.clock);
       for (const [key, one] of other.unsent)
         if (one.stamp > (own.values.get(key)?.stamp ?? 0)) own.values.set(key, one);
@@ -106,7 +109,7 @@ function lastWriteWins(dice: Dice): Service {
 }
 
 function keyOf({ key = null }: Body): string {
-  return spelling(key as Json);
+  return canonicalJson(key as Json);
 }
 
 /** Performs a request on a register. @param current undefined if the key does not exist */
@@ -120,7 +123,7 @@ function perform(request: Body, current: Json | undefined): { reply: Body; writt
     return { reply: { type: 'error', code: ERROR.keyDoesNotExist, text: 'key does not exist' } };
   }
   if (type === 'read') return { reply: { type: 'read_ok', value: current } };
-  if (spelling(from as Json) === spelling(current)) return swapped;
+  if (canonicalJson(from as Json) === canonicalJson(current)) return swapped;
   const text = `current value ${show(current)} is not ${show(from)}`;
   return { reply: { type: 'error', code: ERROR.preconditionFailed, text } };
 }

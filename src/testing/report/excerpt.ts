@@ -27,14 +27,14 @@ export function isClient(name: string): boolean {
   return /^c\d+$/.test(name);
 }
 
-export function excerptOf({ judgement, load }: RunSource, log: MessageLog): Excerpt {
+export function excerptOf({ verdict, load }: RunSource, log: MessageLog): Excerpt {
   const isLogged = (timeMs: number) => log.size === log.count || log.firstFrom(timeMs) < log.size;
   const range = (from: number, to: number) => [...between(log, Math.max(0, from), to)];
   const roles = new Map();
-  const found = judgement.contradictions.find(({ operations }) => operations.length > 0);
+  const found = verdict.contradictions.find(({ operations }) => operations.length > 0);
   if (found !== undefined) return aroundContradiction(found, log);
   // A broken invariant ends a simulation at once.
-  const failedMs = judgement.anomalies
+  const failedMs = verdict.anomalies
     .map(({ type, timeMs }) => (type === 'invariant' ? Number.POSITIVE_INFINITY : timeMs))
     .find((timeMs) => timeMs !== undefined);
   if (failedMs !== undefined) {

@@ -9,7 +9,7 @@ const LEAST_SERVICE = 0.25;
 
 /** The result of one run in one sentence. */
 export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick<Headline, 'kind' | 'text'> {
-  const { valid, headlines, contradictions } = source.judgement;
+  const { valid, headlines, contradictions } = source.verdict;
   const last = headlines.at(-1);
   const [found] = contradictions;
   if (valid === false) {
@@ -47,7 +47,7 @@ export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick
 export function headlineOfAll(runs: readonly ReportedRun[]): Pick<Headline, 'kind' | 'text'> {
   const kinds = runs.map((run) => headlineOf(run).kind);
   const kind = kinds.includes('bad') ? 'bad' : kinds.includes('fair') ? 'fair' : 'good';
-  const texts = runs.map(({ source }) => source.judgement.headlines.at(-1)?.text ?? '');
+  const texts = runs.map(({ source }) => source.verdict.headlines.at(-1)?.text ?? '');
   return { kind, text: `${texts.join('; ')}.` };
 }
 
@@ -57,7 +57,7 @@ export function verdictMarkup(
   { source }: ReportedRun,
   level: 1 | 2,
 ): string {
-  const { headlines, notes = [] } = source.judgement;
+  const { headlines, notes = [] } = source.verdict;
   const lines = [...headlines.toReversed().map((one) => `${one.mark}: ${one.text}.`), ...notes].map(escaped);
   return `<div class="verdict ${kind}"><h${level}>${escaped(text)}</h${level}>
 ${lines.map((line) => `<p>${line}</p>`).join('')}</div>`;

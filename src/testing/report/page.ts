@@ -86,8 +86,8 @@ function facts({ ran, workload, seed, nodes, facts: some }: RunSource): string {
  */
 function opening(runs: readonly ReportedRun[]): string {
   const { kind, text } = headlineOfAll(runs);
-  const { source } = runs.find((one) => one.source.judgement.contradictions.length > 0) ?? {};
-  const examples = source && pictures(source.judgement.contradictions.slice(0, OPENING), source);
+  const { source } = runs.find((one) => one.source.verdict.contradictions.length > 0) ?? {};
+  const examples = source && pictures(source.verdict.contradictions.slice(0, OPENING), source);
   return `<div class="verdict ${kind}"><h1>${escaped(text)}</h1></div>
 <div class="opening">${examples ? `<div class="evidence">${examples}</div>` : ''}${comparisonTable(runs)}</div>`;
 }
@@ -97,7 +97,7 @@ function article(run: ReportedRun, isOnly: boolean): string {
   const headline = headlineOf(run);
   const heading = { ...headline, text: `Mode ${source.mode}: ${headline.text}` };
   const messages = lamportFigure(source, data.faults);
-  const isWrong = source.judgement.valid === false;
+  const isWrong = source.verdict.valid === false;
   return `<article class="run">
 ${isOnly ? '' : verdictMarkup(heading, run, 2)}
 ${failuresOfNodes(source)}${isOnly || source.mode !== 'lww' ? contradictions(source) : ''}
@@ -185,8 +185,8 @@ function figure(
 }
 
 /** Anomalies that no picture shows, such as crashes, with the end of the node's stderr. */
-function failuresOfNodes({ judgement }: RunSource): string {
-  const { anomalies, contradictions } = judgement;
+function failuresOfNodes({ verdict }: RunSource): string {
+  const { anomalies, contradictions } = verdict;
   const untold = contradictions.length === 0 ? anomalies : anomalies.filter(({ node }) => node !== undefined);
   if (untold.length === 0) return '';
   // A text with columns scrolls sideways, and others wrap.
@@ -197,15 +197,15 @@ function failuresOfNodes({ judgement }: RunSource): string {
 }
 
 function contradictions(source: RunSource): string {
-  const { judgement, workload } = source;
-  if (judgement.contradictions.length === 0) return '';
+  const { verdict, workload } = source;
+  if (verdict.contradictions.length === 0) return '';
   const about =
     workload === 'lww-kv'
       ? 'These are a few of the lost writes, each with the write that it lost to.'
       : 'Each picture shows the smallest group of operations that contradict each other.';
   return `<section class="evidence" aria-label="What is wrong">
-${pictures(judgement.contradictions, source)}
-<p class="note">${about} ${[...new Set(judgement.contradictions.flatMap(keyTo))].join(' ')}</p></section>`;
+${pictures(verdict.contradictions, source)}
+<p class="note">${about} ${[...new Set(verdict.contradictions.flatMap(keyTo))].join(' ')}</p></section>`;
 }
 
 /** The sentences that say how to read the picture of a contradiction. */

@@ -32,9 +32,9 @@ export class Recording {
   /** @param name the name of the history's file */
   sourceOf({
     name,
-    judgement,
+    verdict,
     ...run
-  }: Pick<RunSource, 'workload' | 'command' | 'judgement'> & { readonly name: string }): RunSource {
+  }: Pick<RunSource, 'workload' | 'command' | 'verdict'> & { readonly name: string }): RunSource {
     const history = this.#events;
     const begun = history.filter(({ type }) => type === 'invoke');
     const loaded = begun.filter(({ f }) => !f.startsWith('final_'));
@@ -55,8 +55,7 @@ export class Recording {
       lostMessages: 0,
       leaderships: [],
       recoveryMs: null,
-      judgement:
-        begun.length < total ? { ...judgement, notes: [...(judgement.notes ?? []), part] } : judgement,
+      verdict: begun.length < total ? { ...verdict, notes: [...(verdict.notes ?? []), part] } : verdict,
     };
   }
 }

@@ -2,7 +2,7 @@ import type { MessageLog } from '../../util/message-log.ts';
 import type { Tallied } from '../../util/tally.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import type { Circumstances, HistoryEvent } from '../histories/index.ts';
-import type { Judgement } from '../workloads/workload.ts';
+import type { Verdict } from '../workloads/workload.ts';
 
 /** A run of real processes, of the simulator or from a file, and its result. Times are milliseconds since the run began. */
 export type RunSource = {
@@ -35,7 +35,7 @@ export type RunSource = {
   readonly settleMs?: number;
   /** The requested faults that did not begin and end under load, such as `no kill ended under load`. */
   readonly notExercised?: readonly string[];
-  readonly judgement: Judgement;
+  readonly verdict: Verdict;
 };
 
 /** A node became the leader of a term. */

@@ -55,7 +55,7 @@ svg .start { stroke: var(--c); stroke-opacity: 0.45; }
 .cycle { margin-inline: auto; } .cycle .step { font-family: ui-monospace, monospace; }
 .scroll:has(.cycle) { max-height: none; }
 .lamport { display: block; }
-.lamport .life { stroke: var(--line); stroke-width: 2; }
+.lamport .lifeline { stroke: var(--line); stroke-width: 2; }
 .lamport path { fill: none; stroke: var(--c); stroke-width: 1.4; }
 .lamport .dropped .shaft, .lamport .cut { stroke: var(--c); stroke-dasharray: 4 3; }
 .lamport .said { font-family: ui-monospace, monospace; fill: var(--c); }

@@ -98,7 +98,7 @@ export function summaryOf(source: RunSource): Summary {
     majorityShare: leaderships.length === 0 ? null : majorityShare(nodes, faults, cuts, load),
     messages: {
       total: sum(counts.values(), (some) => sum(some)),
-      perOperation: source.judgement.messagesPerOperation ?? (served === 0 ? null : inLoad / served),
+      perOperation: source.verdict.messagesPerOperation ?? (served === 0 ? null : inLoad / served),
       lost: lostMessages,
       byType: Object.fromEntries([...counts].map(([type, some]) => [type, sum(some)]).sort()),
     },
@@ -109,7 +109,7 @@ export function summaryOf(source: RunSource): Summary {
  * The figures of a run as texts, those of the workload first. A name that begins with spaces belongs to the row above.
  */
 export function rowsOf(
-  { judgement, faults, leaderships, recoveryMs, settleMs }: RunSource,
+  { verdict, faults, leaderships, recoveryMs, settleMs }: RunSource,
   summary: Summary,
 ): Figure[] {
   const { longestGap, messages } = summary;
@@ -118,7 +118,7 @@ export function rowsOf(
   const kinds = tally(faults.map(({ fault }) => fault)).map(([fault, count]) => `${fault} ${count}`);
   const last = leaderships.at(-1);
   const rows: (Figure | null)[] = [
-    ...judgement.figures,
+    ...verdict.figures,
     ['operations served', share(summary.servedShare)],
     ['  a second', formatNumber(summary.servedPerSecond)],
     ['time with service', share(summary.timeWithService)],

@@ -2,7 +2,7 @@ import { element, escaped, table } from '../../util/html/markup.ts';
 import { formatMs, formatNumber } from '../../util/html/numbers.ts';
 import { timeText } from '../../util/html/ticks.ts';
 import type { RunData } from './data.ts';
-import { faultLook, faultWords } from './draw/frame.ts';
+import { faultAppearance, faultWords } from './draw/frame.ts';
 import type { RunSource } from './source.ts';
 import { rowsOf, type Summary } from './summary.ts';
 
@@ -37,7 +37,7 @@ export function tiles({ source, summary }: ReportedRun): string {
     ['  failed', formatNumber(fail)],
     ['  unknown', formatNumber(info)],
     // The figures of a workload with modes are in its verdict, and in the table that compares them.
-    ...rowsOf(source, summary).slice(source.mode === null ? 0 : source.judgement.figures.length),
+    ...rowsOf(source, summary).slice(source.mode === null ? 0 : source.verdict.figures.length),
   ] as const;
   const cells: string[] = [];
   for (const [name, value] of all) {
@@ -74,7 +74,7 @@ export function faultTable({ faults }: RunData): string {
     cells: [
       timeText(fromMs, 2001),
       toMs === fromMs ? 'at once' : `${formatMs(toMs - fromMs)}${ended ? '' : ', to the end'}`,
-      element('i', faultLook(colour), ' ') + escaped(faultWords(name)),
+      element('i', faultAppearance(colour), ' ') + escaped(faultWords(name)),
       escaped(what),
     ],
   }));

@@ -6,7 +6,7 @@ import { excerpt } from '../../runtime/plain-data.ts';
 import { counted } from '../../util/html/numbers.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { type Operation, operations } from '../histories/operations.ts';
-import type { Headline, Judgement } from '../workloads/workload.ts';
+import type { Headline, Verdict } from '../workloads/workload.ts';
 import { Finding, Replay, type Version } from './replay.ts';
 import type { Scenario } from './scenario.ts';
 
@@ -24,7 +24,7 @@ export type Watched = {
  * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every answer that the
  * clients got, and if the order agrees with real time. This takes linear time.
  */
-export function judgeActors(scenario: Scenario, history: readonly HistoryEvent[]): Judgement {
+export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]): Verdict {
   const all = operations(history, false);
   const reads = all.filter(({ f, outcome }) => f === 'trail' && outcome === 'ok');
   const pages = reads.map(({ completion }) => completion?.value as TrailPage);
@@ -87,7 +87,7 @@ export function judgeActors(scenario: Scenario, history: readonly HistoryEvent[]
 const nameOf = ({ invocation }: Operation) => (invocation.value as Sent).name;
 
 /** An operation in words. */
-function spell(operation: Operation): string {
+function formatOperation(operation: Operation): string {
   const { f, key, invocation } = operation;
   const what = f === 'send' ? `${excerpt((invocation.value as Sent).event)} for` : 'the read of';
   return `${what} ${key} (at ${invocation.node}, ${Math.round(invocation.timeMs)} ms)`;
@@ -112,7 +112,7 @@ function checkOrder(replay: Replay, asked: readonly Operation[]): void {
     // An event counts from the first attempt that may have been applied.
     if (isEvent && !unexplained.delete(nameOf(operation))) continue;
     if (latest.operation === undefined || index >= latest.index + (isEvent ? 1 : 0)) continue;
-    const text = `${spell(operation)} took effect at index ${index}, but began after ${spell(latest.operation)} had ended with index ${latest.index}`;
+    const text = `${formatOperation(operation)} took effect at index ${index}, but began after ${formatOperation(latest.operation)} had ended with index ${latest.index}`;
     throw new Finding('not-linearizable', String(operation.key), text);
   }
   for (const { actor, index } of unexplained.values()) {
@@ -145,7 +145,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
       throw new Finding(
         'lost-event',
         actor,
-        `${spell(operation)} was answered, but the cluster does not have it`,
+        `${formatOperation(operation)} was answered, but the cluster does not have it`,
       );
     }
     const place = versions.findLastIndex(({ index }) => index === applied.index);
@@ -162,7 +162,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
   throw new Finding(
     'not-linearizable',
     actor,
-    `${spell(operation)} was answered with ${excerpt(completion.value)}, but the cluster has committed ${excerpt(allowed[0])}`,
+    `${formatOperation(operation)} was answered with ${excerpt(completion.value)}, but the cluster has committed ${excerpt(allowed[0])}`,
   );
 }
 

@@ -44,7 +44,7 @@ export const SETTLE_MS = 8000;
 const STORY_LINES = 20;
 
 /** The name of a request in histories. */
-export const spellOnce = ({ series, number }: Once) => `${series} ${number}`;
+export const formatOnce = ({ series, number }: Once) => `${series} ${number}`;
 
 /**
  * Follows the changes of a trail, one at a time. It checks that each step ran on the committed state of its actor and had a
@@ -114,14 +114,14 @@ export class Replay {
     }
     this.#checkCause(actor, index, cause, before);
     if (request !== undefined) {
-      const first = this.requests.get(spellOnce(request.once));
+      const first = this.requests.get(formatOnce(request.once));
       if (first !== undefined)
         throw new Finding(
           'applied-twice',
           actor,
           `${actor} got the same request at index ${first.index} and at index ${index}`,
         );
-      this.requests.set(spellOnce(request.once), { index, actor });
+      this.requests.set(formatOnce(request.once), { index, actor });
       this.counts[row === undefined ? 'refused' : 'events'] += 1;
     }
     for (const id of taken) this.#outbox.delete(id);

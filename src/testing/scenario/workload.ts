@@ -14,8 +14,8 @@ import {
   type Reply,
   type Workload,
 } from '../workloads/workload.ts';
-import { judgeActors, type Sent } from './checker.ts';
-import { SETTLE_MS, spellOnce } from './replay.ts';
+import { checkActors, type Sent } from './checker.ts';
+import { formatOnce, SETTLE_MS } from './replay.ts';
 import { type Copy, CREATE, type Scenario } from './scenario.ts';
 import { requestsOf, typeOf } from './world.ts';
 
@@ -47,7 +47,7 @@ export function actorsWorkload(scenario: Scenario): Workload {
     leastSettleMs: SETTLE_MS,
     mix: MIX,
     clients: (options) => new ActorClients(scenario, options),
-    judge: (history) => judgeActors(scenario, history),
+    check: (history) => checkActors(scenario, history),
   };
 }
 
@@ -84,24 +84,24 @@ class ActorClients implements Clients {
   }
 
   next(client: number): Call {
-    const { dice, nodes, mix = MIX } = this.#options;
-    const node = dice.pick(nodes());
+    const { prng, nodes, mix = MIX } = this.#options;
+    const node = prng.pick(nodes());
     const again = this.#again.get(client);
     if (again !== undefined) return { ...again, node };
     const copy = this.#copyFor(client);
     const { names } = copy;
-    if (draw(mix, dice) === 'read') {
-      const key = dice.pick([...names.values()]);
+    if (draw(mix, prng) === 'read') {
+      const key = prng.pick([...names.values()]);
       const [actor, id] = partsOf(key);
       return { node, operation: { f: 'read', key }, request: { type: 'look', actor, id } };
     }
     const events = requestsOf(this.#scenario, copy);
     const taken = events.filter(({ to, event }) => this.#takenBy(to).includes(event.type));
-    const { to: key, event } = dice.pick(taken.length > 0 && dice.chance(AIMS) ? taken : events);
+    const { to: key, event } = prng.pick(taken.length > 0 && prng.chance(AIMS) ? taken : events);
     const [actor, id] = partsOf(key);
     this.#eventCount += 1;
     const once = { series: `c${client}`, number: this.#eventCount, floor: this.#eventCount };
-    const value: Sent = { event: JSON.parse(plainText(event)), name: spellOnce(once) };
+    const value: Sent = { event: JSON.parse(plainText(event)), name: formatOnce(once) };
     const request =
       event === CREATE
         ? { type: 'create', actor, id, once }
@@ -113,7 +113,7 @@ class ActorClients implements Clients {
     const { f, key } = call.operation;
     const outcome = outcomeOf(f, reply);
     const { type, value } = outcome;
-    if (f === 'send' && this.#options.dice.chance(type === 'ok' ? REPEATS : RETRIES))
+    if (f === 'send' && this.#options.prng.chance(type === 'ok' ? REPEATS : RETRIES))
       this.#again.set(client, call);
     else this.#again.delete(client);
     if (typeof value !== 'object' || value === null) return outcome;
@@ -142,15 +142,15 @@ class ActorClients implements Clients {
   }
 
   #copyFor(client: number): Copy {
-    const { dice, keys = 2 } = this.#options;
+    const { prng, keys = 2 } = this.#options;
     if (!this.#scenario.hasCopies) return this.#scenario.copy(null);
-    if (this.#copies.length > 0 && dice.chance(RETURNS)) return dice.pick(this.#copies);
+    if (this.#copies.length > 0 && prng.chance(RETURNS)) return prng.pick(this.#copies);
     let used = this.#inUse[client % keys];
     if (used === undefined || used.left === 0) {
       this.#copyCount += 1;
       used = {
         copy: this.#scenario.copy(this.#copyCount),
-        left: 1 + dice.below(3 * this.#scenario.maxEvents),
+        left: 1 + prng.below(3 * this.#scenario.maxEvents),
       };
       this.#inUse[client % keys] = used;
       if (this.#copies.push(used.copy) > EARLIER_COPIES) this.#copies.shift();

@@ -54,7 +54,7 @@ export class ActorRun extends LogRun {
       scenario.typesOf(build, (name, key) => checkCommitted(node(), name, key)),
     );
     super(options, observe, records, { workload: actorsWorkload(scenario), createCore });
-    this.#subscribers = new Subscribers(this.schedule, this.dice.fork(), (key, value) =>
+    this.#subscribers = new Subscribers(this.schedule, this.prng.fork(), (key, value) =>
       this.clients.observe({ f: 'watch', key }, value),
     );
   }

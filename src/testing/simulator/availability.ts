@@ -7,7 +7,7 @@ import type { Schedule } from './schedule.ts';
 export type AvailabilityOptions = {
   readonly schedule: Pick<Schedule, 'nowMs'>;
   readonly network: Pick<Network, 'isLinked'>;
-  readonly hosts: readonly Pick<SimulatedHost, 'name' | 'life' | 'isRunning' | 'isDiskSound'>[];
+  readonly hosts: readonly Pick<SimulatedHost, 'name' | 'incarnation' | 'isRunning' | 'isDiskSound'>[];
   /** The memberships that may be in force now: the latest in the log of each node. None is empty. */
   memberships(): readonly Membership[];
   /** How long a healthy majority may fail to serve its clients, in milliseconds: see `availabilityLimitMs`. */
@@ -60,7 +60,7 @@ export class Unavailable extends Error {
  */
 export class Availability {
   readonly #options: AvailabilityOptions;
-  readonly #lives = new Map<string, number>();
+  readonly #incarnations = new Map<string, number>();
   /** Since when each node has been running with a working disk. */
   readonly #healthyMs = new Map<string, number>();
   /** Since when two running nodes have been connected, by both names in either order. */
@@ -80,10 +80,10 @@ export class Availability {
   update(): void {
     const { hosts, network } = this.#options;
     for (const host of hosts) {
-      const { name, life } = host;
-      const isSameLife = this.#lives.get(name) === life;
-      this.#lives.set(name, life);
-      if (!isSameLife) {
+      const { name, incarnation } = host;
+      const isSameIncarnation = this.#incarnations.get(name) === incarnation;
+      this.#incarnations.set(name, incarnation);
+      if (!isSameIncarnation) {
         this.#healthyMs.delete(name);
         if (this.#candidates.includes(name)) this.disturb();
       }
@@ -93,7 +93,7 @@ export class Availability {
         const links = [`${name} ${other.name}`, `${other.name} ${name}`];
         const isLinked = host.isRunning && other.isRunning && network.isLinked(name, other.name);
         for (const link of links) {
-          if (!isSameLife) this.#linkedMs.delete(link);
+          if (!isSameIncarnation) this.#linkedMs.delete(link);
           this.#mark(this.#linkedMs, link, isLinked);
         }
       }
@@ -128,10 +128,10 @@ export class Availability {
     if (schedule.nowMs - service.servedMs <= limitMs) return;
     // A disk may have failed since the last fault began.
     this.update();
-    this.#judge(service);
+    this.#check(service);
   }
 
-  #judge(service: Service): void {
+  #check(service: Service): void {
     const { schedule, limitMs } = this.#options;
     const { nowMs } = schedule;
     const majority = this.#majoritySince(nowMs - limitMs);
@@ -213,7 +213,7 @@ const SETTLING_MS = 1000;
  */
 export class NodeAvailability {
   readonly #options: Pick<AvailabilityOptions, 'schedule' | 'hosts'>;
-  readonly #healthy = new Map<string, { readonly life: number; readonly sinceMs: number }>();
+  readonly #healthy = new Map<string, { readonly incarnation: number; readonly sinceMs: number }>();
 
   constructor(options: Pick<AvailabilityOptions, 'schedule' | 'hosts'>) {
     this.#options = options;
@@ -222,10 +222,10 @@ export class NodeAvailability {
   /** Called when a fault has begun or ended. */
   update(): void {
     const { hosts, schedule } = this.#options;
-    for (const { name, life, isRunning, isDiskSound } of hosts) {
+    for (const { name, incarnation, isRunning, isDiskSound } of hosts) {
       if (!isRunning || !isDiskSound) this.#healthy.delete(name);
-      else if (this.#healthy.get(name)?.life !== life)
-        this.#healthy.set(name, { life, sinceMs: schedule.nowMs });
+      else if (this.#healthy.get(name)?.incarnation !== incarnation)
+        this.#healthy.set(name, { incarnation, sinceMs: schedule.nowMs });
     }
   }
 

@@ -1,5 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import { type HistoryEvent, isServed } from '../histories/history.ts';
 import {
   type Call,
@@ -46,7 +46,7 @@ export type EndedCall = {
 export class Clients {
   readonly history: HistoryEvent[] = [];
   readonly #schedule: Schedule;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #network: Network;
   readonly #options: ClientsOptions;
   readonly #drawn: Drawn;
@@ -56,9 +56,9 @@ export class Clients {
   /** The number of clients that `single` has added. */
   singles = 0;
 
-  constructor(schedule: Schedule, dice: Dice, network: Network, options: ClientsOptions) {
+  constructor(schedule: Schedule, prng: Prng, network: Network, options: ClientsOptions) {
     this.#schedule = schedule;
-    this.#dice = dice;
+    this.#prng = prng;
     this.#network = network;
     this.#options = options;
     network.onClientLoss = (client, msgId) => {
@@ -66,13 +66,13 @@ export class Clients {
       if (request !== undefined && request.msgId === msgId) request.lost += 1;
     };
     const { workload, count, nodes, keys } = options;
-    this.#drawn = workload.clients({ dice: dice.fork(), count, nodes: () => nodes, keys });
+    this.#drawn = workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys });
   }
 
   /** Lets all clients perform operations until `untilMs`, each at this rate and one at a time. */
   run(opsPerSecond: number, untilMs: number): void {
     if (opsPerSecond === 0) return;
-    const waitMs = () => this.#dice.waitMs(opsPerSecond);
+    const waitMs = () => this.#prng.waitMs(opsPerSecond);
     for (let client = 0; client < this.#options.count; client += 1) {
       let process = this.#newProcess();
       const next = () => {

@@ -3,8 +3,8 @@ import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
 import type { Tracer } from '../../trace/tracer.ts';
-import type { Dice } from '../../util/prng.ts';
-import type { Fate, FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
+import type { Prng } from '../../util/prng.ts';
+import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import { BUGS } from './bugs.ts';
@@ -27,10 +27,10 @@ export type ClusterOptions = Pick<NodeOptions, 'createCore'> & {
   readonly options: SimulationOptions;
   readonly schedule: Schedule;
   readonly network: Network;
-  readonly dice: Dice;
+  readonly prng: Prng;
   readonly tracer: Tracer | null;
   /** Only for workloads without a log. */
-  readonly store?: Omit<StoreOptions, 'life' | 'restored'>;
+  readonly store?: Omit<StoreOptions, 'incarnationId' | 'restored'>;
   readonly watcher: ClusterWatcher;
   record(fault: string, nodes: readonly string[], text: string): void;
 };
@@ -59,7 +59,7 @@ export class Cluster {
 
   constructor(options: ClusterOptions) {
     this.#options = options;
-    const { schedule, dice, network, record, tracer } = options;
+    const { schedule, prng, network, record, tracer } = options;
     this.#syncMs = options.options.syncMs;
     this.names = simulatedNodes(options.options);
     const founders = this.names.slice();
@@ -71,7 +71,7 @@ export class Cluster {
     network.attach(OPERATOR, () => {});
     this.faults = new FaultScheduler({
       clock: schedule,
-      dice: dice.fork(),
+      prng: prng.fork(),
       cluster: this.#forFaults(),
       record,
       tracer,
@@ -81,9 +81,9 @@ export class Cluster {
   /** Starts all nodes except the spares, and starts the faults. */
   start(): void {
     for (const host of this.hosts) if (this.names.includes(host.name)) host.start();
-    const { nemesis, strikes } = this.#options.options;
-    if (strikes === undefined) this.faults.begin(nemesis);
-    else for (const strike of strikes) this.faults.repeat(strike);
+    const { nemesis, timedFaults } = this.#options.options;
+    if (timedFaults === undefined) this.faults.begin(nemesis);
+    else for (const inject of timedFaults) this.faults.repeat(inject);
   }
 
   /** Ends all faults, and starts every node whose disk is not damaged. */
@@ -125,14 +125,14 @@ export class Cluster {
   }
 
   #create(name: string, cluster: readonly string[], joins: boolean): SimulatedHost {
-    const { schedule, dice, network, options, store, watcher } = this.#options;
+    const { schedule, prng, network, options, store, watcher } = this.#options;
     const { workload, rywWaitMs, checkpointEntries, trailingEntries } = options;
     const isChecked = someFault(options.nemesis, (fault, parameter) => fault.damagesRecords?.(parameter));
     const host: SimulatedHost = new SimulatedHost(name, cluster, {
       schedule,
-      dice: dice.fork(),
-      drive: { dice: dice.fork(), isChecked, journalBytes: options.journalBytes },
-      raftGate: options.bug === undefined ? undefined : BUGS[options.bug].gate,
+      prng: prng.fork(),
+      drive: { prng: prng.fork(), isChecked, journalBytes: options.journalBytes },
+      raftStepper: options.bug === undefined ? undefined : BUGS[options.bug].stepper,
       workload,
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries },
@@ -163,8 +163,8 @@ export class Cluster {
     const { options, schedule } = this.#options;
     const { crashAt } = options;
     if (crashAt === null || crashAt.node !== host.name || crashAt.commit !== number) return false;
-    const fate = crashAt.kept === 'all' ? 'kept' : 'lost';
-    schedule.after(0, () => this.faults.kill(host, fate, crashAt.downMs));
+    const outcome = crashAt.kept === 'all' ? 'kept' : 'lost';
+    schedule.after(0, () => this.faults.kill(host, outcome, crashAt.downMs));
     return true;
   }
 
@@ -173,9 +173,9 @@ export class Cluster {
    * fault restarts it.
    */
   #reviveLater(host: SimulatedHost): void {
-    const { life } = host;
+    const { incarnation } = host;
     this.#options.schedule.after(REVIVAL_MS, () => {
-      if (host.life === life) this.#revive(host);
+      if (host.incarnation === incarnation) this.#revive(host);
     });
   }
 
@@ -204,7 +204,7 @@ export class Cluster {
     watcher.onLoss?.(host);
   }
 
-  #forFaults(): Omit<FaultyCluster, 'dice' | 'draw'> {
+  #forFaults(): Omit<FaultyCluster, 'prng' | 'draw'> {
     const { network, schedule } = this.#options;
     const hosts = () => this.hosts.filter(({ hasRun }) => hasRun);
     // Faults get their nodes from here.
@@ -214,9 +214,9 @@ export class Cluster {
         return hosts();
       },
       cut: (links) => network.cut(links),
-      disturb: (trouble, links) => network.disturb(trouble, links),
+      disturb: (fault, links) => network.disturb(fault, links),
       pause: (node) => this.#pause(hostOf(node)),
-      crash: (node, fate) => this.#crash(hostOf(node), fate),
+      crash: (node, outcome) => this.#crash(hostOf(node), outcome),
       start: (node) => this.#start(hostOf(node)),
       revive: (node) => this.#revive(hostOf(node)),
       mayLose: ({ name }) => {
@@ -253,9 +253,9 @@ export class Cluster {
     };
   }
 
-  #crash(host: SimulatedHost, fate: Fate): number | null {
+  #crash(host: SimulatedHost, outcome: WriteOutcome): number | null {
     this.#options.watcher.onCrash?.(host);
-    const left = host.crash(fate);
+    const left = host.crash(outcome);
     const text = `${host.name} crashes and loses its unsynced writes`;
     this.#options.tracer?.fault({
       fault: 'crash',
@@ -293,7 +293,7 @@ export class Cluster {
 
   /** Nodes that have never run start with an empty disk before they join. */
   #changeMembers(change: MemberChange): string | null {
-    const { network, schedule, dice } = this.#options;
+    const { network, schedule, prng } = this.#options;
     const at = this.hosts
       .find(({ isRunning, leads }) => isRunning && leads)
       ?.raft?.context.memberships.at(-1);
@@ -304,7 +304,7 @@ export class Cluster {
     this.roster.ask(target, schedule.nowMs);
     const joining = [...change.add, ...change.learners];
     for (const host of this.hosts) if (joining.includes(host.name) && !host.hasRun) this.#start(host);
-    const via = dice.pick(this.names);
+    const via = prng.pick(this.names);
     this.#requests += 1;
     const body = { type: 'change_members', ...change, if_index: at.index, msg_id: this.#requests };
     network.sendCalmly(OPERATOR, via, body);

@@ -1,5 +1,5 @@
 import type { ActorStep } from '../../runtime/chart-actor.ts';
-import { spellNemesis } from '../faults/grammar.ts';
+import { formatNemesis } from '../faults/grammar.ts';
 import type { SimulationOptions } from './options.ts';
 
 /**
@@ -125,7 +125,7 @@ export class Seeds {
  * logs.
  */
 function traitsOf({ nodes, checkpointEntries, nemesis }: SimulationOptions): readonly string[] {
-  const faults = nemesis.map((injection) => spellNemesis([injection]));
+  const faults = nemesis.map((injection) => formatNemesis([injection]));
   const pairs = nemesis.flatMap((a, i) => nemesis.slice(i + 1).map((b) => `${a.fault} ${b.fault}`));
   return [`nodes ${nodes}`, `checkpoint ${checkpointEntries}`, ...faults, ...pairs];
 }

@@ -220,8 +220,8 @@ export class DiskWitness {
       this.#apply(write);
     }
     const checkpoint = raft?.checkpoint ?? null;
-    const possible = [this.#checkpoint, ...this.#asked].map(spellCheckpoint);
-    invariant(possible.includes(spellCheckpoint(checkpoint)), 'a checkpoint never goes back', () => ({
+    const possible = [this.#checkpoint, ...this.#asked].map(formatCheckpoint);
+    invariant(possible.includes(formatCheckpoint(checkpoint)), 'a checkpoint never goes back', () => ({
       node: this.#node,
       found: checkpoint,
       possible,
@@ -267,6 +267,6 @@ function stateOf(
   return { term, votedFor, base: log.base, entries, incoming, ...store } as never;
 }
 
-function spellCheckpoint(checkpoint: Checkpoint | null): string {
+function formatCheckpoint(checkpoint: Checkpoint | null): string {
   return canonical(checkpoint as never);
 }

@@ -6,8 +6,8 @@ import { CheckedRecords, type Codec, PlainRecords } from '../../storage/records.
 import { recover } from '../../storage/recovery.ts';
 import { StorageError } from '../../storage/storage-error.ts';
 import type { Identity } from '../../storage/superblock.ts';
-import type { Dice } from '../../util/prng.ts';
-import type { DiskCopy, Fate } from '../faults/fault.ts';
+import type { Prng } from '../../util/prng.ts';
+import type { DiskCopy, WriteOutcome } from '../faults/fault.ts';
 
 /** What a node has restored at its start, or why it cannot start. */
 export type Opening = { readonly disk: Disk; readonly restored: Restored } | Refusal;
@@ -18,9 +18,9 @@ export type Refusal = { readonly refused: StorageError['kind'] | DiskFailure['ki
 export type Records<V> = {
   readonly codec: Codec<V>;
   /** The value after only a part of it was written. */
-  torn(value: V, dice: Dice): V;
+  torn(value: V, prng: Prng): V;
   /** The value with one flipped bit. */
-  flipped(value: V, dice: Dice): V;
+  flipped(value: V, prng: Prng): V;
 };
 
 /**
@@ -28,14 +28,14 @@ export type Records<V> = {
  */
 export const CHECKED: Records<Uint8Array> = {
   codec: new CheckedRecords(),
-  torn(value, dice) {
-    const kept = dice.below(value.length);
-    if (dice.chance(0.5)) return value.slice(0, kept);
+  torn(value, prng) {
+    const kept = prng.below(value.length);
+    if (prng.chance(0.5)) return value.slice(0, kept);
     // The space was allocated before, and still contains zeros.
     return value.slice().fill(0, kept);
   },
-  flipped(value, dice) {
-    const bit = dice.below(value.length * 8);
+  flipped(value, prng) {
+    const bit = prng.below(value.length * 8);
     const damaged = value.slice();
     damaged[bit >>> 3] = (damaged[bit >>> 3] as number) ^ (1 << (bit & 7));
     return damaged;
@@ -63,7 +63,7 @@ export type Done = (failure: DiskFailure | null) => void;
 export type Write = {
   readonly needsSpace: boolean;
   /** Leaves all of it on the drive, or a random part. @returns how many records */
-  leave(fate: Exclude<Fate, 'lost'>): number;
+  leave(outcome: Exclude<WriteOutcome, 'lost'>): number;
 };
 
 /**
@@ -75,7 +75,7 @@ export type Write = {
 export class SimulatedDrive<V> {
   /** The records that survive a crash. */
   content = new MemoryEngine<V>();
-  protected readonly dice: Dice;
+  protected readonly prng: Prng;
   readonly #records: Records<V>;
   readonly #later: (run: () => void) => void;
   /** Called before every commit. @returns whether the commit never completes, because the machine is about to crash */
@@ -97,13 +97,13 @@ export class SimulatedDrive<V> {
 
   /** @param later runs a callback when a sync is complete; never if the machine has crashed by then */
   constructor(
-    dice: Dice,
+    prng: Prng,
     records: Records<V>,
     later: (run: () => void) => void,
     onCommit: (number: number) => boolean = () => false,
   ) {
     this.#onCommit = onCommit;
-    this.dice = dice;
+    this.prng = prng;
     this.#records = records;
     this.#later = later;
   }
@@ -156,8 +156,8 @@ export class SimulatedDrive<V> {
 
   commit(batch: readonly Put<V>[], done: Done): void {
     if (this.#writes.size > 0) throw new Error('a commit was requested before the previous one had ended');
-    const leave = (fate: Fate) => {
-      if (fate === 'torn') return this.#applySome(batch);
+    const leave = (outcome: WriteOutcome) => {
+      if (outcome === 'torn') return this.#applySome(batch);
       for (const put of batch) this.#apply(put);
       return batch.length;
     };
@@ -180,10 +180,10 @@ export class SimulatedDrive<V> {
   }
 
   /**
-   * Crashes the machine: unsynced writes are lost, unless `fate` keeps them.
+   * Crashes the machine: unsynced writes are lost, unless `outcome` keeps them.
    * @returns how many puts of the unfinished batch remain; null if there was no batch
    */
-  crash(fate: Fate): number | null {
+  crash(outcome: WriteOutcome): number | null {
     const writes = [...this.#writes];
     this.crashes += 1;
     this.#writes.clear();
@@ -191,7 +191,7 @@ export class SimulatedDrive<V> {
     this.#failing = null;
     this.sticksAfter = Number.POSITIVE_INFINITY;
     if (writes.length === 0) return null;
-    return fate === 'lost' ? 0 : writes.reduce((sum, write) => sum + write.leave(fate), 0);
+    return outcome === 'lost' ? 0 : writes.reduce((sum, write) => sum + write.leave(outcome), 0);
   }
 
   /** Makes the next commit fail; null cancels this. */
@@ -213,8 +213,8 @@ export class SimulatedDrive<V> {
   flipBit(): Key | null {
     const keys = [...this.content.keys('', LAST)];
     if (keys.length === 0) return null;
-    const key = this.dice.pick(keys);
-    this.content.set(key, this.#records.flipped(this.content.get(key) as V, this.dice));
+    const key = this.prng.pick(keys);
+    this.content.set(key, this.#records.flipped(this.content.get(key) as V, this.prng));
     return key;
   }
 
@@ -244,12 +244,12 @@ export class SimulatedDrive<V> {
 
   /** Applies a random first part of the batch, often with a torn last record. @returns how many puts */
   #applySome(batch: readonly Put<V>[]): number {
-    const count = this.dice.below(batch.length + 1);
+    const count = this.prng.below(batch.length + 1);
     for (let i = 0; i < count; i += 1) {
       const put = batch[i] as Put<V>;
       const [key, value] = put;
-      const isTorn = i === count - 1 && value !== null && this.dice.chance(0.5);
-      this.#apply(isTorn ? [key, this.#records.torn(value, this.dice)] : put);
+      const isTorn = i === count - 1 && value !== null && this.prng.chance(0.5);
+      this.#apply(isTorn ? [key, this.#records.torn(value, this.prng)] : put);
     }
     return count;
   }

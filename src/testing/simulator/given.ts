@@ -1,7 +1,7 @@
+import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, WORKLOADS } from '../../../machines/operations.ts';
-import { MODES } from '../../../machines/store/operations.ts';
 import { inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
-import { readNemesis, readStrikes, spellNemesis } from '../faults/grammar.ts';
+import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.ts';
 import { BUG_NAMES } from './bugs.ts';
 import { readMoves } from './moves.ts';
 import {
@@ -62,10 +62,10 @@ export function readFixed(given: Given): Fixed {
     fixed.nemesis = readNemesis(nemesis, faultsFor(fixed.workload ?? 'lin-kv', fixed.actors !== undefined));
   const crashAt = textOf('crash-at');
   if (crashAt !== undefined) fixed.crashAt = readCrashPoint(crashAt);
-  const [crashRate, strikes, moves, bug] = ['crash-rate', 'strikes', 'moves', 'bug'].map(textOf);
+  const [crashRate, timedFaults, moves, bug] = ['crash-rate', 'strikes', 'moves', 'bug'].map(textOf);
   if (crashRate !== undefined)
     fixed.crashRate = numberOption('--crash-rate', crashRate, { min: 0, max: 100 });
-  if (strikes !== undefined) fixed.strikes = readStrikes(strikes);
+  if (timedFaults !== undefined) fixed.timedFaults = readTimedFaults(timedFaults);
   if (moves !== undefined) fixed.moves = readMoves(moves);
   if (bug !== undefined) refuseOthers('bug', WORKLOADS.filter(hasLog), fixed.workload ?? 'lin-kv');
   if (bug !== undefined) fixed.bug = oneOf('--bug', bug, BUG_NAMES);
@@ -107,7 +107,7 @@ export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): 
  */
 export function checkNames(options: SimulationOptions): void {
   const names = [...simulatedNodes(options), ...spareNodes(options)];
-  const { crashAt, moves = [], strikes = [], nemesis } = options;
+  const { crashAt, moves = [], timedFaults = [], nemesis } = options;
   const named = {
     '--crash-at': crashAt === null ? [] : [crashAt.node],
     '--moves': moves.flatMap(({ nodes }) => nodes),
@@ -120,9 +120,9 @@ export function checkNames(options: SimulationOptions): void {
       'name one of these, or set --nodes',
     );
   }
-  for (const { fault, parameter } of strikes) {
+  for (const { fault, parameter } of timedFaults) {
     if (nemesis.some((one) => one.fault === fault && one.parameter === parameter)) continue;
-    const name = spellNemesis([{ fault, parameter, perSecond: null }]);
+    const name = formatNemesis([{ fault, parameter, perSecond: null }]);
     throw new UsageError(`--strikes names the fault "${name}", which this run lacks`, 'add it to --nemesis');
   }
 }

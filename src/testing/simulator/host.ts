@@ -3,15 +3,15 @@ import type { SnapshotFrom } from 'xstate';
 import type { Workload } from '../../../machines/operations.ts';
 import type { RaftInput, RestoredState } from '../../../machines/raft/context.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import { SOLUTIONS } from '../../maelstrom/handlers/index.ts';
+import { HANDLERS } from '../../maelstrom/handlers/index.ts';
 import { Node } from '../../maelstrom/node.ts';
 import { createReceiver, type Handed, type Line, type Receiver } from '../../protocol/receiver.ts';
 import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
 import { type ActorStep, listen } from '../../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Restored } from '../../runtime/ports.ts';
 import { StorageError } from '../../storage/storage-error.ts';
-import { Dice } from '../../util/prng.ts';
-import type { DiskCopy, Fate, FaultyNode } from '../faults/fault.ts';
+import { Prng } from '../../util/prng.ts';
+import type { DiskCopy, FaultyNode, WriteOutcome } from '../faults/fault.ts';
 import { DiskWitness } from './disk-witness.ts';
 import type { Opening, Refusal, SimulatedDrive } from './drive.ts';
 import { createDrive, type DriveOptions } from './journaled-drive.ts';
@@ -27,7 +27,7 @@ export const DEFAULT_STORE = { mode: 'lww', gossipIntervalMs: 500, tombstoneGrac
 
 /** Is told what the nodes do. */
 export type HostWatcher = {
-  /** Called for every step of every cell. */
+  /** Called for every step of every actor. */
   onStep?(host: SimulatedHost, step: ActorStep): void;
   /** Called when a node has become the leader. */
   onElection?(host: SimulatedHost, term: number): void;
@@ -40,9 +40,9 @@ export type HostWatcher = {
 };
 
 /** What a simulated machine needs from the simulation. */
-export type Surroundings = Pick<NodeOptions, 'raftGate' | 'createCore'> & {
+export type Surroundings = Pick<NodeOptions, 'raftStepper' | 'createCore'> & {
   readonly schedule: Schedule;
-  readonly dice: Dice;
+  readonly prng: Prng;
   send(src: string, dest: string, body: Body): void;
   readonly watcher: HostWatcher;
   /** It determines the meaning of plain requests. */
@@ -50,7 +50,7 @@ export type Surroundings = Pick<NodeOptions, 'raftGate' | 'createCore'> & {
   /** How long a read waits for its follower to catch up. */
   readonly rywWaitMs: number;
   /** Only for workloads without a log. */
-  readonly store?: Omit<StoreOptions, 'life'>;
+  readonly store?: Omit<StoreOptions, 'incarnationId'>;
   /** The current longest duration of a sync. */
   syncMs(): number;
   readonly drive?: DriveOptions;
@@ -90,7 +90,7 @@ export class SimulatedHost implements FaultyNode {
   /** The running node; null while it is down. */
   node: Node | null = null;
   /** Increases with every crash, so that callbacks from before a crash can be ignored. */
-  life = 0;
+  incarnation = 0;
   /** The disk failure that has stopped the node; null while the node works, and while it is down. */
   failure: DiskFailure | null = null;
   /** The Raft state that the node restored at its latest start. */
@@ -99,7 +99,7 @@ export class SimulatedHost implements FaultyNode {
   readonly #cluster: readonly string[];
   #receiver: Receiver | null = null;
   #paused = false;
-  readonly #driveDice: Dice;
+  readonly #drivePrng: Prng;
   #lines: (Line | Handed)[] = [];
   #awake = false;
   /** When the latest sync is complete. */
@@ -112,8 +112,8 @@ export class SimulatedHost implements FaultyNode {
     this.#cluster = cluster;
     this.#world = world;
     this.witness = new DiskWitness(name);
-    const { drive = { dice: new Dice(0) } } = world;
-    this.#driveDice = drive.dice;
+    const { drive = { prng: new Prng(0) } } = world;
+    this.#drivePrng = drive.prng;
     this.drive = createDrive(
       drive,
       (run) => this.#afterSync(run),
@@ -132,7 +132,7 @@ export class SimulatedHost implements FaultyNode {
 
   /** The machine was started at least once. */
   get hasRun(): boolean {
-    return !this.isDown || this.life > 0;
+    return !this.isDown || this.incarnation > 0;
   }
 
   /** The state of the Raft chart; null if the node has none, or has stopped. */
@@ -161,11 +161,11 @@ export class SimulatedHost implements FaultyNode {
   /** Starts the machine. The node runs as soon as the state that it has restored from its disk is durable. */
   start(): void {
     this.isDown = false;
-    const life = this.life;
+    const incarnation = this.incarnation;
     // Two starts within the same millisecond need different times.
-    const nowMs = this.#wallMs() + this.life;
+    const nowMs = this.#wallMs() + this.incarnation;
     this.drive.open({ node: this.name, cluster: this.#cluster }, nowMs, (opening) => {
-      if (life !== this.life) return;
+      if (incarnation !== this.incarnation) return;
       this.#run(() => this.#opened(opening));
     });
   }
@@ -198,10 +198,10 @@ export class SimulatedHost implements FaultyNode {
   #fail(failure: DiskFailure): void {
     this.failure = failure;
     if (failure.kind !== 'damaged') return this.#world.onFailure?.();
-    const life = this.life;
+    const incarnation = this.incarnation;
     // After the current event, so that the node can still answer its clients.
     this.#world.schedule.after(0, () => {
-      if (life === this.life) this.#refuse({ refused: failure.kind, text: failure.text });
+      if (incarnation === this.incarnation) this.#refuse({ refused: failure.kind, text: failure.text });
     });
   }
 
@@ -211,20 +211,20 @@ export class SimulatedHost implements FaultyNode {
   }
 
   #begin(disk: Disk, restored: Restored): void {
-    const { schedule, dice, settings, joins, createCore, watcher, workload } = this.#world;
-    const life = this.life;
+    const { schedule, prng, settings, joins, createCore, watcher, workload } = this.#world;
+    const incarnation = this.incarnation;
     const warn = (text: string) => {
       throw new Error(`${this.name} could not read a message of its own cluster: ${text}`);
     };
     const wallMs = () => this.#wallMs();
     this.startedBuild = this.build;
     this.latestBuild = Math.max(this.latestBuild, this.build);
-    this.#receiver = createReceiver(warn, workload, SOLUTIONS[workload]?.requests, createCore && wallMs);
+    this.#receiver = createReceiver(warn, workload, HANDLERS[workload]?.requests, createCore && wallMs);
     this.node = new Node(
       {
         nowMs: () => schedule.nowMs,
         wallMs,
-        timers: simulatedTimers(schedule, (run) => this.#live(life, run)),
+        timers: simulatedTimers(schedule, (run) => this.#live(incarnation, run)),
         wire: {
           send: (src, dest, body) => {
             if (dest === 'init') return;
@@ -234,13 +234,13 @@ export class SimulatedHost implements FaultyNode {
         },
       },
       {
-        seed: dice.seed(),
+        seed: prng.seed(),
         workload,
-        solution: SOLUTIONS[workload],
+        handler: HANDLERS[workload],
         rywWaitMs: this.#world.rywWaitMs,
-        raftGate: this.#world.raftGate,
+        raftStepper: this.#world.raftStepper,
         isNew: this.witness.syncs === 0,
-        store: { ...(this.#world.store ?? DEFAULT_STORE), life: `life${this.life}` },
+        store: { ...(this.#world.store ?? DEFAULT_STORE), incarnationId: `life${this.incarnation}` },
         open: (_node, _cluster, opened) => opened({ disk, restored, isDurable: true }),
         ...(settings === undefined ? {} : { settings }),
         ...(joins === undefined ? {} : { joins }),
@@ -269,11 +269,11 @@ export class SimulatedHost implements FaultyNode {
   }
 
   /**
-   * Crashes the machine: unsynced writes are lost, unless `fate` keeps them.
+   * Crashes the machine: unsynced writes are lost, unless `outcome` keeps them.
    * @returns how many records of an unfinished batch remain; null if there was no batch
    */
-  crash(fate: Fate = 'lost'): number | null {
-    this.life += 1;
+  crash(outcome: WriteOutcome = 'lost'): number | null {
+    this.incarnation += 1;
     this.isDown = true;
     this.node = null;
     this.#receiver = null;
@@ -284,7 +284,7 @@ export class SimulatedHost implements FaultyNode {
     this.#overdue = [];
     this.#awake = false;
     this.#syncedMs = 0;
-    return this.drive.crash(fate);
+    return this.drive.crash(outcome);
   }
 
   pause(): void {
@@ -315,10 +315,10 @@ export class SimulatedHost implements FaultyNode {
   #wake(): void {
     if (this.#awake || this.#lines.length === 0) return;
     this.#awake = true;
-    const life = this.life;
-    const { schedule, dice } = this.#world;
-    schedule.after(dice.between(0, WAKE_MS), () => {
-      if (life !== this.life) return;
+    const incarnation = this.incarnation;
+    const { schedule, prng } = this.#world;
+    schedule.after(prng.between(0, WAKE_MS), () => {
+      if (incarnation !== this.incarnation) return;
       this.#awake = false;
       if (this.#paused) return;
       const lines = this.#lines;
@@ -328,14 +328,14 @@ export class SimulatedHost implements FaultyNode {
   }
 
   #afterSync(run: () => void): void {
-    const life = this.life;
+    const incarnation = this.incarnation;
     const { schedule } = this.#world;
     const [leastMs, mostMs] = this.slowMs;
-    const syncMs = this.#driveDice.between(leastMs, this.#world.syncMs() + mostMs);
+    const syncMs = this.#drivePrng.between(leastMs, this.#world.syncMs() + mostMs);
     // A disk completes syncs in order.
     this.#syncedMs = Math.max(this.#syncedMs, schedule.nowMs + syncMs);
     if (this.#syncedMs <= schedule.nowMs) this.#run(run);
-    else schedule.after(this.#syncedMs - schedule.nowMs, () => this.#live(life, run));
+    else schedule.after(this.#syncedMs - schedule.nowMs, () => this.#live(incarnation, run));
   }
 
   #take(lines: readonly (Line | Handed)[]): void {
@@ -351,10 +351,10 @@ export class SimulatedHost implements FaultyNode {
     });
   }
 
-  /** Runs a callback of this life of the node: never after a crash, and during a pause only at its end. */
-  #live(life: number, run: () => void): void {
-    if (life !== this.life) return;
-    if (this.#paused) this.#overdue.push(() => this.#live(life, run));
+  /** Runs a callback of this incarnation of the node: never after a crash, and during a pause only at its end. */
+  #live(incarnation: number, run: () => void): void {
+    if (incarnation !== this.incarnation) return;
+    if (this.#paused) this.#overdue.push(() => this.#live(incarnation, run));
     else this.#run(run);
   }
 }

@@ -5,7 +5,7 @@ import type { Entry } from '../../../machines/raft/events.ts';
 import { entryAt, type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
 import { isSoleVoter } from '../../../machines/raft/membership.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import type { Solution } from '../../replica/handler.ts';
+import type { WorkloadHandler } from '../../replica/handler.ts';
 import { Reference } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */
@@ -48,8 +48,8 @@ export class Invariants {
   longestLog = 0;
 
   /** @param founders the members before the first entry */
-  constructor(founders: Membership | null = null, solution?: Solution) {
-    this.#reference = new Reference(founders, solution);
+  constructor(founders: Membership | null = null, handler?: WorkloadHandler) {
+    this.#reference = new Reference(founders, handler);
   }
 
   get committedCount(): number {

@@ -2,8 +2,8 @@ import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../../storage/engine.ts';
 import { FILLING, PAGE_BYTES, SECTOR_BYTES } from '../../storage/journal.ts';
 import { JournaledEngine, type JournalFiles } from '../../storage/journaled-engine.ts';
-import type { Dice } from '../../util/prng.ts';
-import type { DiskCopy, Fate } from '../faults/fault.ts';
+import type { Prng } from '../../util/prng.ts';
+import type { DiskCopy, WriteOutcome } from '../faults/fault.ts';
 import { CHECKED, type Done, PLAIN, SimulatedDrive, type Write } from './drive.ts';
 
 type Bytes = Uint8Array;
@@ -11,7 +11,7 @@ type Timing = [later: (run: () => void) => void, onCommit: (number: number) => b
 
 /** Which drive a machine has. */
 export type DriveOptions = {
-  readonly dice: Dice;
+  readonly prng: Prng;
   /** Whether records have checksums and can be damaged. Behind a journal they always have. */
   readonly isChecked?: boolean;
   /** The size at which a journal is moved to the database; 0 or absent for no journal. */
@@ -20,11 +20,11 @@ export type DriveOptions = {
 
 /** The drive of a machine. @param timing as for the constructor of `SimulatedDrive` */
 export function createDrive(
-  { dice, isChecked, journalBytes = 0 }: DriveOptions,
+  { prng, isChecked, journalBytes = 0 }: DriveOptions,
   ...timing: Timing
 ): SimulatedDrive<unknown> {
-  if (journalBytes > 0) return new JournaledDrive(dice, journalBytes, ...timing);
-  return new SimulatedDrive<unknown>(dice, isChecked ? CHECKED : PLAIN, ...timing);
+  if (journalBytes > 0) return new JournaledDrive(prng, journalBytes, ...timing);
+  return new SimulatedDrive<unknown>(prng, isChecked ? CHECKED : PLAIN, ...timing);
 }
 
 const PATHS: readonly [string, string] = ['journal.0', 'journal.1'];
@@ -40,8 +40,8 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
   /** The synced frames of each file that exists. The lists are never changed, because copies of the disk share them. */
   #files = new Map<string, readonly Bytes[]>();
 
-  constructor(dice: Dice, journalBytes: number, ...timing: Timing) {
-    super(dice, CHECKED, ...timing);
+  constructor(prng: Prng, journalBytes: number, ...timing: Timing) {
+    super(prng, CHECKED, ...timing);
     this.#journalBytes = journalBytes;
   }
 
@@ -81,19 +81,19 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
         (failure) => (failure === null ? sync(left - 1) : done(failure)),
       );
     };
-    sync(this.dice.below(DATABASE_SYNCS));
+    sync(this.prng.below(DATABASE_SYNCS));
   }
 
   /** Flips a bit of one journal, or of the database if that journal is empty. */
   override flipBit(): Key | null {
-    const path = this.dice.pick(PATHS);
+    const path = this.prng.pick(PATHS);
     const frames = this.#files.get(path) ?? [];
     if (frames.length === 0) return super.flipBit();
-    const place = this.dice.below(frames.length);
+    const place = this.prng.below(frames.length);
     const frame = (frames[place] as Bytes).slice();
     // Most of a frame is padding, which is never read.
     const usedBytes = frame.findLastIndex((byte) => byte !== FILLING) + 1;
-    frame.set(CHECKED.flipped(frame.subarray(0, usedBytes), this.dice));
+    frame.set(CHECKED.flipped(frame.subarray(0, usedBytes), this.prng));
     this.#files.set(path, frames.with(place, frame));
     return path;
   }
@@ -122,8 +122,8 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
 
   /** A write that happens as a whole or not at all. */
   #atomic(records: number, apply: () => void): Write {
-    const leave = (fate: Fate) => {
-      if (fate === 'torn' && this.dice.chance(0.5)) return 0;
+    const leave = (outcome: WriteOutcome) => {
+      if (outcome === 'torn' && this.prng.chance(0.5)) return 0;
       apply();
       return records;
     };
@@ -132,8 +132,11 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
 
   /** The write of a frame, which counts as one record. */
   #frame(path: string, frame: Bytes): Write {
-    const leave = (fate: Fate) => {
-      this.#files.set(path, [...(this.#files.get(path) ?? []), fate === 'torn' ? this.#torn(frame) : frame]);
+    const leave = (outcome: WriteOutcome) => {
+      this.#files.set(path, [
+        ...(this.#files.get(path) ?? []),
+        outcome === 'torn' ? this.#torn(frame) : frame,
+      ]);
       return 1;
     };
     return { needsSpace: true, leave };
@@ -141,9 +144,9 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
 
   #torn(frame: Bytes): Bytes {
     const torn = frame.slice();
-    const lostShare = this.dice.fraction();
+    const lostShare = this.prng.fraction();
     for (let place = 0; place < torn.length; place += SECTOR_BYTES) {
-      if (this.dice.chance(lostShare)) torn.fill(0, place, place + SECTOR_BYTES);
+      if (this.prng.chance(lostShare)) torn.fill(0, place, place + SECTOR_BYTES);
     }
     return torn;
   }

@@ -1,6 +1,6 @@
 import { invariant } from '../../../machines/assert.ts';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import { canonical } from '../../../machines/json.ts';
-import type { Item } from '../../../machines/store/items.ts';
 import { LeaderlessReplica } from '../../replica/gossip/leaderless-replica.ts';
 import { isServed } from '../histories/history.ts';
 import { NodeAvailability } from './availability.ts';
@@ -91,9 +91,9 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
   }
 }
 
-/** A run of a leaderless solution. The judge of its workload checks the answers. */
-export class SolutionRun extends LeaderlessRun<object> {
-  /** The judge of echo requires an answer to every request, so its clients wait for `init`, as in Maelstrom. */
+/** A run of a leaderless handler. The checker of its workload checks the answers. */
+export class HandlerRun extends LeaderlessRun<object> {
+  /** The checker of echo requires an answer to every request, so its clients wait for `init`, as in Maelstrom. */
   protected override *beforeClients(): Course {
     if (this.options.workload !== 'echo') return;
     yield until(this.options.seconds * 1000, () => this.survivors.every(({ node }) => node !== null));

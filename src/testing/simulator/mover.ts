@@ -1,5 +1,5 @@
-import { raftGate } from '../../replica/raft/raft-core.ts';
-import type { Dice } from '../../util/prng.ts';
+import { raftStepper } from '../../replica/raft/raft-core.ts';
+import type { Prng } from '../../util/prng.ts';
 import { clockSkew } from '../faults/clock-skew.ts';
 import { kill, killed } from '../faults/kill.ts';
 import { partition } from '../faults/partition.ts';
@@ -16,7 +16,7 @@ type Parts = {
   readonly network: Network;
   readonly cluster: Cluster;
   readonly clients: Clients;
-  readonly dice: Dice;
+  readonly prng: Prng;
 };
 
 /** Carries out the moves of a player. They become ordinary faults and operations, so all checks apply to them. */
@@ -25,7 +25,7 @@ export class Mover {
   readonly #untilMs: number;
   #nextWrite: Scheduled | null = null;
 
-  /** @param untilMs the end of load and faults; later moves can only change the dice */
+  /** @param untilMs the end of load and faults; later moves can only change the PRNG */
   constructor(parts: Parts, untilMs: number) {
     this.#parts = parts;
     this.#untilMs = untilMs;
@@ -36,7 +36,7 @@ export class Mover {
     const { cluster, network } = this.#parts;
     const { verb, nodes, atMs } = move;
     const amount = move.amount ?? 0;
-    if (verb === 'dice') return this.#reroll(amount);
+    if (verb === 'dice') return this.#reseed(amount);
     if (atMs >= this.#untilMs) return;
     if (verb === 'writer') return this.#writeEvery(amount);
     if (verb === 'lose') network.dropped.add(amount);
@@ -55,7 +55,7 @@ export class Mover {
       case 'kill':
         return faults.impose(kill, (cluster) => (host.isDown ? null : killed(cluster, [host], 'lost')));
       case 'start':
-        return faults.lift(({ stops }, struck) => stops !== undefined && struck.includes(a));
+        return faults.lift(({ stops }, affected) => stops !== undefined && affected.includes(a));
       case 'cut':
         return faults.impose(partition, ({ cut }) => ({
           nodes,
@@ -66,7 +66,7 @@ export class Mover {
           ]),
         }));
       case 'join':
-        return faults.lift((_fault, _struck, cuts) =>
+        return faults.lift((_fault, _affected, cuts) =>
           cuts.some(({ src, dest }) => nodes.includes(src) && nodes.includes(dest)),
         );
       case 'disk':
@@ -80,20 +80,20 @@ export class Mover {
   }
 
   /** Messages on their way and running timers keep their times. */
-  #reroll(variant: number): void {
-    const { dice, schedule, cluster } = this.#parts;
-    dice.reroll(variant);
+  #reseed(variant: number): void {
+    const { prng, schedule, cluster } = this.#parts;
+    prng.reseed(variant);
     schedule.redraw();
     for (const { raft, node } of cluster.hosts) {
       if (raft === null) continue;
-      const electionTimeout = { ...raft.context.electionTimeout, random: dice.seed() };
-      node?.raftReplica?.raft.resume(raftGate.at(raft, { ...raft.context, electionTimeout }));
+      const electionTimeout = { ...raft.context.electionTimeout, random: prng.seed() };
+      node?.raftReplica?.raft.resume(raftStepper.at(raft, { ...raft.context, electionTimeout }));
     }
   }
 
   #slowDown(host: SimulatedHost, byMs: number): void {
     const { faults } = this.#parts.cluster;
-    faults.lift((fault, struck) => fault === slowDisk && struck.includes(host.name));
+    faults.lift((fault, affected) => fault === slowDisk && affected.includes(host.name));
     if (byMs === 0) return;
     host.slowMs = [byMs, byMs];
     const end = () => {
@@ -110,12 +110,12 @@ export class Mover {
 
   /** The client writes to a leader, or to any running node while there is none. */
   #writeEvery(intervalMs: number): void {
-    const { schedule, cluster, clients, dice } = this.#parts;
+    const { schedule, cluster, clients, prng } = this.#parts;
     if (this.#nextWrite !== null) schedule.cancel(this.#nextWrite);
     if (intervalMs === 0 || schedule.nowMs >= this.#untilMs) return;
     const running = cluster.hosts.filter(({ isRunning }) => isRunning);
     if (running.length > 0)
-      clients.single('write', (running.find(({ leads }) => leads) ?? dice.pick(running)).name);
+      clients.single('write', (running.find(({ leads }) => leads) ?? prng.pick(running)).name);
     this.#nextWrite = schedule.after(intervalMs, () => this.#writeEvery(intervalMs));
   }
 }

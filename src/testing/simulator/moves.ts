@@ -74,7 +74,7 @@ function readMove(text: string): Move {
 }
 
 /** Formats moves so that `readMoves` can read them. */
-export function spellMoves(moves: readonly Move[]): string {
+export function formatMoves(moves: readonly Move[]): string {
   return moves
     .map(({ atMs, verb, nodes, amount }) =>
       [atMs, verb, ...nodes, ...(amount === null ? [] : [amount])].join(':'),

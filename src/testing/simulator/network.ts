@@ -1,8 +1,8 @@
 import type { Tracer } from '../../trace/tracer.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
-import type { Link, LinkTrouble } from '../faults/fault.ts';
-import { describeCut, fateOf, Links } from '../faults/links.ts';
+import type { Link, LinkFault } from '../faults/fault.ts';
+import { deliveriesOf, describeCut, Links } from '../faults/links.ts';
 import type { Schedule } from './schedule.ts';
 import type { Trace } from './trace.ts';
 import { type Body, type Carried, lineOf, Packet } from './trace.ts';
@@ -52,7 +52,7 @@ const HANDED_PER_CHECK = 4;
  */
 export class Network {
   readonly #schedule: Schedule;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #trace: Trace;
   readonly #tracer: Tracer | null;
   readonly #onlyLines: boolean;
@@ -80,10 +80,10 @@ export class Network {
   /** Called for each request of a client, and each answer, that is lost by chance. */
   onClientLoss: (client: string, msgId: unknown) => void = () => {};
 
-  constructor(schedule: Schedule, dice: Dice, trace: Trace, options: NetworkOptions = {}) {
+  constructor(schedule: Schedule, prng: Prng, trace: Trace, options: NetworkOptions = {}) {
     const { delayMs = CALM_MS, tracer = null, onlyLines = false } = options;
     this.#schedule = schedule;
-    this.#dice = dice;
+    this.#prng = prng;
     this.#trace = trace;
     this.#tracer = tracer;
     this.#onlyLines = onlyLines;
@@ -117,8 +117,8 @@ export class Network {
   }
 
   /** Disturbs all links between nodes, or only these. @returns a function that undoes it */
-  disturb(trouble: LinkTrouble, links?: readonly Link[]): () => void {
-    return this.#links.disturb(trouble, links);
+  disturb(fault: LinkFault, links?: readonly Link[]): () => void {
+    return this.#links.disturb(fault, links);
   }
 
   /** From now on, all messages have a short delay. */
@@ -154,9 +154,9 @@ export class Network {
   send(src: string, dest: string, body: Body): void {
     const type = String(body.type);
     this.sent.count(type, this.#schedule.nowMs);
-    const trouble = this.#links.troubleOf(src, dest);
+    const fault = this.#links.faultOf(src, dest);
     const id = this.#traced(src, dest, body);
-    const [firstMs, secondMs] = fateOf(trouble, this.#dice);
+    const [firstMs, secondMs] = deliveriesOf(fault, this.#prng);
     if (firstMs === undefined) {
       this.lost += 1;
       this.onMishap(src, dest, type);
@@ -167,8 +167,8 @@ export class Network {
     const packet = new Packet(src, dest, body);
     const asLine = this.#goesAsLine();
     const [leastMs, mostMs] = this.#delayMs;
-    const queuedMs = Number.isFinite(trouble.bandwidthMb) ? this.#queue(packet, trouble.bandwidthMb) : 0;
-    const tookMs = this.#dice.between(leastMs, mostMs) + firstMs + queuedMs;
+    const queuedMs = Number.isFinite(fault.bandwidthMb) ? this.#queue(packet, fault.bandwidthMb) : 0;
+    const tookMs = this.#prng.between(leastMs, mostMs) + firstMs + queuedMs;
     if (tookMs > mostMs) this.onMishap(src, dest, type);
     this.#carry(packet, body, asLine, tookMs, id);
     if (secondMs === undefined) return;
@@ -179,15 +179,15 @@ export class Network {
   /** Sends a message between a client and a node. If the node takes only lines, a request need not be JSON. */
   sendCalmly(src: string, dest: string, body: Body): void {
     const id = this.#traced(src, dest, body);
-    const { clientLoss } = this.#links.troubleOf(src, dest);
-    if (clientLoss > 0 && this.#dice.chance(clientLoss)) {
+    const { clientLoss } = this.#links.faultOf(src, dest);
+    if (clientLoss > 0 && this.#prng.chance(clientLoss)) {
       if (body.in_reply_to === undefined) this.onClientLoss(src, body.msg_id);
       else this.onClientLoss(dest, body.in_reply_to);
       return this.#tracer?.lost(id, 'loss');
     }
     const isHanded = (this.#addresses.get(dest)?.hand ?? null) !== null;
     const carried = isHanded ? new Packet(src, dest, body) : lineOf(src, dest, body);
-    const delayMs = this.#dice.between(0.1, 1) + this.#clientDelayMs;
+    const delayMs = this.#prng.between(0.1, 1) + this.#clientDelayMs;
     this.#carry(carried, body, !isHanded || this.#goesAsLine(), delayMs, id);
   }
 

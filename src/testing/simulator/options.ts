@@ -1,19 +1,19 @@
+import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, type Workload } from '../../../machines/operations.ts';
-import type { Mode } from '../../../machines/store/operations.ts';
-import { Dice } from '../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { Fault } from '../faults/fault.ts';
 import {
   drawInjections,
-  type FixedStrike,
+  formatNemesis,
+  formatTimedFaults,
   type Injection,
   someFault,
-  spellNemesis,
-  spellStrikes,
+  type TimedFault,
 } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
 import type { BugName } from './bugs.ts';
-import { type Move, spellMoves } from './moves.ts';
+import { formatMoves, type Move } from './moves.ts';
 
 /** The options of a simulation. The seed draws each one that is not given. */
 export type SimulationOptions = {
@@ -50,8 +50,8 @@ export type SimulationOptions = {
   readonly gossipIntervalMs: number;
   readonly tombstoneGraceMs: number;
   readonly nemesis: readonly Injection[];
-  /** If present, the faults of the nemesis strike only at these times. */
-  readonly strikes?: readonly FixedStrike[];
+  /** If present, the nemesis injects its faults only at these times. */
+  readonly timedFaults?: readonly TimedFault[];
   /** What a player does, in the order of time. */
   readonly moves?: readonly Move[];
   /** A bug that is planted in every node. */
@@ -170,7 +170,7 @@ export function spareNodes({ nodes, nemesis }: SimulationOptions): string[] {
 /** The faults that make sense for a workload. */
 export function faultsFor(workload: Workload, hasActors = false): readonly Fault[] {
   if (hasLog(workload)) return FAULTS.filter(({ needsActors }) => hasActors || !needsActors);
-  // A damaged disk loses the writes that no other node has yet. Only the judge of lww-kv can leave those out.
+  // A damaged disk loses the writes that no other node has yet. Only the checker of lww-kv can leave those out.
   return FAULTS.filter(
     ({ name, needsLog }) => needsLog !== true && (workload === 'lww-kv' || name !== 'bit-flip'),
   );
@@ -178,17 +178,17 @@ export function faultsFor(workload: Workload, hasActors = false): readonly Fault
 
 /** The options that a seed draws. @param given the workload; if absent, the seed draws lin-kv or ryw-kv */
 export function drawOptions(seed: number, given?: Workload, hasActors = false): SimulationOptions {
-  const dice = new Dice(seed ^ 0x5eed);
+  const prng = new Prng(seed ^ 0x5eed);
   // Clients of ryw-kv also do everything that those of lin-kv do.
-  const drawn = dice.pick(['lin-kv', 'ryw-kv', 'ryw-kv', 'ryw-kv'] as const);
+  const drawn = prng.pick(['lin-kv', 'ryw-kv', 'ryw-kv', 'ryw-kv'] as const);
   const workload = given ?? drawn;
   const nemesis = drawInjections(seed, faultsFor(workload, hasActors));
-  const [minDelayMs, maxDelayMs] = dice.pick([
+  const [minDelayMs, maxDelayMs] = prng.pick([
     [0.5, 3],
     [1, 30],
     [1, 150],
   ] as const);
-  const [opsPerSecond, concurrency] = dice.pick([
+  const [opsPerSecond, concurrency] = prng.pick([
     [20, 3],
     [20, 5],
     [60, 10],
@@ -199,25 +199,25 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
   return {
     seed,
     workload,
-    nodes: dice.pick([3, 3, 5, 5, 4, 1, 2]),
+    nodes: prng.pick([3, 3, 5, 5, 4, 1, 2]),
     // Some bugs appear only in the first seconds of a cluster, others only later.
-    seconds: dice.pick([3, 3, 10]),
+    seconds: prng.pick([3, 3, 10]),
     opsPerSecond,
     concurrency,
-    keys: dice.pick([1, 2, 5]),
-    valueBytes: dice.pick([1000, 20_000]) * (isNarrow && WITH_LARGE_VALUES.includes(workload) ? 1 : 0),
+    keys: prng.pick([1, 2, 5]),
+    valueBytes: prng.pick([1000, 20_000]) * (isNarrow && WITH_LARGE_VALUES.includes(workload) ? 1 : 0),
     minDelayMs,
     maxDelayMs,
     clientDelayMs: 0,
-    syncMs: dice.pick([0, 2, 20]),
-    checkpointEntries: dice.pick([2, 2, 5, 20, 10_000]),
-    trailingEntries: dice.pick([0, 0, 5, 50]),
-    rywWaitMs: dice.pick([100, 100, 20, 0, 700]),
-    mode: dice.pick(['vv', 'vv', 'lww']),
-    gossipIntervalMs: dice.pick([500, 200, 100]),
-    tombstoneGraceMs: dice.pick([0, 100, 1000, 3_600_000]),
+    syncMs: prng.pick([0, 2, 20]),
+    checkpointEntries: prng.pick([2, 2, 5, 20, 10_000]),
+    trailingEntries: prng.pick([0, 0, 5, 50]),
+    rywWaitMs: prng.pick([100, 100, 20, 0, 700]),
+    mode: prng.pick(['vv', 'vv', 'lww']),
+    gossipIntervalMs: prng.pick([500, 200, 100]),
+    tombstoneGraceMs: prng.pick([0, 100, 1000, 3_600_000]),
     // A drive without a journal is faster, and leaves more kinds of damage (decision 0042).
-    journalBytes: seed % 10 === 5 ? dice.pick([4096, 16_384, 262_144]) : 0,
+    journalBytes: seed % 10 === 5 ? prng.pick([4096, 16_384, 262_144]) : 0,
     nemesis,
     crashAt: null,
   };
@@ -225,7 +225,7 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
 
 /** The seed, and the options that it does not draw: names of the command line, each with its value. */
 export function givenOf(options: SimulationOptions): (readonly [name: string, text: string])[] {
-  const { seed, workload, mode, crashAt, strikes, moves = [], bug } = options;
+  const { seed, workload, mode, crashAt, timedFaults, moves = [], bug } = options;
   const drawn = drawOptions(seed, workload, options.actors !== undefined);
   const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
   const all = {
@@ -236,11 +236,11 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
     ...Object.fromEntries(
       Object.entries(NUMBERS).map(([name, { field }]) => [name, unless(options[field], drawn[field])]),
     ),
-    nemesis: unless(spellNemesis(options.nemesis), spellNemesis(drawn.nemesis)),
-    strikes: strikes && spellStrikes(strikes),
-    'crash-at': crashAt && spellCrash(crashAt),
+    nemesis: unless(formatNemesis(options.nemesis), formatNemesis(drawn.nemesis)),
+    strikes: timedFaults && formatTimedFaults(timedFaults),
+    'crash-at': crashAt && formatCrash(crashAt),
     bug,
-    moves: unless(spellMoves(moves), ''),
+    moves: unless(formatMoves(moves), ''),
   };
   return Object.entries(all).flatMap(([name, value]) =>
     value === null || value === undefined ? [] : [[name, String(value)] as const],
@@ -255,7 +255,7 @@ export function replayCommand(options: SimulationOptions): string {
   return ['npx actorum sim', ...given, '--verbose'].join(' ');
 }
 
-function spellCrash({ node, commit, kept, downMs }: CrashPoint): string {
+function formatCrash({ node, commit, kept, downMs }: CrashPoint): string {
   return `${node}:${commit}:${kept}:${downMs}`;
 }
 

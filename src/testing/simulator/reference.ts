@@ -2,7 +2,7 @@ import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import { type Solution, solutionActors } from '../../replica/handler.ts';
+import { handlerActors, type WorkloadHandler } from '../../replica/handler.ts';
 import { Digest } from './digest.ts';
 
 /**
@@ -12,7 +12,7 @@ import { Digest } from './digest.ts';
 export class Reference {
   readonly #entries: Entry[] = [];
   readonly #state: ReferenceState;
-  readonly #solution: Solution | undefined;
+  readonly #handler: WorkloadHandler | undefined;
   /** The digest of the state after each entry; the first is that of the empty state. */
   readonly #digests: bigint[] = [0n];
 
@@ -20,11 +20,11 @@ export class Reference {
 
   /**
    * @param founders the members before the first entry; null if memberships are not checked
-   * @param solution applies calls. It is the node's own code, so only the judge of the history checks its answers
+   * @param handler applies calls. It is the node's own code, so only the checker of the history checks its answers
    */
-  constructor(founders: Membership | null = null, solution?: Solution) {
-    this.#solution = solution;
-    this.#state = new ReferenceState(solution);
+  constructor(founders: Membership | null = null, handler?: WorkloadHandler) {
+    this.#handler = handler;
+    this.#state = new ReferenceState(handler);
     this.#memberships = founders === null ? [] : [{ index: 0, membership: founders }];
   }
 
@@ -85,27 +85,27 @@ export class Reference {
   }
 
   #valuesAt(index: number): ReadonlyMap<string, Json> {
-    const state = new ReferenceState(this.#solution);
+    const state = new ReferenceState(this.#handler);
     for (const entry of this.#entries.slice(0, index)) state.apply(entry);
     return state.values;
   }
 }
 
-type Life = { incarnation: number; floor: number; readonly applied: Set<number> };
+type NodeRequests = { incarnation: number; floor: number; readonly applied: Set<number> };
 
 class ReferenceState {
   /** The index of the latest write to each key, and its value. */
   readonly values = new Map<string, readonly [written: number, value: Json]>();
   /** The names (`once`) of the changes that were applied. */
   readonly #named = new Set<string>();
-  readonly #lives = new Map<string, Life>();
+  readonly #nodes = new Map<string, NodeRequests>();
   #index = 0;
   /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
   digest = 0n;
-  readonly #calls: ReturnType<typeof solutionActors>;
+  readonly #calls: ReturnType<typeof handlerActors>;
 
-  constructor(solution: Solution | undefined) {
-    this.#calls = solutionActors(solution, {
+  constructor(handler: WorkloadHandler | undefined) {
+    this.#calls = handlerActors(handler, {
       get: (name) => this.values.get(name),
       set: (name, stored) => this.#put(name, stored?.[1]),
     });
@@ -116,7 +116,7 @@ class ReferenceState {
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
     if (op.type === 'call') return void this.#calls.perform(op, this.#index);
     if (op.type === 'forget') return this.#named.clear();
-    // The checkers of their workloads judge all other actors.
+    // The checkers of their workloads check all other actors.
     if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
     const key = `key/${canonical(op.key)}`;
     const [written, value] = this.values.get(key) ?? [0, undefined];
@@ -146,17 +146,17 @@ class ReferenceState {
 
   /**
    * Whether a request takes effect. It does so only once, and only until its node has settled it (thesis 6.3). Requests
-   * of an earlier life of the node have no effect: the first request of each life names the life before it.
+   * of an earlier incarnation of the node have no effect: the first request of each names the one before it.
    */
   #isFirst({ node, incarnation, floor, previous }: Origin, number: number): boolean {
-    const life = this.#lives.get(node);
-    if (life === undefined || (life.incarnation !== incarnation && life.incarnation === previous)) {
-      this.#lives.set(node, { incarnation, floor, applied: new Set([number]) });
+    const known = this.#nodes.get(node);
+    if (known === undefined || (known.incarnation !== incarnation && known.incarnation === previous)) {
+      this.#nodes.set(node, { incarnation, floor, applied: new Set([number]) });
       return true;
     }
-    if (life.incarnation !== incarnation || number < life.floor || life.applied.has(number)) return false;
-    life.applied.add(number);
-    life.floor = Math.max(life.floor, floor);
+    if (known.incarnation !== incarnation || number < known.floor || known.applied.has(number)) return false;
+    known.applied.add(number);
+    known.floor = Math.max(known.floor, floor);
     return true;
   }
 }

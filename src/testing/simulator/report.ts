@@ -1,6 +1,6 @@
 import { hasLog } from '../../../machines/workloads.ts';
 import { counted, formatMs, formatNumber, formatPairs } from '../../util/html/numbers.ts';
-import { spellNemesis } from '../faults/grammar.ts';
+import { formatNemesis } from '../faults/grammar.ts';
 import type { RunSource } from '../report/source.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import type { RunResult } from './run.ts';
@@ -10,7 +10,7 @@ export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
   const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
   const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? workload);
-  return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} operations/s, ${formatNumber(seconds)} virtual seconds, faults ${spellNemesis(nemesis)}`;
+  return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} operations/s, ${formatNumber(seconds)} virtual seconds, faults ${formatNemesis(nemesis)}`;
 }
 
 function hasKeys({ workload, actors }: SimulationOptions): boolean {
@@ -18,11 +18,11 @@ function hasKeys({ workload, actors }: SimulationOptions): boolean {
 }
 
 /** Describes what happened in a run, with one line for each subject. */
-function describeResult({ options, stats, judgement, figures, traceHash }: RunResult): string {
+function describeResult({ options, stats, verdict, figures, traceHash }: RunResult): string {
   const { ok, fail, info, served, recoveryMs } = stats;
   const faults = Object.entries(stats.faults).filter(([name]) => !/-end$|^heal$|^refused$/.test(name));
   const messages = Object.values(stats.messages).reduce((sum, count) => sum + count, 0);
-  const { messagesPerOperation } = judgement;
+  const { messagesPerOperation } = verdict;
   const cost =
     messagesPerOperation === undefined ? '' : ` (${messagesPerOperation.toFixed(1)} per operation)`;
   const damaged =
@@ -35,7 +35,7 @@ function describeResult({ options, stats, judgement, figures, traceHash }: RunRe
       'clients',
       `${formatNumber(served)} of ${counted(ok + fail + info, 'operation')} were served, ${formatNumber(ok + fail - served)} failed without effect, ${formatNumber(info)} may have been applied`,
     ],
-    ...judgement.figures,
+    ...verdict.figures,
     ...figures,
     [
       'network',
@@ -75,21 +75,21 @@ export type Wanted = {
 
 /** The lines about a finished run. */
 export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): readonly string[] {
-  const { options, failure, judgement, stats, traceHash } = run;
+  const { options, failure, verdict, stats, traceHash } = run;
   if (wanted.json) {
-    const about = { ...judgement.details, traceHash, options, stats, replay: replayCommand(options) };
+    const about = { ...verdict.details, traceHash, options, stats, replay: replayCommand(options) };
     return [JSON.stringify({ valid: failure === null, failure, ...about })];
   }
   if (failure === null) {
-    const headlines = judgement.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
+    const headlines = verdict.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
     return [
       ...(wanted.tail ? run.traceTail() : []),
       ...(wanted.result ? [describeResult(run), ...headlines] : []),
     ];
   }
-  const details = [describeResult(run), ...judgement.anomalies.map(({ text }) => text)];
+  const details = [describeResult(run), ...verdict.anomalies.map(({ text }) => text)];
   // For the user's machines, the anomaly lists the events that matter.
-  const isTold = options.actors !== undefined && judgement.anomalies.length > 0;
+  const isTold = options.actors !== undefined && verdict.anomalies.length > 0;
   const tail = wanted.tail ? run.traceTail() : isTold ? [] : run.traceTail().slice(-TAIL_LINES);
   return [...tail, ...linesAboutFailure(options, failure, isStock, details)];
 }
@@ -107,8 +107,7 @@ export function linesAboutFailure(
 
 /** The data of the run for the report. */
 export function sourceOf(result: RunResult): RunSource {
-  const { options, failure, judgement, history, faults, circumstances, messages, leaderships, stats } =
-    result;
+  const { options, failure, verdict, history, faults, circumstances, messages, leaderships, stats } = result;
   const { seed, seconds, concurrency, opsPerSecond, keys, minDelayMs, maxDelayMs } = options;
   return {
     ran: 'sim',
@@ -132,17 +131,17 @@ export function sourceOf(result: RunResult): RunSource {
     leaderships,
     recoveryMs: stats.recoveryMs,
     // An invariant may end a run before clients notice anything.
-    judgement:
-      failure === null || judgement.headlines.some(({ mark, text }) => failure === `${mark}: ${text}`)
-        ? judgement
+    verdict:
+      failure === null || verdict.headlines.some(({ mark, text }) => failure === `${mark}: ${text}`)
+        ? verdict
         : {
-            ...judgement,
+            ...verdict,
             valid: false,
             headlines: [
-              ...judgement.headlines,
+              ...verdict.headlines,
               { kind: 'bad', mark: 'FAILED', text: failure.replace(/\.$/, '') },
             ],
-            anomalies: [{ type: 'invariant', text: failure }, ...judgement.anomalies],
+            anomalies: [{ type: 'invariant', text: failure }, ...verdict.anomalies],
           },
   };
 }

@@ -6,7 +6,7 @@ import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
  * After this time, in milliseconds, a request to change the membership has no effect any more: nodes and clients give
  * up before.
  */
-const REQUEST_LIFE_MS = 5000;
+const REQUEST_LIFETIME_MS = 5000;
 
 /**
  * Knows which memberships may take effect, and which disks are damaged, so that faults never destroy a majority for
@@ -42,7 +42,7 @@ export class Roster {
 
   /** Records a membership that an operator has requested. */
   ask(membership: Membership, nowMs: number): void {
-    this.#asked.push({ membership, untilMs: nowMs + REQUEST_LIFE_MS });
+    this.#asked.push({ membership, untilMs: nowMs + REQUEST_LIFETIME_MS });
   }
 
   /** Whether every membership that may take effect still has a majority if this node's disk is damaged, too. */

@@ -4,7 +4,7 @@ import type { NodeOptions } from '../../replica/replica.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
-import { Dice } from '../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import type { Tallied } from '../../util/tally.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { type HistoryEvent, isServed } from '../histories/history.ts';
@@ -48,8 +48,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   readonly network: Network;
   readonly clients: Clients;
   readonly cluster: Cluster;
-  /** All other dice of the run are forks of these. */
-  readonly dice: Dice;
+  /** All other PRNGs of the run are forks of this one. */
+  readonly prng: Prng;
   /** Called for each step of a chart, before the invariants are checked. */
   onWatch: ((host: SimulatedHost, step: ActorStep) => void) | null = null;
   protected recoveryMs: number | null = null;
@@ -77,28 +77,28 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.workload = actors?.workload ?? workloadOf(options);
     this.#tracer = records === null ? null : new Tracer(records, () => this.schedule.nowMs);
     this.#observe = observe;
-    const dice = new Dice(options.seed);
-    this.dice = dice;
+    const prng = new Prng(options.seed);
+    this.prng = prng;
     const { minDelayMs, maxDelayMs, onlyLines = false, workload } = options;
-    this.network = new Network(this.schedule, dice.fork(), this.#trace, {
+    this.network = new Network(this.schedule, prng.fork(), this.#trace, {
       delayMs: [minDelayMs, maxDelayMs],
       tracer: this.#tracer,
       onlyLines,
       clientDelayMs: options.clientDelayMs,
     });
-    const clientDice = dice.fork();
+    const clientPrng = prng.fork();
     this.cluster = new Cluster({
       options,
       schedule: this.schedule,
       network: this.network,
-      dice,
+      prng,
       tracer: this.#tracer,
       ...(hasLog(workload) ? {} : { store: options }),
       createCore: actors?.createCore,
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
     });
-    this.clients = new Clients(this.schedule, clientDice, this.network, {
+    this.clients = new Clients(this.schedule, clientPrng, this.network, {
       workload: this.workload,
       count: options.concurrency,
       nodes: this.cluster.names,
@@ -114,7 +114,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     return this.#period === null;
   }
 
-  /** Performs the rest of the run, and judges it. */
+  /** Performs the rest of the run, and checks it. */
   run() {
     this.advance(Number.POSITIVE_INFINITY);
     return this.#result(this.#failure);
@@ -172,7 +172,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   onStep(host: SimulatedHost, step: ActorStep): void {
     const { name } = host;
     this.onWatch?.(host, step);
-    this.#trace.step(this.schedule.nowMs, name, step.cell, step.event.type);
+    this.#trace.step(this.schedule.nowMs, name, step.actor, step.event.type);
     this.#tracer?.step(name, step);
     this.#coverage.step(step, () => this.cluster.faults.open);
   }
@@ -187,14 +187,14 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     const trace = this.#trace;
     const { circumstances, bands } = this.cluster.faults;
     const messages = [...this.network.sent.totals.values()].reduce((sum, count) => sum + count, 0);
-    const judgement = this.workload.judge(history, {
+    const verdict = this.workload.check(history, {
       isCancelled: () => false,
       circumstances,
       messages,
       isStrict: true,
     });
     // A run without anything to check does not fail: the cluster may have been down all the time.
-    const broken = judgement.headlines.find(({ kind }) => kind === 'bad');
+    const broken = verdict.headlines.find(({ kind }) => kind === 'bad');
     const failure = failed ?? (broken === undefined ? null : `${broken.mark}: ${broken.text}`);
     this.#tracer?.verdict(failure === null ? 'ok' : 'illegal', failure ?? 'every property held');
     // Only requests name a node; faults and subscriptions do not.
@@ -205,12 +205,12 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       /** What is wrong, in one line; null if every property held. */
       failure,
       /** The verdict on the history, also if the run itself failed. */
-      judgement,
+      verdict,
       history: history as readonly HistoryEvent[],
       /** All faults of the run. */
       faults: bands as readonly FaultBand[],
-      /** The strikes of the nemesis, for the option `strikes`. */
-      strikes: this.cluster.faults.strikes,
+      /** The faults that the nemesis has injected, for the option `timedFaults`. */
+      timedFaults: this.cluster.faults.timedFaults,
       /** Cut links and wrong clocks. */
       circumstances,
       /** Messages between nodes over time, lost ones included. */

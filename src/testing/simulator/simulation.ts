@@ -3,7 +3,7 @@ import { invariant } from '../../../machines/assert.ts';
 import type { Json } from '../../../machines/json.ts';
 import { membershipOf, membersOf } from '../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import { SOLUTIONS } from '../../maelstrom/handlers/index.ts';
+import { HANDLERS } from '../../maelstrom/handlers/index.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/html/numbers.ts';
@@ -62,7 +62,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     actors?: OwnActors,
   ) {
     super(options, observe, records, actors);
-    this.#invariants = new Invariants(membershipOf(simulatedNodes(options)), SOLUTIONS[options.workload]);
+    this.#invariants = new Invariants(membershipOf(simulatedNodes(options)), HANDLERS[options.workload]);
     this.#availability = new Availability({
       schedule: this.schedule,
       network: this.network,
@@ -204,7 +204,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 
   override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
-    if (step.cell !== 'raft') return;
+    if (step.actor !== 'raft') return;
     const snapshot = step.snapshot as RaftSnapshot;
     const { context } = snapshot;
     this.#invariants.check(host.name, viewOf(host, snapshot));

@@ -2,7 +2,7 @@ import type { Json } from '../../../machines/json.ts';
 import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
 import { ChangeStreams, type EventSink } from '../../server/change-streams.ts';
 import { ClusterNode } from '../../server/node.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import type { Watched } from '../scenario/checker.ts';
 import type { SimulatedHost } from './host.ts';
 import { type Schedule, simulatedTimers } from './schedule.ts';
@@ -15,8 +15,12 @@ const BREAKS = 0.2;
 /** A connection asks its node to wait when it holds so many events. */
 const BUFFERED = 3;
 
-/** The streams of a node in one of its lives. */
-type Server = { readonly life: number; readonly streams: ChangeStreams; readonly registers: ReplicatedState };
+/** The streams of a node in one of its incarnations. */
+type Server = {
+  readonly incarnation: number;
+  readonly streams: ChangeStreams;
+  readonly registers: ReplicatedState;
+};
 type Subscriber = {
   readonly key: string;
   after: number;
@@ -35,15 +39,15 @@ export class Subscribers {
   /** How often no running node had the changes that a subscriber had missed. */
   gaps = 0;
   readonly #schedule: Schedule;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #report: (key: string, watched: Watched) => void;
   readonly #servers = new Map<SimulatedHost, Server>();
   readonly #all: Subscriber[] = [];
 
   /** @param report takes everything that a subscriber has got, when its subscription ends */
-  constructor(schedule: Schedule, dice: Dice, report: (key: string, watched: Watched) => void) {
+  constructor(schedule: Schedule, prng: Prng, report: (key: string, watched: Watched) => void) {
     this.#schedule = schedule;
-    this.#dice = dice;
+    this.#prng = prng;
     this.#report = report;
     const tick = () => {
       for (const one of this.#all) this.#advance(one);
@@ -54,7 +58,7 @@ export class Subscribers {
 
   /** Opens the streams of a node that has started. */
   serve(host: SimulatedHost): void {
-    const { life } = host;
+    const { incarnation } = host;
     const node = host.node?.core;
     if (!(node instanceof ClusterNode) || node.failure !== null) return;
     const {
@@ -64,13 +68,15 @@ export class Subscribers {
     const streams = new ChangeStreams(
       { changes: actors.changes, status: () => node.status(), get: (name) => actors.get(name) },
       {
-        timers: simulatedTimers(this.#schedule, (run) => (host.life === life ? run() : undefined)),
+        timers: simulatedTimers(this.#schedule, (run) =>
+          host.incarnation === incarnation ? run() : undefined,
+        ),
         historyBytes: 1024 * 1024,
         keepAliveMs: 1000,
         dataOf: ({ value }) => value ?? 'null',
       },
     );
-    this.#servers.set(host, { life, streams, registers });
+    this.#servers.set(host, { incarnation, streams, registers });
   }
 
   /** Subscribes to the changes of an actor after an index, unless it has a subscriber. */
@@ -87,7 +93,7 @@ export class Subscribers {
 
   #advance(one: Subscriber): void {
     if (one.connection === null || one.connection.destroyed) return this.#connect(one);
-    if (this.#dice.chance(BREAKS)) return one.connection.destroy();
+    if (this.#prng.chance(BREAKS)) return one.connection.destroy();
     for (const text of one.connection.read()) {
       const [, id, data] = /^id: (\d+)\n(?:data: ([^\n]*))?/m.exec(text) ?? [];
       one.through = Number(id);
@@ -97,13 +103,15 @@ export class Subscribers {
 
   #connect(one: Subscriber): void {
     const running = [...this.#servers].flatMap(([host, server]) =>
-      host.isRunning && host.life === server.life && server.registers.appliedIndex >= one.through
+      host.isRunning &&
+      host.incarnation === server.incarnation &&
+      server.registers.appliedIndex >= one.through
         ? [server]
         : [],
     );
     if (running.length === 0) return;
     const able = running.filter(({ streams }) => streams.reachesBack(one, one.through));
-    const { streams, registers } = this.#dice.pick(able.length === 0 ? running : able);
+    const { streams, registers } = this.#prng.pick(able.length === 0 ? running : able);
     if (able.length === 0) {
       this.gaps += 1;
       this.#close(one);

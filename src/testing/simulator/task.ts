@@ -4,12 +4,12 @@ import type { TraceSink } from '../../trace/format.ts';
 import { MessageLog } from '../../util/message-log.ts';
 import type { SurvivalResult } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
-import { SolutionRun } from './leaderless-run.ts';
+import { StoreRun } from './conflict-store-run.ts';
+import { HandlerRun } from './leaderless-run.ts';
 import type { SimulationOptions } from './options.ts';
 import { linesAbout, sourceOf, type Wanted } from './report.ts';
 import type { SimulatedRun } from './run.ts';
 import { LogRun } from './simulation.ts';
-import { StoreRun } from './store-simulation.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
 export type Task = {
@@ -67,7 +67,7 @@ export function createRun(
   const create = ACTOR_RUNS.get(options.actors);
   if (create !== undefined) return create(options, observe, records);
   if (hasLog(options.workload)) return new LogRun(options, observe, records);
-  return new (options.workload === 'lww-kv' ? StoreRun : SolutionRun)(options, observe, records);
+  return new (options.workload === 'lww-kv' ? StoreRun : HandlerRun)(options, observe, records);
 }
 
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */
@@ -80,14 +80,14 @@ export function runTask(
   const listen = wanted.verbose ? (observe ?? ((line: string) => lines.push(line))) : undefined;
   const messageLog = logsMessages ? new MessageLog() : undefined;
   const result = createRun(options, listen, messageLog ? logging(messageLog, records) : records).run();
-  const { failure, judgement, reached, traceHash, stats } = result;
-  const survival = judgement.details.survival as SurvivalResult | undefined;
+  const { failure, verdict, reached, traceHash, stats } = result;
+  const survival = verdict.details.survival as SurvivalResult | undefined;
   return {
     outcome: {
       failure,
       lines: [...lines, ...linesAbout(result, wanted, isStock)],
       reached,
-      unseen: judgement.details.unseen as Outcome['unseen'],
+      unseen: verdict.details.unseen as Outcome['unseen'],
       traceHash,
       virtualSeconds: stats.virtualSeconds,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },

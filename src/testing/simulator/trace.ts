@@ -71,7 +71,7 @@ function wordsOf(src: string, dest: string, body: Body): Words {
 /** A line of the trace. Most are never read, so they become text only on demand. */
 type Kept =
   | string
-  | { readonly nowMs: number; readonly node: string; readonly cell: string; readonly type: string }
+  | { readonly nowMs: number; readonly node: string; readonly actor: string; readonly type: string }
   | { readonly nowMs: number; readonly carried: Carried; readonly isCut: boolean };
 
 /**
@@ -94,13 +94,13 @@ export class Trace {
   }
 
   /** Adds a step of a chart. */
-  step(nowMs: number, node: string, cell: string, type: string): void {
+  step(nowMs: number, node: string, actor: string, type: string): void {
     const digest = this.#digest;
     digest.number(nowMs);
     digest.text(node);
-    digest.text(cell);
+    digest.text(actor);
     digest.text(type);
-    this.#put({ nowMs, node, cell, type });
+    this.#put({ nowMs, node, actor, type });
   }
 
   /** Adds a message that has arrived, or was lost to a cut link. */
@@ -135,7 +135,7 @@ export class Trace {
 function written(kept: Kept): string {
   if (typeof kept === 'string') return kept;
   const moment = kept.nowMs.toFixed(3);
-  if ('node' in kept) return `${moment} ${kept.node} ${kept.cell} ${kept.type}`;
+  if ('node' in kept) return `${moment} ${kept.node} ${kept.actor} ${kept.type}`;
   const { carried, isCut } = kept;
   return `${moment} ${carried.src} ${isCut ? '-|' : '->'} ${carried.dest} ${carried.text}`;
 }

@@ -13,7 +13,7 @@ export type Worker<T> = {
   dismiss(): void;
 };
 
-/** The callbacks of a worker. None is called before `hire` has returned. */
+/** The callbacks of a worker. None is called before `startWorker` has returned. */
 export type WorkerEvents<R> = {
   /** Called once, when the worker is ready for its first task. */
   readonly onReady: () => void;
@@ -34,7 +34,7 @@ export type Work<T, R> = {
   readonly workers: number;
   /** Must not throw. */
   readonly taskOf: (index: number) => T;
-  readonly hire: (events: WorkerEvents<R>) => Worker<T>;
+  readonly startWorker: (events: WorkerEvents<R>) => Worker<T>;
   /** Whether all later tasks are unnecessary after this result. They always are after a crash. */
   readonly decides: (result: R) => boolean;
   /** Called with the number of finished tasks, in any order. */
@@ -80,8 +80,8 @@ export async function* inOrder<T, R>(work: Work<T, R>): AsyncGenerator<Ending<R>
       member.worker.give(taskOf(member.task));
     }
   };
-  const hire = (): void => {
-    const worker = work.hire({
+  const startWorker = (): void => {
+    const worker = work.startWorker({
       onReady: () => {
         member.isReady = true;
         employ();
@@ -109,7 +109,7 @@ export async function* inOrder<T, R>(work: Work<T, R>): AsyncGenerator<Ending<R>
     members.add(member);
   };
   try {
-    for (let i = 0; i < workers; i += 1) hire();
+    for (let i = 0; i < workers; i += 1) startWorker();
     for (; awaited < tasks; awaited += 1) {
       employ();
       while (!endings.has(awaited)) {

@@ -1,5 +1,5 @@
 import { checkCounter } from '../histories/index.ts';
-import { judgementOf, MAELSTROM_RULES, messagesPerOperation, updatingClients } from './maelstrom.ts';
+import { MAELSTROM_RULES, messagesPerOperation, updatingClients, verdictOf } from './maelstrom.ts';
 import { integer } from './replies.ts';
 import type { Mix, Workload } from './workload.ts';
 
@@ -24,16 +24,16 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Wor
     mix,
     clients: (options) =>
       updatingClients(options, mix, 'value', () => {
-        const delta = leastDelta + options.dice.below(MOST_DELTA - leastDelta + 1);
+        const delta = leastDelta + options.prng.below(MOST_DELTA - leastDelta + 1);
         return { operation: { f: 'add', value: delta }, request: { type: 'add', delta } };
       }),
-    judge(history, context) {
+    check(history, context) {
       const result = checkCounter(history);
       const ends = [...new Set(result.finalReads)].join(', ');
       const text = `the nodes end at ${ends}; the acknowledged adds sum to ${result.sum}`;
       const isExact = ends === String(result.sum);
       return {
-        ...judgementOf(result, {
+        ...verdictOf(result, {
           ok: isExact
             ? `every node ends at ${ends}, the sum of the adds`
             : `${text}, and others may have happened`,

@@ -2,8 +2,8 @@ import { counted } from '../../util/html/numbers.ts';
 import { type HistoryEvent, operations } from '../histories/index.ts';
 import { show } from '../histories/json.ts';
 import { contradiction, Problems } from '../histories/problems.ts';
-import { judgementOf, MAELSTROM_RULES, nodeOf, outcomeBy } from './maelstrom.ts';
-import type { Judgement, Workload } from './workload.ts';
+import { MAELSTROM_RULES, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
+import type { Verdict, Workload } from './workload.ts';
 
 /** Maelstrom's `echo`. */
 export const echo: Workload = {
@@ -15,7 +15,7 @@ export const echo: Workload = {
   mix: { echo: 1 },
   clients: (options) => ({
     next(client) {
-      const value = `Please echo ${options.dice.below(128)}`;
+      const value = `Please echo ${options.prng.below(128)}`;
       return {
         node: nodeOf(client, options),
         operation: { f: 'echo', value },
@@ -25,11 +25,11 @@ export const echo: Workload = {
     ended: (_client, _call, reply) => outcomeBy(reply, true, (body) => body.echo),
     finalCalls: () => [],
   }),
-  judge,
+  check,
 };
 
 /** Maelstrom requires an echo for every request. Faults that it does not have, such as `kill`, excuse a missing one. */
-function judge(history: readonly HistoryEvent[]): Judgement {
+function check(history: readonly HistoryEvent[]): Verdict {
   const isExcused = history.some(({ process, f }) => process === 'nemesis' && !/^(partition|heal)/.test(f));
   const problems = new Problems();
   let echoes = 0;
@@ -49,7 +49,7 @@ function judge(history: readonly HistoryEvent[]): Judgement {
     } else if (completion?.value === invocation.value) echoes += 1;
     else report('wrong-echo', show(completion?.value));
   }
-  return judgementOf(problems.result(echoes > 0), {
+  return verdictOf(problems.result(echoes > 0), {
     ok: `${counted(echoes, 'echo', 'echoes')}, each equal to its request`,
     illegal: 'not every request came back',
     unknown: 'no request was answered',

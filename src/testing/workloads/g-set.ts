@@ -1,7 +1,7 @@
 import { counted, formatMs, formatNumber } from '../../util/html/numbers.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
 import { checkSet } from '../histories/index.ts';
-import { judgementOf, MAELSTROM_RULES, messagesPerOperation, updatingClients } from './maelstrom.ts';
+import { MAELSTROM_RULES, messagesPerOperation, updatingClients, verdictOf } from './maelstrom.ts';
 import { list } from './replies.ts';
 import type { Workload } from './workload.ts';
 
@@ -36,7 +36,7 @@ export function setWorkload(add: string, noun: string, field: string): Omit<Work
         return { operation: { f: add, value }, request: { type: add, [noun]: value } };
       });
     },
-    judge(history, context) {
+    check(history, context) {
       const { stableLatenciesMs, ...counts } = checkSet(history, noun);
       const result = { ...counts, stableLatencyMs: percentilesOf(stableLatenciesMs) };
       const { attempted, lost, stale, stableLatencyMs: latency } = result;
@@ -47,7 +47,7 @@ export function setWorkload(add: string, noun: string, field: string): Omit<Work
           : `, half of them within ${formatMs(latency.p50)} and all within ${formatMs(latency.max)}`;
       const cost = perOperation === undefined ? '' : `; ${perOperation.toFixed(1)} messages per operation`;
       return {
-        ...judgementOf(result, {
+        ...verdictOf(result, {
           ok: `${counted(stableLatenciesMs.length, noun)} reached every node${speed}${cost}`,
           illegal: `${formatNumber(lost.length)} of ${counted(attempted, noun)} did not reach every node`,
           unknown: `no final read returned any ${noun}`,

@@ -1,7 +1,7 @@
 import { counted } from '../../util/html/numbers.ts';
 import { checkKafka, type Offsets, type Polled } from '../histories/index.ts';
 import { KeyPool } from './key-pool.ts';
-import { judgementOf, MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy } from './maelstrom.ts';
+import { MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
 import { type FieldRule, integer, isObject } from './replies.ts';
 import {
   type Call,
@@ -42,12 +42,12 @@ export const kafka: Workload = {
   // Maelstrom assigns keys in 1 of 64 operations. Then most polls of a short run ask for nothing.
   mix: { send: 47, poll: 47, assign: 6 },
   clients: (options) => new KafkaClients(options),
-  judge(history, context) {
+  check(history, context) {
     const result = checkKafka(history);
     // In Maelstrom, a commit is a part of its poll.
     const withoutCommits = history.filter(({ f }) => !f.endsWith('commit_offsets'));
     return {
-      ...judgementOf(result, {
+      ...verdictOf(result, {
         ok: `${counted(result.acknowledged, 'message')} in ${counted(result.keys, 'log')}, all polled in order`,
         illegal: 'the logs are not consistent',
         unknown: 'no send was acknowledged, or the final polls are missing',
@@ -88,20 +88,20 @@ class KafkaClients implements Clients {
   }
 
   next(client: number): Call {
-    const { dice, mix = kafka.mix } = this.#options;
+    const { prng, mix = kafka.mix } = this.#options;
     const node = nodeOf(client, this.#options);
     const consumer = this.#consumer(client);
     const { positions, uncommitted } = consumer;
     consumer.uncommitted = null;
     if (uncommitted !== null) return callWith(node, 'commit_offsets', uncommitted);
-    const kind = draw(mix, dice);
+    const kind = draw(mix, prng);
     if (kind === 'poll') return callWith(node, 'poll', Object.fromEntries(positions));
     if (kind === 'send') {
       const [number, msg] = this.#keys.write();
       const key = String(number);
       return { node, operation: { f: 'send', key, value: msg }, request: { type: 'send', key, msg } };
     }
-    const behind = dice.chance(CATCH_UP_SHARE) ? this.#unpolled.keys() : [];
+    const behind = prng.chance(CATCH_UP_SHARE) ? this.#unpolled.keys() : [];
     const keys = [...new Set([String(this.#keys.read()), ...behind])];
     // Maelstrom's client asks for the committed offsets, too, and begins at 0 whatever they are.
     consumer.positions = new Map(keys.map((key) => [key, positions.get(key) ?? 0]));

@@ -1,4 +1,4 @@
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import type { ClientsOptions } from './workload.ts';
 
 type Slot = { key: number; writes: number };
@@ -8,13 +8,13 @@ type Slot = { key: number; writes: number };
  * from 1, and a new key replaces one that has had its writes.
  */
 export class KeyPool {
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #slots: readonly Slot[];
   readonly #mostWrites: number;
   #nextKey: number;
 
-  constructor({ dice, keys = 10, settings }: ClientsOptions) {
-    this.#dice = dice;
+  constructor({ prng, keys = 10, settings }: ClientsOptions) {
+    this.#prng = prng;
     this.#slots = Array.from({ length: keys }, (_, key) => ({ key, writes: 0 }));
     this.#mostWrites = settings?.maxWritesPerKey ?? 16;
     this.#nextKey = keys;
@@ -39,7 +39,7 @@ export class KeyPool {
 
   #draw(): Slot {
     let skipped = 0;
-    while (this.#dice.chance(0.5)) skipped += 1;
+    while (this.#prng.chance(0.5)) skipped += 1;
     return this.#slots.at(-1 - (skipped % this.#slots.length)) as Slot;
   }
 }

@@ -1,6 +1,6 @@
 import { ERROR } from '../../../machines/operations.ts';
 import { formatNumber } from '../../util/html/numbers.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import {
   checkLinearizability,
   contradictionsIn,
@@ -14,16 +14,16 @@ import { errorOutcome } from './maelstrom.ts';
 import { anything, type ReplyShapes } from './replies.ts';
 import {
   type Call,
+  type CheckContext,
   type Clients,
   type ClientsOptions,
   draw,
   type Headline,
-  type JudgeContext,
-  type Judgement,
   type Mix,
   type Operation,
   type Outcome,
   type Reply,
+  type Verdict,
   type Workload,
 } from './workload.ts';
 
@@ -42,7 +42,7 @@ export const linKv: Workload = {
   isMaelstroms: true,
   mix: { read: 50, write: 20, cas: 30 },
   clients: (options) => new RegisterClients(options, linKv.mix),
-  judge: judgeRegisters,
+  check: checkRegisters,
 };
 
 /** After this many operations, the clients of a key switch to a new one, so that each key can be checked quickly. */
@@ -64,7 +64,7 @@ const STRAY_SHARE = 1 / 8;
  * the value that a read returns identifies the write. A cas expects the value that was seen last.
  */
 export class RegisterClients implements Clients {
-  protected readonly dice: Dice;
+  protected readonly prng: Prng;
   protected readonly options: ClientsOptions;
   readonly #mix: Mix;
   readonly #first: readonly string[];
@@ -74,8 +74,8 @@ export class RegisterClients implements Clients {
   #nextValue = 1;
 
   constructor(options: ClientsOptions, mix: Mix) {
-    const { dice, count, nodes, keys } = options;
-    this.dice = dice;
+    const { prng, count, nodes, keys } = options;
+    this.prng = prng;
     this.options = options;
     this.#mix = options.mix ?? mix;
     this.#first = nodes();
@@ -84,7 +84,7 @@ export class RegisterClients implements Clients {
   }
 
   next(client: number): Call {
-    return { node: this.nodeOf(client), ...this.register(draw(this.#mix, this.dice), this.keyOf(client)) };
+    return { node: this.nodeOf(client), ...this.register(draw(this.#mix, this.prng), this.keyOf(client)) };
   }
 
   ended(_client: number, { operation }: Call, reply: Reply): Outcome {
@@ -117,8 +117,8 @@ export class RegisterClients implements Clients {
   protected nodeOf(client: number): string {
     const own = this.#first[client % this.#first.length] as string;
     const members = this.options.nodes();
-    const strays = this.dice.chance(STRAY_SHARE);
-    return members.includes(own) === strays ? this.dice.pick(members) : own;
+    const strays = this.prng.chance(STRAY_SHARE);
+    return members.includes(own) === strays ? this.prng.pick(members) : own;
   }
 
   /** @param kind `read`, `write` or `cas` */
@@ -184,10 +184,10 @@ const WRONG_CAS_CODE =
   'allowed, as in Maelstrom: a refused cas had the wrong error code; answer 20 if the key does not exist, and 22 if its value is not "from"';
 
 /** Checks whether the history of registers is linearizable. */
-export function judgeRegisters(
+export function checkRegisters(
   history: readonly HistoryEvent[],
-  { isCancelled, isStrict }: JudgeContext,
-): Judgement {
+  { isCancelled, isStrict }: CheckContext,
+): Verdict {
   const check = (ignoresCasCodes: boolean) =>
     checkLinearizability(linearizableEvents(history), { cancelled: isCancelled, ignoresCasCodes });
   const exact = check(false);

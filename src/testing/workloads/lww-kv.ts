@@ -1,8 +1,8 @@
+import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, isDefinite } from '../../../machines/operations.ts';
-import type { Mode } from '../../../machines/store/operations.ts';
 import { formatNumber, formatShare } from '../../util/html/numbers.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import { checkSurvival, type HistoryEvent, lossesIn, type SurvivalResult } from '../histories/index.ts';
 import {
   anything,
@@ -15,16 +15,16 @@ import {
 } from './replies.ts';
 import {
   type Call,
+  type CheckContext,
   type Clients,
   type ClientsOptions,
   draw,
   type Figure,
   type Headline,
-  type JudgeContext,
-  type Judgement,
   type Mix,
   type Outcome,
   type Reply,
+  type Verdict,
   type Workload,
 } from './workload.ts';
 
@@ -76,7 +76,7 @@ export function lwwKv(mode: Mode): Workload {
     nodesMustAgree: true,
     mix: MIX,
     clients: (options) => new StoreClients(options, mode),
-    judge: (history, context) => judgeSurvival(history, mode, context),
+    check: (history, context) => survivalVerdict(history, mode, context),
   };
 }
 
@@ -87,14 +87,14 @@ const KEYS = 10;
  * What a client knows about a key at one moment: the numbers of the writes that it has seen, and the vector that covers
  * them.
  */
-type Sight = { readonly ids: readonly number[]; readonly context: ReadonlyMap<string, number> };
+type Observation = { readonly ids: readonly number[]; readonly context: ReadonlyMap<string, number> };
 
-const NOTHING: Sight = { ids: [], context: new Map() };
-/** How many sights of a key a client keeps. Older ones lead to older contexts. */
+const NOTHING: Observation = { ids: [], context: new Map() };
+/** How many observations of a key a client keeps. Older ones lead to older contexts. */
 const KEPT = 4;
 
 /** What a client has seen of each key, the latest first. */
-type StoreClient = { readonly dice: Dice; readonly sights: Map<Json, readonly Sight[]> };
+type StoreClient = { readonly prng: Prng; readonly observations: Map<Json, readonly Observation[]> };
 
 /**
  * Clients that use a random node for each operation. Writes and deletes have a number, which is also the written value.
@@ -108,20 +108,20 @@ class StoreClients implements Clients {
   #writes = 0;
 
   constructor(options: ClientsOptions, mode: Mode) {
-    const { dice, count, keys = KEYS } = options;
+    const { prng, count, keys = KEYS } = options;
     this.#options = options;
     this.#mode = mode;
     this.#keys = keys;
-    this.#clients = Array.from({ length: count }, () => ({ dice: dice.fork(), sights: new Map() }));
+    this.#clients = Array.from({ length: count }, () => ({ prng: prng.fork(), observations: new Map() }));
   }
 
   next(client: number): Call {
-    const { dice, nodes, mix = MIX } = this.#options;
+    const { prng, nodes, mix = MIX } = this.#options;
     const own = this.#clients[client] as StoreClient;
-    const key = dice.below(this.#keys);
-    const f = draw(mix, own.dice);
-    const saw = f === 'read' ? null : recall(own.sights.get(key) ?? [], own.dice);
-    return this.#call(f, key, dice.pick(nodes()), dice.chance(0.5), saw);
+    const key = prng.below(this.#keys);
+    const f = draw(mix, own.prng);
+    const saw = f === 'read' ? null : recall(own.observations.get(key) ?? [], own.prng);
+    return this.#call(f, key, prng.pick(nodes()), prng.chance(0.5), saw);
   }
 
   /** A read without a result is `fail`, because it changes nothing. */
@@ -134,12 +134,12 @@ class StoreClients implements Clients {
       const error = `code ${reply.code}: ${reply.text}`;
       return { type: isDefinite(reply.code as number) ? 'fail' : unknown, error };
     }
-    const sight =
+    const observation =
       saw === undefined ? sightOf(reply) : { ids: [value as number], context: vectorOf(reply.vc) };
     // The client of the last reads remembers nothing.
-    const sights = this.#clients[client]?.sights;
-    sights?.set(key, [sight, ...(sights.get(key) ?? [])].slice(0, KEPT));
-    if (saw === undefined) return { type: 'ok', value: sight.ids };
+    const observations = this.#clients[client]?.observations;
+    observations?.set(key, [observation, ...(observations.get(key) ?? [])].slice(0, KEPT));
+    if (saw === undefined) return { type: 'ok', value: observation.ids };
     return { type: 'ok', ...(typeof reply.ts === 'number' ? { ts: reply.ts } : {}) };
   }
 
@@ -156,7 +156,7 @@ class StoreClients implements Clients {
    * @param isPlain in mode vv: use the plain type, which then means the same as the type with `vv_`
    * @param saw what the client had seen; null for a read
    */
-  #call(f: string, key: number, node: string, isPlain: boolean, saw: Sight | null): Call {
+  #call(f: string, key: number, node: string, isPlain: boolean, saw: Observation | null): Call {
     const verb = f === 'final_read' ? 'read' : f;
     const isPrefixed = this.#mode === 'vv' && !isPlain;
     const type = isPrefixed ? `vv_${verb}` : verb === 'write' ? 'write' : `kv_${verb}`;
@@ -169,31 +169,32 @@ class StoreClients implements Clients {
   }
 }
 
-/** What a client uses of its sights: mostly the latest; sometimes nothing, an older one, or two combined. */
-function recall(sights: readonly Sight[], dice: Dice): Sight {
-  const [last] = sights;
-  const kind = dice.fraction();
+/** What a client uses of its observations: mostly the latest; sometimes nothing, an older one, or two combined. */
+function recall(observations: readonly Observation[], prng: Prng): Observation {
+  const [last] = observations;
+  const kind = prng.fraction();
   if (last === undefined || kind < 0.2) return NOTHING;
   if (kind < 0.7) return last;
-  const other = dice.pick(sights);
+  const other = prng.pick(observations);
   return kind < 0.85 ? other : joined([last, other]);
 }
 
 /** The current values in the reply to a read. */
-function sightOf(reply: ReplyBody): Sight {
+function sightOf(reply: ReplyBody): Observation {
   if (reply.type === 'error') return NOTHING;
   if (!Array.isArray(reply.values)) return { ids: [reply.value as number], context: new Map() };
   const values = reply.values as readonly { readonly value: number; readonly vc: unknown }[];
   return joined(values.map(({ value, vc }) => ({ ids: [value], context: vectorOf(vc) })));
 }
 
-/** Combines several sights into one. */
-function joined(sights: readonly Sight[]): Sight {
+/** Combines several observations into one. */
+function joined(observations: readonly Observation[]): Observation {
   const context = new Map<string, number>();
-  for (const sight of sights) {
-    for (const [actor, count] of sight.context) context.set(actor, Math.max(count, context.get(actor) ?? 0));
+  for (const observation of observations) {
+    for (const [actor, count] of observation.context)
+      context.set(actor, Math.max(count, context.get(actor) ?? 0));
   }
-  return { ids: [...new Set(sights.flatMap(({ ids }) => ids))], context };
+  return { ids: [...new Set(observations.flatMap(({ ids }) => ids))], context };
 }
 
 function vectorOf(vc: unknown): ReadonlyMap<string, number> {
@@ -201,11 +202,11 @@ function vectorOf(vc: unknown): ReadonlyMap<string, number> {
 }
 
 /** Checks what became of every acknowledged write. */
-function judgeSurvival(
+function survivalVerdict(
   history: readonly HistoryEvent[],
   mode: Mode,
-  { circumstances }: JudgeContext,
-): Judgement {
+  { circumstances }: CheckContext,
+): Verdict {
   const survival = checkSurvival(history, { mode, circumstances });
   const { verdict, violations, losses, lost } = survival;
   return {

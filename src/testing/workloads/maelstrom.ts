@@ -4,13 +4,13 @@ import type { CheckResult, HistoryEvent, Json } from '../histories/index.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
   Call,
+  CheckContext,
   Clients,
   ClientsOptions,
   Headline,
-  JudgeContext,
-  Judgement,
   Outcome,
   Reply,
+  Verdict,
 } from './workload.ts';
 import { draw, type Mix } from './workload.ts';
 
@@ -62,7 +62,7 @@ export function updatingClients(
   return {
     next: (client) => ({
       node: nodeOf(client, options),
-      ...(draw(options.mix ?? mix, options.dice) === 'read' ? read('read') : update()),
+      ...(draw(options.mix ?? mix, options.prng) === 'read' ? read('read') : update()),
     }),
     ended: (_, { request }, reply) => outcomeBy(reply, request.type === 'read', (body) => body[field]),
     finalCalls: (node) => [{ node, ...read('final_read') }],
@@ -72,20 +72,20 @@ export function updatingClients(
 /** Maelstrom's `msgs-per-op` of servers: all messages of the run, divided by all operations that clients began. */
 export function messagesPerOperation(
   history: readonly HistoryEvent[],
-  { messages }: JudgeContext,
+  { messages }: CheckContext,
 ): number | undefined {
   const { length } = history.filter(({ type }) => type === 'invoke');
   return messages === undefined || length === 0 ? undefined : messages / length;
 }
 
 /**
- * The judgement for the result of a checker. `results.json` gets the numbers of the result as `checker`.
+ * The verdict for the result of a checker. `results.json` gets the numbers of the result as `checker`.
  * @param texts the headline for each verdict. That of `illegal` is followed by the types of the anomalies
  */
-export function judgementOf(
+export function verdictOf(
   { problems, notes, ...result }: CheckResult,
   texts: { readonly [verdict in CheckResult['verdict']]: string },
-): Judgement {
+): Verdict {
   const { verdict, counts } = result;
   const found = Object.entries(counts).map(([type, count]) =>
     count === 1 ? type : `${formatNumber(count)} × ${type}`,

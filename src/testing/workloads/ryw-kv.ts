@@ -1,6 +1,6 @@
 import { formatMs, formatNumber, formatShare } from '../../util/html/numbers.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import {
   checkIndices,
   checkSessions,
@@ -10,19 +10,19 @@ import {
   type IndicesResult,
   type SessionsResult,
 } from '../histories/index.ts';
-import { judgeRegisters, linKv, RegisterClients } from './lin-kv.ts';
+import { checkRegisters, linKv, RegisterClients } from './lin-kv.ts';
 import { anything, type FieldRule, index, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
+  type CheckContext,
   type ClientsOptions,
   draw,
   type Figure,
   type Headline,
-  type JudgeContext,
-  type Judgement,
   type Mix,
   type Outcome,
   type Reply,
+  type Verdict,
   type Workload,
   worstOf,
 } from './workload.ts';
@@ -72,7 +72,7 @@ export const rywKv: Workload = {
   replies: REPLIES,
   mix: { read: 15, write: 20, cas: 15, ryw_read: 50 },
   clients: (options) => new SessionClients(options, rywKv.mix),
-  judge: judgeSessions,
+  check: sessionsVerdict,
 };
 
 const SESSION_END_SHARE = 0.03;
@@ -91,13 +91,13 @@ class SessionClients extends RegisterClients {
 
   override next(client: number): Call {
     let session = this.#sessions.get(client);
-    if (session === undefined || this.dice.chance(SESSION_END_SHARE)) {
+    if (session === undefined || this.prng.chance(SESSION_END_SHARE)) {
       this.#started += 1;
-      session = new Session(`s${this.#started}`, this.dice, this.options.nodes);
+      session = new Session(`s${this.#started}`, this.prng, this.options.nodes);
       this.#sessions.set(client, session);
     }
     const node = session.visit();
-    const kind = draw(this.#mix, this.dice);
+    const kind = draw(this.#mix, this.prng);
     const key = this.keyOf(client);
     const call = kind === 'ryw_read' ? this.#readByToken(session, key) : this.register(kind, key);
     return { ...call, node, operation: { ...call.operation, session: session.name } };
@@ -114,7 +114,7 @@ class SessionClients extends RegisterClients {
 
   #readByToken(session: Session, key: number): Omit<Call, 'node'> {
     const token = session.token();
-    const prefersFollower = this.dice.chance(FOLLOWER_SHARE) && session.mayFollow(token);
+    const prefersFollower = this.prng.chance(FOLLOWER_SHARE) && session.mayFollow(token);
     const request = { type: 'ryw_read', key, prefer_follower: prefersFollower };
     if (token === undefined) return { operation: { f: 'ryw_read', key }, request };
     return { operation: { f: 'ryw_read', key, token }, request: { ...request, last_write_index: token } };
@@ -140,7 +140,7 @@ const FAR_TOKEN_REACH = 20;
  */
 class Session {
   readonly name: string;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #nodes: () => readonly string[];
   readonly #stays: boolean;
   #shownIndex = 0;
@@ -150,19 +150,19 @@ class Session {
   /** All replies to the session so far came from the current node. */
   #isKnown = true;
 
-  constructor(name: string, dice: Dice, nodes: () => readonly string[]) {
+  constructor(name: string, prng: Prng, nodes: () => readonly string[]) {
     this.name = name;
-    this.#dice = dice;
+    this.#prng = prng;
     this.#nodes = nodes;
-    this.#stays = dice.chance(STAYING_SHARE);
+    this.#stays = prng.chance(STAYING_SHARE);
   }
 
   /** Chooses the next node. */
   visit(): string {
     const at = this.#at;
     const nodes = this.#nodes();
-    const stays = at !== null && nodes.includes(at) && (this.#stays || !this.#dice.chance(MOVE_SHARE));
-    const node = stays ? at : this.#dice.pick(nodes);
+    const stays = at !== null && nodes.includes(at) && (this.#stays || !this.#prng.chance(MOVE_SHARE));
+    const node = stays ? at : this.#prng.pick(nodes);
     if (at !== null && at !== node) this.#isKnown = false;
     this.#at = node;
     return node;
@@ -170,9 +170,9 @@ class Session {
 
   /** The token for a read at the current node; undefined to rely on what the node remembers. */
   token(): number | undefined {
-    if (this.#isKnown && this.#dice.chance(RELYING_SHARE)) return undefined;
-    if (!this.#dice.chance(FAR_TOKEN_SHARE)) return this.#shownIndex;
-    return this.#shownIndex + 1 + this.#dice.below(FAR_TOKEN_REACH);
+    if (this.#isKnown && this.#prng.chance(RELYING_SHARE)) return undefined;
+    if (!this.#prng.chance(FAR_TOKEN_SHARE)) return this.#shownIndex;
+    return this.#shownIndex + 1 + this.#prng.below(FAR_TOKEN_REACH);
   }
 
   /** Whether a read with this token may go to a follower. It may not while the index of a refused cas is unknown. */
@@ -193,8 +193,8 @@ class Session {
 }
 
 /** Checks the registers like `lin-kv`, the session guarantees, and that all indices belong to one log. */
-function judgeSessions(history: readonly HistoryEvent[], context: JudgeContext): Judgement {
-  const registers = judgeRegisters(history, context);
+function sessionsVerdict(history: readonly HistoryEvent[], context: CheckContext): Verdict {
+  const registers = checkRegisters(history, context);
   const sessions = checkSessions(history);
   const indices = checkIndices(history);
   const { violations: broken, ...kept } = sessions;

@@ -7,9 +7,9 @@ import {
 } from '../histories/index.ts';
 import { isMicroOperation } from '../histories/transactions/transaction.ts';
 import { KeyPool } from './key-pool.ts';
-import { judgementOf, MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy } from './maelstrom.ts';
+import { MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
 import { anything, type FieldRule, list } from './replies.ts';
-import { draw, type Judgement, type Settings, type Workload } from './workload.ts';
+import { draw, type Settings, type Verdict, type Workload } from './workload.ts';
 
 /** Maelstrom's `txn-list-append`. */
 export const txnListAppend = transactions('txn-list-append', 'read lists and append to them', 'append', list);
@@ -46,8 +46,8 @@ function transactions(
     Array.isArray(value) && value.every(isStep)
       ? undefined
       : `a list of ["r", key, ${write === 'w' ? 'value' : 'list'}] and ["${write}", key, value]`;
-  const judgeStream = (history: Iterable<HistoryEvent>, settings: Settings | undefined) =>
-    judgeTransactions(history, settings?.consistencyModels ?? [model]);
+  const checkStream = (history: Iterable<HistoryEvent>, settings: Settings | undefined) =>
+    transactionsVerdict(history, settings?.consistencyModels ?? [model]);
   return {
     ...MAELSTROM_RULES,
     name,
@@ -57,13 +57,13 @@ function transactions(
     settings: ['consistencyModels', 'maxTxnLength', 'maxWritesPerKey'],
     mix,
     clients(options) {
-      const { dice, settings } = options;
+      const { prng, settings } = options;
       const keys = new KeyPool(options);
       const step = (): MicroOperation =>
-        draw(options.mix ?? mix, dice) === 'r' ? ['r', keys.read(), null] : [write, ...keys.write()];
+        draw(options.mix ?? mix, prng) === 'r' ? ['r', keys.read(), null] : [write, ...keys.write()];
       return {
         next(client) {
-          const value = Array.from({ length: 1 + dice.below(settings?.maxTxnLength ?? 4) }, step);
+          const value = Array.from({ length: 1 + prng.below(settings?.maxTxnLength ?? 4) }, step);
           return {
             node: nodeOf(client, options),
             operation: { f: 'txn', value },
@@ -74,20 +74,20 @@ function transactions(
         finalCalls: () => [],
       };
     },
-    judge: (history, context) => ({
-      ...judgeStream(history, context.settings),
+    check: (history, context) => ({
+      ...checkStream(history, context.settings),
       messagesPerOperation: messagesPerOperation(history, context),
     }),
-    judgeStream,
+    checkStream,
   };
 }
 
-function judgeTransactions(
+function transactionsVerdict(
   history: Iterable<HistoryEvent>,
   consistencyModels: readonly ConsistencyModel[],
-): Judgement {
+): Verdict {
   const result = checkTransactions(history, { consistencyModels });
-  return judgementOf(result, {
+  return verdictOf(result, {
     ok: `${counted(result.committed, 'transaction')}, and no anomaly that ${consistencyModels.join(' or ')} forbids`,
     illegal: `the transactions violate ${consistencyModels.join(' or ')}`,
     unknown: 'no transaction committed',

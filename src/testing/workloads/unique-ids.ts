@@ -1,6 +1,6 @@
 import { counted } from '../../util/html/numbers.ts';
 import { checkUniqueIds } from '../histories/index.ts';
-import { judgementOf, MAELSTROM_RULES, nodeOf, outcomeBy } from './maelstrom.ts';
+import { MAELSTROM_RULES, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
 import { anything } from './replies.ts';
 import type { Workload } from './workload.ts';
 
@@ -21,9 +21,9 @@ export const uniqueIds: Workload = {
     ended: (_client, _call, reply) => outcomeBy(reply, false, ({ id }) => id),
     finalCalls: () => [],
   }),
-  judge(history) {
+  check(history) {
     const result = checkUniqueIds(history);
-    return judgementOf(result, {
+    return verdictOf(result, {
       ok: `${counted(result.ids, 'id')}, all different`,
       illegal: 'the ids are not unique',
       unknown: 'no id was generated',

@@ -1,4 +1,4 @@
-import type { Dice } from '../../util/prng.ts';
+import type { Prng } from '../../util/prng.ts';
 import type { Circumstances, ConsistencyModel, Contradiction, HistoryEvent } from '../histories/index.ts';
 import type { ReplyBody, ReplyShapes } from './replies.ts';
 import type { Topology } from './topologies.ts';
@@ -38,9 +38,9 @@ export type Workload = {
   /** The clients of one run. */
   clients(options: ClientsOptions): Clients;
   /** Checks a whole history. */
-  judge(history: readonly HistoryEvent[], context: JudgeContext): Judgement;
+  check(history: readonly HistoryEvent[], context: CheckContext): Verdict;
   /** The same for a history that is read once, if the checker need not keep it. */
-  judgeStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Judgement;
+  checkStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Verdict;
 };
 
 /** Maelstrom's options for single workloads. An absent one has Maelstrom's default. */
@@ -99,7 +99,7 @@ export function completionOf(
 }
 
 export type ClientsOptions = {
-  readonly dice: Dice;
+  readonly prng: Prng;
   /** The number of clients. */
   readonly count: number;
   /** The current members of the cluster. */
@@ -113,7 +113,7 @@ export type ClientsOptions = {
 
 export type Mix = { readonly [kind: string]: number };
 
-export type JudgeContext = {
+export type CheckContext = {
   /** Whether the time limit of the checkers has passed. What is undecided then is unknown. */
   readonly isCancelled: () => boolean;
   /** Wrong clocks and cut links, which can explain lost writes. */
@@ -128,7 +128,7 @@ export type JudgeContext = {
 export type Validity = true | false | 'unknown';
 
 /** The verdict on a history. */
-export type Judgement = {
+export type Verdict = {
   readonly valid: Validity;
   /** One line each; the last one is the verdict. */
   readonly headlines: readonly Headline[];
@@ -174,9 +174,9 @@ export function worstOf(all: readonly Validity[]): Validity {
 }
 
 /** Draws a kind of operation by the weights of a mix. */
-export function draw(mix: Mix, dice: Dice): string {
+export function draw(mix: Mix, prng: Prng): string {
   const kinds = Object.entries(mix);
-  let place = dice.fraction() * kinds.reduce((sum, [, weight]) => sum + weight, 0);
+  let place = prng.fraction() * kinds.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [kind, weight] of kinds) {
     place -= weight;
     if (place < 0) return kind;

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freshLife } from '../../host/entropy.ts';
+import { randomId } from '../../host/entropy.ts';
 import { packageRoot } from '../../host/package.ts';
 import type { Feed } from '../../trace/feed.ts';
 
@@ -45,7 +45,7 @@ const HEADERS = {
  */
 export async function startServer(options: ServerOptions): Promise<InspectServer> {
   const { feed, page, port, prepare, isBackground } = options;
-  const home = feed === undefined ? '/' : `/${freshLife()}${freshLife()}/`;
+  const home = feed === undefined ? '/' : `/${randomId()}${randomId()}/`;
   // Loaded only when it is needed, so that nodes start faster.
   const { createServer } = await import('node:http');
   const server = createServer((request, response) => {

@@ -23,7 +23,7 @@ export type Loss = {
   readonly toItsPast: boolean;
 };
 
-export type Judgement = {
+export type Anomalies = {
   readonly lost: readonly Loss[];
   /** Versions that are shown although a write replaced them whose client had seen them. */
   readonly falseSiblings: readonly string[];
@@ -45,7 +45,7 @@ export function pastOf(writes: TrueWrites, seen: Iterable<string>): ReadonlySet<
 }
 
 /** @param shown the writes whose versions the replicas show after all messages have arrived */
-export function judge(writes: TrueWrites, shown: readonly string[]): Judgement {
+export function findAnomalies(writes: TrueWrites, shown: readonly string[]): Anomalies {
   const all = [...writes.values()];
   /** All writes that a client has replaced after it had seen them. */
   const replaced = new Set<string>();

@@ -51,8 +51,8 @@ export function dataOf({ options, found }: Results) {
       name,
       title,
       verdicts: finding.verdicts.map((verdict) => ({ ...verdict, holds: holds(verdict) })),
-      stories: finding.stories.map(({ strategy, script, events, shown, converged, judgement }) => {
-        return { strategy, script, events, shown, converged, judgement };
+      stories: finding.stories.map(({ strategy, script, events, shown, converged, anomalies }) => {
+        return { strategy, script, events, shown, converged, anomalies };
       }),
       curves: finding.curves,
     })),

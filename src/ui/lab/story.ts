@@ -1,7 +1,7 @@
 import { invariant } from '../../../machines/assert.ts';
 import type { Json } from '../../../machines/json.ts';
 import { DueQueue } from '../../util/due-queue.ts';
-import { type Judgement, judge, pastOf, type TrueWrite, type TrueWrites } from './causality.ts';
+import { type Anomalies, findAnomalies, pastOf, type TrueWrite, type TrueWrites } from './causality.ts';
 import { EPOCH_MS, type Script, type Step } from './script.ts';
 import type { Context, Replica, Strategy, StrategySettings, Version } from './strategies/strategy.ts';
 
@@ -14,7 +14,7 @@ export type Story = {
   readonly shown: { readonly [node: string]: readonly Version[] };
   /** Whether all replicas show the same versions. */
   readonly converged: boolean;
-  readonly judgement: Judgement;
+  readonly anomalies: Anomalies;
   readonly writes: TrueWrites;
   /** The metadata of the key at the end: the maximum over all replicas. */
   readonly entries: number;
@@ -60,7 +60,7 @@ const KNOWS_NOTHING: Client = { context: null, seen: new Set(), writes: 0 };
 type Node = {
   replica: Replica;
   /** How often it has started with an empty memory. */
-  life: number;
+  incarnation: number;
   skewMs: number;
   /** The versions of the replica, and the state to which they belong. Most events do not change the state. */
   view?: { readonly state: Json; readonly versions: readonly Version[] };
@@ -92,7 +92,7 @@ class Teller {
     this.#settings = settings;
     for (const name of script.nodes) {
       const skewMs = script.skewMs[name] ?? 0;
-      this.#nodes.set(name, { replica: this.#emptyReplica(name, 1), life: 1, skewMs });
+      this.#nodes.set(name, { replica: this.#emptyReplica(name, 1), incarnation: 1, skewMs });
     }
     for (const step of script.steps) this.#plan(step);
   }
@@ -117,7 +117,7 @@ class Teller {
       converged: new Set(all.map((versions) => idsOf(versions).join('\n'))).size === 1,
       // If replicas never agree, a write that any of them shows does not count as lost. The verdict is then
       // `diverged`.
-      judgement: judge(this.#writes, [...new Set(all.flatMap(idsOf))]),
+      anomalies: findAnomalies(this.#writes, [...new Set(all.flatMap(idsOf))]),
       writes: this.#writes,
       entries: Math.max(...sizes.map(({ entries }) => entries)),
       bytes: Math.max(...sizes.map(({ bytes }) => bytes)),
@@ -145,8 +145,8 @@ class Teller {
         return this.#note(step.node, { type: 'clock', byMs: step.byMs });
       case 'forget': {
         const node = this.#node(step.node);
-        node.life += 1;
-        node.replica = this.#emptyReplica(step.node, node.life);
+        node.incarnation += 1;
+        node.replica = this.#emptyReplica(step.node, node.incarnation);
         return this.#note(step.node, { type: 'forget' });
       }
     }
@@ -220,8 +220,13 @@ class Teller {
     this.#events.push({ atMs, node: name, clockMs, happening, versions });
   }
 
-  #emptyReplica(node: string, life: number): Replica {
-    return this.#strategy.createReplica({ node, nodes: this.#script.nodes, life, settings: this.#settings });
+  #emptyReplica(node: string, incarnation: number): Replica {
+    return this.#strategy.createReplica({
+      node,
+      nodes: this.#script.nodes,
+      incarnation,
+      settings: this.#settings,
+    });
   }
 
   #node(name: string): Node {

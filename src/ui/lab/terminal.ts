@@ -42,7 +42,7 @@ function outcomeText({ strategy, outcome, summary }: Verdict, { stories }: Findi
   const story = stories.find((one) => one.strategy === strategy);
   const words = WORDS[outcome];
   if (story === undefined || words === undefined) return summary;
-  const lost = new Set(story.judgement.lost.map(({ id }) => id));
+  const lost = new Set(story.anomalies.lost.map(({ id }) => id));
   const clients = story.events.flatMap(({ happening }) =>
     happening.type === 'ack' && lost.has(happening.id)
       ? [`${happening.client.replace(/^./, (letter) => letter.toUpperCase())}'s`]

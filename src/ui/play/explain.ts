@@ -1,4 +1,4 @@
-import type { FixedStrike } from '../../testing/faults/grammar.ts';
+import type { TimedFault } from '../../testing/faults/grammar.ts';
 import type { Move } from '../../testing/simulator/moves.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
 import type { RunResult } from '../../testing/simulator/run.ts';
@@ -11,14 +11,14 @@ export const FUTURES = 20;
 /** The curve begins with this many equal periods. At most as many moments as `MORE_MOMENTS` are added where it rises. */
 const PERIODS = 8;
 const MORE_MOMENTS = 24;
-/** Without a fault, all later messages get other delays. So a smaller run gets this many tries with other dice. */
+/** Without a fault, all later messages get other delays. So a smaller run gets this many tries with other seeds. */
 const TRIES = 12;
 /** If a long run fails early, the faults of its futures end this long after that time. */
 const SPARE_SECONDS = 3;
 /** How many transitions before and after a rise belong to its description. */
 const STEPS_AROUND = [1, 3] as const;
 
-/** Of `FUTURES` runs that are the same up to this time, and have other dice afterwards, so many fail. */
+/** Of `FUTURES` runs that are the same up to this time, and have other seeds afterwards, so many fail. */
 export type Point = { readonly atMs: number; readonly failed: number };
 
 /** Two neighbouring points of the curve, and what happened between them. */
@@ -94,9 +94,9 @@ class Explainer {
 
   /** Removes halves, then quarters, and at last single faults and moves (Zeller and Hildebrandt, TSE 2002). */
   *shrink(): Work {
-    const { options, strikes, faults } = this.#result;
+    const { options, timedFaults, faults } = this.#result;
     let best = this.#result;
-    let causes: readonly Cause[] = [...strikes, ...(options.moves ?? [])].sort((a, b) => a.atMs - b.atMs);
+    let causes: readonly Cause[] = [...timedFaults, ...(options.moves ?? [])].sort((a, b) => a.atMs - b.atMs);
     for (let size = causes.length; size > 0; ) {
       const before = causes.length;
       for (let end = causes.length; end > 0; end -= size) {
@@ -111,13 +111,13 @@ class Explainer {
     this.found.smallest = { options: best.options, faults: best.faults, faultsBefore: faults.length };
   }
 
-  /** Looks for a failing run with only these causes. @param fromMs the time from which it may have other dice */
+  /** Looks for a failing run with only these causes. @param fromMs the time from which it may have other seeds */
   *#failWith(base: SimulationOptions, causes: readonly Cause[], fromMs: number): Work<RunResult | null> {
     const own = this.#result.options.moves ?? [];
     const moves = (base.moves ?? []).filter((move) => causes.includes(move) || !own.includes(move));
-    const options = { ...base, moves, strikes: causes.filter((cause) => 'fault' in cause) };
+    const options = { ...base, moves, timedFaults: causes.filter((cause) => 'fault' in cause) };
     for (let variant = 0; variant <= TRIES; variant += 1) {
-      const failed = yield* this.#fail(variant === 0 ? options : withOtherDice(options, fromMs, variant));
+      const failed = yield* this.#fail(variant === 0 ? options : withOtherPrng(options, fromMs, variant));
       if (failed !== null) return failed;
     }
     return null;
@@ -129,7 +129,7 @@ class Explainer {
     const moves = (options.moves ?? []).filter((move) => move.atMs <= atMs);
     let failed = 0;
     for (let variant = 1; variant <= FUTURES; variant += 1) {
-      if ((yield* this.#fail(withOtherDice({ ...options, moves }, atMs, variant))) !== null) failed += 1;
+      if ((yield* this.#fail(withOtherPrng({ ...options, moves }, atMs, variant))) !== null) failed += 1;
     }
     this.found.curve.push({ atMs, failed });
     this.found.curve.sort((a, b) => a.atMs - b.atMs);
@@ -153,7 +153,7 @@ class Explainer {
   }
 }
 
-type Cause = FixedStrike | Move;
+type Cause = TimedFault | Move;
 
 /** A time that divides the notes of a rise; undefined if they all have one time. */
 function middleOf(rise: Rise | null): number | undefined {
@@ -166,7 +166,7 @@ function kindOf(failure: string): string {
   return (/^[A-Z ]+(?=:)/.exec(failure)?.[0] ?? propertyOf(failure)).replace(/n?\d[\d.,]* ?/g, '');
 }
 
-function withOtherDice(options: SimulationOptions, atMs: number, variant: number): SimulationOptions {
+function withOtherPrng(options: SimulationOptions, atMs: number, variant: number): SimulationOptions {
   const kept = (options.moves ?? []).filter((move) => move.verb !== 'dice' || move.atMs <= atMs);
   const moves: Move[] = [...kept, { atMs, verb: 'dice', nodes: [], amount: variant }];
   return { ...options, moves: moves.sort((a, b) => a.atMs - b.atMs) };

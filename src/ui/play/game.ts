@@ -128,7 +128,7 @@ export class Game {
     if (this.speed !== 0) this.isPlaying ||= moves.some((move) => move.startsWith(waitsFor));
   }
 
-  /** Ends load and faults now, lets the cluster recover, and judges the run. */
+  /** Ends load and faults now, lets the cluster recover, and checks the run. */
   finish(): void {
     const { options, nowMs } = this.session;
     const moves = (options.moves ?? []).filter(({ atMs }) => atMs <= nowMs);

@@ -62,7 +62,7 @@ export class Session {
     this.options = options;
     this.run = createRun(options);
     this.run.onWatch = ({ name }, step) => {
-      if (step.cell === 'raft') this.#noteStep(name, step);
+      if (step.actor === 'raft') this.#noteStep(name, step);
     };
     this.run.network.onTransit = (transit) => {
       if (transit.number % SWEEP === 0) this.#transits = this.transits;

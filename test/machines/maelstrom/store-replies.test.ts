@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import type { StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
 import type { MaelstromEffect } from '../../../machines/maelstrom/events.ts';
 import { answerReplies } from '../../../machines/maelstrom/replies.ts';
-import type { StoreOutcome, VectorPairs } from '../../../machines/store/operations.ts';
 
 /** The line of a reply, without its numbers. */
 function line(outcome: StoreOutcome): string {

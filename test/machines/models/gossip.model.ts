@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import {
   type GossipEffect,
   type GossipEvent,
@@ -7,7 +8,6 @@ import {
 } from '../../../machines/gossip/gossip.machine.ts';
 import { type Findings, NOTHING } from '../../../machines/gossip/messages.ts';
 import { fraction, nextRandom } from '../../../machines/random.ts';
-import type { Item } from '../../../machines/store/items.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 
@@ -68,10 +68,10 @@ function model(rounds: number, steps: number, findings: readonly Findings[]): Mo
 }
 
 /** The state of the exchange with one peer. `TIMER` names the timer that runs in each. */
-type Place = 'waiting' | 'greeting' | 'idle' | 'comparing' | 'repairing';
+type Place = 'waiting' | 'handshaking' | 'idle' | 'comparing' | 'repairing';
 const TIMER: { readonly [P in Place]: GossipTimer } = {
   waiting: 'start',
-  greeting: 'tick',
+  handshaking: 'tick',
   idle: 'tick',
   comparing: 'reply',
   repairing: 'reply',
@@ -104,19 +104,19 @@ class Talk {
 
   /** Returns the expected effects of an event, without those on timers. */
   hear(event: GossipEvent): GossipEffect[] {
-    const knows = this.place !== 'waiting' && this.place !== 'greeting';
+    const knows = this.place !== 'waiting' && this.place !== 'handshaking';
     switch (event.type) {
       case 'peer.met':
         return this.#rest();
       case 'start.timeout':
         if (this.place !== 'waiting') return [];
-        this.place = 'greeting';
-        return [{ type: 'greet' }];
+        this.place = 'handshaking';
+        return [{ type: 'hello' }];
       case 'tick.timeout':
         if (this.place === 'idle') return this.#open();
-        if (this.place !== 'greeting') return [];
+        if (this.place !== 'handshaking') return [];
         this.#draw();
-        return [{ type: 'greet' }];
+        return [{ type: 'hello' }];
       case 'reply.timeout':
         return this.place === 'comparing' || this.place === 'repairing' ? this.#rest() : [];
       case 'items.changed':

@@ -112,14 +112,14 @@ const isLine = ({ type }: MaelstromEvent) => type !== 'answers.ready' && type !=
  */
 async function drive(events: readonly MaelstromEvent[]): Promise<void> {
   const node = new NodeProcess();
-  const life = stageOf(maelstromIoMachine).start(undefined);
-  const judge = maelstromIoReference(undefined, life.first);
+  const run = stageOf(maelstromIoMachine).start(undefined);
+  const check = maelstromIoReference(undefined, run.first);
   const store = new Map();
   const said: Body[] = [];
   const take = (event: MaelstromEvent): void => {
-    const look = life.step(event);
-    judge(look);
-    for (const effect of look.effects) carryOut(effect);
+    const observed = run.step(event);
+    check(observed);
+    for (const effect of observed.effects) carryOut(effect);
   };
   /**
    * Does the work of the other parts of a node. A cluster of one answers every request at once, here from a
@@ -162,13 +162,13 @@ function withoutText(message: unknown): unknown {
 
 /** Returns only paths that are not the beginning of another path. */
 function longest(paths: readonly Path<Machine>[]): MaelstromEvent[][] {
-  const spelled = paths.map(({ events }) => ({ events: events.filter(isLine), text: spell(events) }));
-  const begun = new Set(spelled.flatMap(({ events }) => [spell(events.slice(0, -1))]));
-  const last = spelled.filter(({ text }) => !begun.has(text));
+  const serialized = paths.map(({ events }) => ({ events: events.filter(isLine), text: serialize(events) }));
+  const begun = new Set(serialized.flatMap(({ events }) => [serialize(events.slice(0, -1))]));
+  const last = serialized.filter(({ text }) => !begun.has(text));
   return [...new Map(last.map(({ events, text }) => [text, events])).values()];
 }
 
-function spell(events: readonly MaelstromEvent[]): string {
+function serialize(events: readonly MaelstromEvent[]): string {
   return events
     .filter(isLine)
     .map((event) => JSON.stringify(event))

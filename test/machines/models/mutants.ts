@@ -2,7 +2,7 @@ import { MUTANT_KINDS } from '../../../src/testing/paths/index.ts';
 import type { ChartTests, Verdict } from './subject.ts';
 
 /** A verdict on a mutant, compared with the list of known exceptions. */
-export type Judged = Verdict & {
+export type MutantResult = Verdict & {
   /**
    * Why the tests need not detect the mutant: it behaves like the chart, or equally well. Null for all
    * others.
@@ -28,12 +28,12 @@ export function verdicts(
     every = 1,
     before = () => {},
   }: { every?: number; before?: (chart: string, i: number, of: number) => void } = {},
-): Judged[] {
+): MutantResult[] {
   return models.flatMap((model) => {
     const mutants = model.mutants().filter((_, i) => i % every === 0);
     return mutants.map((mutant, i) => {
       before(model.chart, i, mutants.length);
-      const verdict = mutant.judge();
+      const verdict = mutant.check();
       const reason = model.spared[mutant.name] ?? null;
       const isNoticed = verdict.objection !== null;
       const fault =
@@ -57,16 +57,16 @@ export function idleReasons(models: readonly ChartTests[]): string[] {
  * Formats one line per chart with the number of detected mutants of each kind, followed by all mutants that
  * were not detected.
  */
-export function mutantsTable(judged: readonly Judged[]): string {
-  const charts = [...new Set(judged.map(({ chart }) => chart))];
+export function mutantsTable(results: readonly MutantResult[]): string {
+  const charts = [...new Set(results.map(({ chart }) => chart))];
   const lines = charts.map((chart) => {
-    const own = judged.filter((one) => one.chart === chart);
+    const own = results.filter((one) => one.chart === chart);
     const kinds = MUTANT_KINDS.map((kind) => noticed(own.filter((one) => one.kind === kind)));
     const spared = own.filter(({ objection, reason }) => objection === null && reason !== null).length;
     const missed = own.filter(({ fault }) => fault !== null).length;
     return `| ${[chart, ...kinds, noticed(own), spared, missed].join(' | ')} |`;
   });
-  const rest = judged
+  const rest = results
     .filter(({ objection, fault }) => objection === null || fault !== null)
     .map(({ chart, mutant, reason, fault }) => {
       const why = reason === null ? '' : ` (${reason})`;
@@ -80,6 +80,6 @@ export function mutantsTable(judged: readonly Judged[]): string {
   ].join('\n');
 }
 
-function noticed(judged: readonly Judged[]): string {
-  return `${judged.filter(({ objection }) => objection !== null).length} of ${judged.length}`;
+function noticed(results: readonly MutantResult[]): string {
+  return `${results.filter(({ objection }) => objection !== null).length} of ${results.length}`;
 }

@@ -22,10 +22,10 @@ export const raftReference: Reference<typeof raftMachine> = (input, first) => {
     waiting(first.effects),
     telling(),
   ];
-  return (look) => {
-    const to = partOf(look.after);
-    assert.equal(to, partAfter(look.before, look.event, look.after.context));
-    const seen = { ...look, from: partOf(look.before), to };
+  return (observed) => {
+    const to = partOf(observed.after);
+    assert.equal(to, partAfter(observed.before, observed.event, observed.after.context));
+    const seen = { ...observed, from: partOf(observed.before), to };
     for (const rule of rules) obey(rule, seen);
   };
 };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry, QueuedRead, RaftEffect, RaftEvent } from '../../../machines/raft/events.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import type { Look } from '../../../src/testing/paths/index.ts';
+import type { ObservedStep } from '../../../src/testing/paths/index.ts';
 import {
   answersOperators,
   isHandedOver,
@@ -28,7 +28,7 @@ import {
 import { answerToChunk, receiptOf, SNAPSHOT_RULES } from './raft.snapshots.ts';
 
 /** One step of one node, with its roles before and after the step. */
-export type Seen = Look<typeof raftMachine> & { readonly from: Part; readonly to: Part };
+export type Seen = ObservedStep<typeof raftMachine> & { readonly from: Part; readonly to: Part };
 type Sent = Extract<RaftEffect, { type: 'send' }>;
 
 /**

@@ -25,11 +25,11 @@ describe('the registers of a real node', () => {
       const requests: object[] = [];
       const answers: object[] = [];
       for (const [key, { input, events }] of paths.entries()) {
-        const life = stageOf(linearRegisterMachine).start(input);
+        const run = stageOf(linearRegisterMachine).start(input);
         for (const event of events) {
           const msgId = 100 + requests.length;
           requests.push(request(event, key, msgId));
-          const [answer] = life.step(event).effects;
+          const [answer] = run.step(event).effects;
           const { written: _, ...body } = { written: 0, ...answer?.outcome };
           answers.push({ ...body, in_reply_to: msgId, msg_id: 1 + answers.length });
         }

@@ -45,11 +45,11 @@ const model: Model<Machine> = {
   serialize: (snapshot) => JSON.stringify([snapshot.value, snapshot.context.outcome]),
 };
 
-/** A cluster with one read, whose cell is watched. */
+/** A cluster with one read, whose actor is watched. */
 class OneRead {
   readonly seen: RywReadEvent[] = [];
   readonly replies: Body[] = [];
-  /** What the cell emitted, in order. */
+  /** What the actor emitted, in order. */
   readonly effects: RywReadEffect[] = [];
   snapshot: SnapshotFrom<Machine> | null = null;
   readonly #node: string;
@@ -78,7 +78,7 @@ class OneRead {
     this.#watch = (step) => this.#see(step);
   }
 
-  /** Causes an event of the path, and advances the time until the cell has received it. */
+  /** Causes an event of the path, and advances the time until the actor has received it. */
   cause(event: RywReadEvent): void {
     const seenBefore = this.seen.length;
     this.#stimulate(event);
@@ -146,7 +146,7 @@ class OneRead {
     this.onSeen(event as RywReadEvent, this.snapshot, effects as RywReadEffect[]);
   }
 
-  /** Called with each step of the cell. */
+  /** Called with each step of the actor. */
   onSeen: (event: RywReadEvent, after: SnapshotFrom<Machine>, effects: readonly RywReadEffect[]) => void =
     () => {};
 }
@@ -162,25 +162,25 @@ function isAlike(seen: RywReadEvent, wanted: RywReadEvent): boolean {
 }
 
 /** The parts of a snapshot that the chart decides. */
-const look = ({ value, context, status }: SnapshotFrom<Machine>) => ({ value, context, status });
+const observed = ({ value, context, status }: SnapshotFrom<Machine>) => ({ value, context, status });
 
-/** Drives a read along a path, and compares each step of its cell with the chart and the reference. */
+/** Drives a read along a path, and compares each step of its actor with the chart and the reference. */
 function drive({ input, events }: Path<Machine>): { states: string[]; read: OneRead } {
   const read = new OneRead(input);
   const states: string[] = [];
-  let life: ReturnType<ReturnType<typeof stageOf<Machine>>['start']> | null = null;
-  let judge = (_: ReturnType<NonNullable<typeof life>['step']>): void => {};
+  let run: ReturnType<ReturnType<typeof stageOf<Machine>>['start']> | null = null;
+  let check = (_: ReturnType<NonNullable<typeof run>['step']>): void => {};
   read.onSeen = (event, after, effects) => {
-    if (life === null) {
+    if (run === null) {
       const { outcome, waitedMs, remembers, ...began } = after.context;
       expect({ outcome, waitedMs, remembers }).toEqual({ outcome: null, waitedMs: 0, remembers: true });
       expect(began).toMatchObject({ leads: input.leads, appliedIndex: input.appliedIndex });
-      life = stageOf(rywReadMachine).start(began);
-      judge = rywReadReference(began, life.first);
+      run = stageOf(rywReadMachine).start(began);
+      check = rywReadReference(began, run.first);
     }
-    const chart = life.step(event);
-    judge(chart);
-    assert.deepEqual([look(after), effects], [look(chart.after), chart.effects]);
+    const chart = run.step(event);
+    check(chart);
+    assert.deepEqual([observed(after), effects], [observed(chart.after), chart.effects]);
     states.push(String(after.value));
   };
   for (const event of events) read.cause(event);
@@ -189,7 +189,7 @@ function drive({ input, events }: Path<Machine>): { states: string[]; read: OneR
 }
 
 /**
- * The client receives the outcome of the cell: a value that was served here, the leader's answer, or no
+ * The client receives the outcome of the actor: a value that was served here, the leader's answer, or no
  * reply.
  */
 function expectReply(read: OneRead): void {

@@ -59,11 +59,11 @@ describe('the sessions of a node', () => {
   it('remember for every client the same index as the chart, on every path', () => {
     for (const list of indices) {
       const sessions = new Sessions(10);
-      const life = stageOf(sessionMachine).start(undefined);
+      const run = stageOf(sessionMachine).start(undefined);
       for (const index of list) {
         sessions.show('c1', index);
         sessions.show('c2', 3 - index);
-        const { after } = life.step({ type: 'index.shown', index });
+        const { after } = run.step({ type: 'index.shown', index });
         expect(sessions.tokenOf('c1')).toBe(after.context.shownIndex);
       }
       expect(sessions.size).toBe(2);
@@ -74,11 +74,11 @@ describe('the sessions of a node', () => {
     'in a cluster remember the index that their replies have shown: %i, then %i',
     (...list) => {
       const cluster = new Showing();
-      const life = stageOf(sessionMachine).start(undefined);
+      const run = stageOf(sessionMachine).start(undefined);
       for (const index of list) {
         const reply = cluster.show('c1', index);
         expect(reply).toMatchObject({ type: 'ryw_read_ok', served_by: 'n3', follower_applied_index: index });
-        const { after } = life.step({ type: 'index.shown', index });
+        const { after } = run.step({ type: 'index.shown', index });
         expect(cluster.peer.sessions.tokenOf('c1')).toBe(after.context.shownIndex);
         expect(cluster.read('c1').follower_applied_index).toBeGreaterThanOrEqual(after.context.shownIndex);
         expect(cluster.peer.sessions.knows('c2')).toBe(false);

@@ -65,7 +65,7 @@ export type ChartTests = {
    * Runs every path and all random walks. @throws Error at the first wrong step, with the events before it
    */
   cover(): Row & { readonly faults: readonly string[] };
-  mutants(): readonly { readonly name: string; judge(): Verdict }[];
+  mutants(): readonly { readonly name: string; check(): Verdict }[];
   /** Why some mutants need not be detected. */
   readonly spared: Reasons;
 };
@@ -104,7 +104,7 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
       const all = once(() => [...sampleWalks(subject), ...paths()]);
       return mutantsOf(machine).map((mutant) => ({
         name: mutant.name,
-        judge: () => {
+        check: () => {
           const isKnown = Object.hasOwn(equivalent, mutant.name);
           const objection =
             objectionTo(mutant.machine, all(), reference) ??
@@ -121,9 +121,9 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
 /** A reference that accepts only steps with the same state, context and effects as the chart. */
 function likenessTo<M extends AnyStateMachine>(machine: M): Reference<M> {
   return (input) => {
-    const life = stageOf(machine).start(input);
+    const run = stageOf(machine).start(input);
     return ({ event, after, effects }) => {
-      const own = life.step(event);
+      const own = run.step(event);
       assert.deepEqual([plain(after), effects], [plain(own.after), own.effects]);
     };
   };
@@ -136,10 +136,10 @@ function plain(snapshot: AnyMachineSnapshot) {
 
 /** Returns an error text if the last event of a path causes no error, although an assertion should fail. */
 function silence<M extends AnyStateMachine>(machine: M, { input, events }: Path<M>): string | null {
-  const life = stageOf(machine).start(input);
-  for (const event of events.slice(0, -1)) life.step(event);
+  const run = stageOf(machine).start(input);
+  for (const event of events.slice(0, -1)) run.step(event);
   try {
-    life.step(events.at(-1) as EventFromLogic<M>);
+    run.step(events.at(-1) as EventFromLogic<M>);
   } catch {
     return null;
   }

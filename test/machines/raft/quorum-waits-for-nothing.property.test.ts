@@ -5,7 +5,7 @@ import type { Progress } from '../../../machines/raft/context.ts';
 import type { TimerName } from '../../../machines/raft/events.ts';
 import { lastIndex, termAt } from '../../../machines/raft/log.ts';
 import { isQuorum } from '../../../machines/raft/membership.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 import { proposal, READ, write } from '../../support/messages.ts';
 import type { RaftChart } from '../../support/raft-chart.ts';
 import { RaftNetwork } from '../../support/raft-network.ts';
@@ -40,27 +40,27 @@ function overlooked({ id, context }: RaftChart): string[] {
 /** A few nodes with random events. */
 class Walk {
   readonly network: RaftNetwork;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   #number = 0;
 
-  constructor(voters: number, dice: Dice) {
+  constructor(voters: number, prng: Prng) {
     const settings = { checkpointEntries: 6, trailingEntries: 1 };
     const inputs = Object.fromEntries(
       NAMES.map((id, i) => [id, { settings, voters: i < voters ? NAMES.slice(0, voters) : [] }]),
     );
     this.network = new RaftNetwork(NAMES, inputs);
-    this.#dice = dice;
+    this.#prng = prng;
   }
 
   step(): void {
     const { wire } = this.network;
-    const what = this.#dice.below(100);
+    const what = this.#prng.below(100);
     if (wire.length > 0 && what < 70) {
-      const [message] = wire.splice(what < 50 ? 0 : this.#dice.below(wire.length), 1);
+      const [message] = wire.splice(what < 50 ? 0 : this.#prng.below(wire.length), 1);
       if (message === undefined || what >= 66) return;
       if (what >= 64) wire.push(message);
       this.network.deliver(message);
-    } else this.#happen(what % 30, this.network.node(this.#dice.pick(NAMES)));
+    } else this.#happen(what % 30, this.network.node(this.#prng.pick(NAMES)));
   }
 
   #happen(what: number, { id, timers, context, checkpointing, state }: RaftChart): void {
@@ -68,9 +68,9 @@ class Walk {
     if (what < 1) return this.network.restart(id);
     if (checkpointing !== null) return void this.network.completeCheckpoint(id);
     if (what < 8 || !leads) {
-      const timer = this.#dice.pick(TIMERS);
+      const timer = this.#prng.pick(TIMERS);
       // With frequent elections, entries are rarely committed.
-      if (!timers.has(timer) || (timer === 'election' && this.#dice.below(3) > 0)) return;
+      if (!timers.has(timer) || (timer === 'election' && this.#prng.below(3) > 0)) return;
       return void this.network.step(id, { type: `${timer}.timeout` });
     }
     const { term } = context;
@@ -81,12 +81,12 @@ class Walk {
       return void this.network.step(id, proposal(from, what < 14 ? write(this.#number) : READ));
     }
     if (what < 21)
-      return void this.network.step(id, { type: 'transfer.requested', to: this.#dice.pick(NAMES), by });
+      return void this.network.step(id, { type: 'transfer.requested', to: this.#prng.pick(NAMES), by });
     this.network.step(id, { type: 'change.requested', by, floor: 1, change: this.#change() });
   }
 
   #change(): ChangeMembersOperation {
-    const kinds = NAMES.map((node) => ({ node, kind: this.#dice.below(5) }));
+    const kinds = NAMES.map((node) => ({ node, kind: this.#prng.below(5) }));
     const of = (wanted: number) => kinds.flatMap(({ node, kind }) => (kind === wanted ? [node] : []));
     return { type: 'change_members', add: of(0), learners: of(1), remove: of(2), ifIndex: null };
   }
@@ -96,7 +96,7 @@ it('a leader commits entries and confirms reads in the turn in which it learns o
   const seen = { joint: 0, learners: 0, alone: 0, rounds: 0, snapshots: 0 };
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 3 }), fc.nat(), (voters, seed) => {
-      const walk = new Walk(voters, new Dice(seed));
+      const walk = new Walk(voters, new Prng(seed));
       for (let i = 0; i < 300; i += 1) {
         walk.step();
         for (const node of walk.network.nodes.values()) {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { lwwRegisterMachine } from '../../../machines/register/lww.machine.ts';
 import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
-import { createGate } from '../../../src/runtime/step.ts';
+import { createStepper } from '../../../src/runtime/step.ts';
 
 const written = (ts: number, value: Json): LwwEntry => ({ ts, deleted: false, value });
 const removed = (ts: number): LwwEntry => ({ ts, deleted: true, value: null });
@@ -31,14 +31,14 @@ function orders<T>(items: readonly T[]): (readonly T[])[] {
   );
 }
 
-const gate = createGate(lwwRegisterMachine);
+const stepper = createStepper(lwwRegisterMachine);
 
 /** The final entry of a register that has merged these entries, and the number of merges that changed it. */
 function heard(list: readonly LwwEntry[]): { readonly entry: LwwEntry | null; readonly updated: number } {
-  let { snapshot } = gate.start(undefined);
+  let { snapshot } = stepper.start(undefined);
   let updated = 0;
   for (const entry of list) {
-    const step = gate.step(snapshot, { type: 'entry.merged', entry });
+    const step = stepper.step(snapshot, { type: 'entry.merged', entry });
     updated += step.effects.length;
     snapshot = step.snapshot;
   }
@@ -97,17 +97,17 @@ describe('the last-writer-wins register', () => {
   });
 
   it('acknowledges a write below a tombstone from the far future, although the write is lost', () => {
-    const { snapshot } = gate.step(gate.start(undefined).snapshot, {
+    const { snapshot } = stepper.step(stepper.start(undefined).snapshot, {
       type: 'entry.merged',
       entry: removed(4e9),
     });
-    const { snapshot: after, effects } = gate.step(snapshot, {
+    const { snapshot: after, effects } = stepper.step(snapshot, {
       type: 'entry.put',
       entry: written(2e9, 'new'),
     });
     expect(effects).toEqual([{ type: 'answer', outcome: { type: 'stamped', ts: 2e9 } }]);
     expect(after.value).toBe('deleted');
-    expect(gate.step(after, { type: 'entry.read' }).effects).toEqual([
+    expect(stepper.step(after, { type: 'entry.read' }).effects).toEqual([
       { type: 'answer', outcome: { type: 'missing' } },
     ]);
   });

@@ -8,7 +8,7 @@ import {
   raisedFloor,
 } from '../../../machines/register/owner.ts';
 
-const OWNER: Owner = { node: 'n1', cluster: ['n1', 'n2', 'a@b'], life: 'k3x', floor: 0 };
+const OWNER: Owner = { node: 'n1', cluster: ['n1', 'n2', 'a@b'], incarnationId: 'k3x', floor: 0 };
 const ALONE: Owner = { ...OWNER, cluster: ['n1'] };
 const namesIn = (names: readonly string[], owner: Owner, known: ReadonlyMap<string, number> = new Map()) =>
   plausible(
@@ -18,12 +18,12 @@ const namesIn = (names: readonly string[], owner: Owner, known: ReadonlyMap<stri
   ).map(([name]) => name);
 
 describe('the actors of a node', () => {
-  it('contain the name and the life of the node in a cluster, and only its name on a single node', () => {
+  it('contain the name and the incarnation of the node in a cluster, and only its name on a single node', () => {
     expect([1, 2, 3].map((n) => ownActor(OWNER, n))).toEqual(['n1@k3x', 'n1@k3x/2', 'n1@k3x/3']);
     expect([1, 2].map((n) => ownActor(ALONE, n))).toEqual(['n1', 'n1/2']);
   });
 
-  it('belong to the node only during the same life', () => {
+  it('belong to the node only during the same incarnation', () => {
     const names = ['n1@k3x', 'n1@k3x/12', 'n1@k3', 'n1@k3xy', 'n1@k3x/1', 'n1@k3x/', 'n2@k3x', 'c1'];
     expect(names.filter((name) => isOwn(OWNER, name))).toEqual(['n1@k3x', 'n1@k3x/12']);
     expect(isOwn(ALONE, 'c1')).toBe(true);
@@ -31,7 +31,7 @@ describe('the actors of a node', () => {
 });
 
 describe('valid events in a context', () => {
-  it('in a cluster: those of actors of its nodes, from any life', () => {
+  it('in a cluster: those of actors of its nodes, from any incarnation', () => {
     const names = [
       'n2@zz/2',
       'n2@0',

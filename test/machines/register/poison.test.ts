@@ -11,10 +11,10 @@ import {
   deliver,
   type EventId,
   newWorld,
+  type Observation,
+  observationAt,
   type Replica,
-  type Sight,
-  sightAt,
-  spelled,
+  serialize,
   type World,
 } from '../../support/causal-cluster.ts';
 
@@ -22,8 +22,8 @@ import {
 
 const HUGE = [1, 2, 1000, 1_000_000, 2 ** 40, MAX_COUNT - 1, MAX_COUNT];
 
-function lie(sight: Sight, entries: readonly VectorEntry[]): Sight {
-  return { ...sight, context: [...sight.context, ...entries] };
+function lie(observation: Observation, entries: readonly VectorEntry[]): Observation {
+  return { ...observation, context: [...observation.context, ...entries] };
 }
 
 function replica(world: World, at: number): Replica {
@@ -53,7 +53,7 @@ describe('a context with events that never existed', () => {
       const [[actor, count] = expect.fail('no event')] = vectorAt(world, 0, 0);
       world = act(world, 'write', 2, lie(BLIND, [[actor, Math.min(count + ahead, MAX_COUNT)]]));
       // The owner has not received it yet. One of its writes replaces its first, and another is concurrent.
-      world = act(world, 'write', 0, sightAt(world, 0));
+      world = act(world, 'write', 0, observationAt(world, 0));
       world = act(world, 'write', 0, BLIND);
       for (const node of converge(world).replicas) expect(new Set(alive(node))).toEqual(new Set([1, 2, 3]));
     },
@@ -64,8 +64,8 @@ describe('a context with events that never existed', () => {
     const [[actor] = expect.fail('no event')] = vectorAt(world, 0, 0);
     world = act(world, 'write', 1, lie(BLIND, [[actor, MAX_COUNT]]));
     // Written after the invalid context, and never read by the other client.
-    world = act(world, 'write', 0, sightAt(world, 0));
-    world = act(world, 'write', 0, sightAt(world, 1));
+    world = act(world, 'write', 0, observationAt(world, 0));
+    world = act(world, 'write', 0, observationAt(world, 1));
     for (const node of converge(world).replicas) expect(new Set(alive(node))).toEqual(new Set([2, 3]));
   });
 
@@ -99,7 +99,7 @@ describe('a context with events that never existed', () => {
     'at a single node, with the highest number for %j: no later write is lost',
     (name) => {
       let world = act(newWorld(1), 'write', 0, lie(BLIND, [[name, MAX_COUNT]]), 'c1');
-      world = act(world, 'write', 0, sightAt(world, 0), 'c2');
+      world = act(world, 'write', 0, observationAt(world, 0), 'c2');
       world = act(world, 'write', 0, BLIND, 'c1');
       world = act(world, 'write', 0, lie(BLIND, [[name, MAX_COUNT]]), 'c1');
       expect(new Set(alive(replica(world, 0)))).toEqual(new Set([1, 2, 3]));
@@ -154,8 +154,8 @@ describe('invalid contexts in random schedules on three nodes', () => {
         /** All events under which a write was ever stored. */
         const names = new Map<EventId, readonly VectorEntry[]>();
         for (const { f, at, which, ahead } of steps) {
-          const sights = world.sights.slice(-6);
-          const sight = sights[which % sights.length] ?? BLIND;
+          const observations = world.observations.slice(-6);
+          const observation = observations[which % observations.length] ?? BLIND;
           const message = world.messages[which % world.messages.length];
           if (f === 'hear') {
             if (message !== undefined) world = deliver(world, at, message);
@@ -167,15 +167,18 @@ describe('invalid contexts in random schedules on three nodes', () => {
             const claim = [...names].flatMap(([id, events]) =>
               events.some(([name, number]) => name === actor && number <= claimed) ? [id] : [],
             );
-            const past = new Set([...sight.past, ...claim.flatMap((id) => [...(world.pasts[id] ?? [])])]);
-            world = act(world, 'write', at, lie({ ...sight, past }, [[actor, claimed]]));
+            const past = new Set([
+              ...observation.past,
+              ...claim.flatMap((id) => [...(world.pasts[id] ?? [])]),
+            ]);
+            world = act(world, 'write', at, lie({ ...observation, past }, [[actor, claimed]]));
           } else {
-            world = act(world, f, at, sight);
+            world = act(world, f, at, observation);
           }
           for (const [id, events] of eventsNamed(world)) names.set(id, [...(names.get(id) ?? []), ...events]);
         }
         const end = converge(world);
-        const [first, ...others] = end.replicas.map(({ versions }) => spelled(versions));
+        const [first, ...others] = end.replicas.map(({ versions }) => serialize(versions));
         for (const other of others) expect(other).toBe(first);
         const living = new Set(alive(replica(end, 0)));
         const lost = end.pasts.flatMap((_, id) => {

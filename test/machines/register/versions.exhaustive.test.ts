@@ -5,7 +5,7 @@ import {
   newWorld,
   problems,
   restart,
-  spelled,
+  serialize,
   type World,
 } from '../../support/causal-cluster.ts';
 
@@ -18,26 +18,31 @@ type Branch = { readonly world: World; readonly story: readonly string[] };
  */
 function* next(world: World): Generator<readonly [world: World, event: string]> {
   for (const [at, { owner, versions }] of world.replicas.entries()) {
-    for (const sight of world.sights) {
-      const context = spelled(sight.context);
-      yield [act(world, 'write', at, sight), `write at ${owner.node} with ${context}`];
-      yield [act(world, 'delete', at, sight), `delete at ${owner.node} with ${context}`];
+    for (const observation of world.observations) {
+      const context = serialize(observation.context);
+      yield [act(world, 'write', at, observation), `write at ${owner.node} with ${context}`];
+      yield [act(world, 'delete', at, observation), `delete at ${owner.node} with ${context}`];
     }
     for (const message of world.messages) {
-      yield [deliver(world, at, message), `${owner.node} hears ${spelled(message.versions)}`];
+      yield [deliver(world, at, message), `${owner.node} hears ${serialize(message.versions)}`];
     }
     if (versions.length > 0) yield [restart(world, at), `${owner.node} begins again`];
   }
 }
 
 /** Identifies a state by everything that can influence later ones. */
-function nameOf({ replicas, pasts, deletions, sights, messages }: World): string {
+function nameOf({ replicas, pasts, deletions, observations, messages }: World): string {
   const numbers = (set: ReadonlySet<number>) => [...set].sort((a, b) => a - b);
   return JSON.stringify([
-    replicas.map(({ owner, versions, known }) => [owner.life, owner.floor, versions, numbers(known)]),
+    replicas.map(({ owner, versions, known }) => [
+      owner.incarnationId,
+      owner.floor,
+      versions,
+      numbers(known),
+    ]),
     pasts.map(numbers),
     numbers(deletions),
-    sights.map(({ context, past }) => JSON.stringify([context, numbers(past)])).sort(),
+    observations.map(({ context, past }) => JSON.stringify([context, numbers(past)])).sort(),
     messages.map(({ versions }) => JSON.stringify(versions)).sort(),
   ]);
 }

@@ -8,10 +8,10 @@ import {
   converge,
   deliver,
   newWorld,
+  observationAt,
   problems,
   restart,
-  sightAt,
-  spelled,
+  serialize,
   type World,
 } from '../../support/causal-cluster.ts';
 
@@ -37,7 +37,7 @@ function take(world: World, { f, at, which }: Step): World {
     return message === undefined ? world : deliver(world, at, message);
   }
   // Recent contexts are more likely, because old ones cover little.
-  const recent = world.sights.slice(-6);
+  const recent = world.observations.slice(-6);
   return act(
     world,
     f,
@@ -73,7 +73,7 @@ describe('the versions of a key on three nodes, in random schedules', () => {
         expect(merge(a, b)).toEqual(merge(b, a));
         expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));
         expect(merge(a, a)).toBe(a);
-        expect(merge(a, b) === a).toBe(spelled(merge(a, b)) === spelled(a));
+        expect(merge(a, b) === a).toBe(serialize(merge(a, b)) === serialize(a));
       }),
       { seed: 4 },
     );
@@ -90,7 +90,9 @@ describe('the versions of a key on three nodes, in random schedules', () => {
           .map((versions, i) => ({ versions, place: order[i % order.length] ?? 0 }))
           .sort((a, b) => a.place - b.place)
           .map(({ versions }) => versions);
-        expect(spelled(shuffled.reduce(merge, NO_VERSIONS))).toBe(spelled(heard.reduce(merge, NO_VERSIONS)));
+        expect(serialize(shuffled.reduce(merge, NO_VERSIONS))).toBe(
+          serialize(heard.reduce(merge, NO_VERSIONS)),
+        );
       }),
       { seed: 4 },
     );
@@ -106,14 +108,14 @@ describe('the versions of a key on three nodes, in random schedules', () => {
             const own = versions.filter(({ actor }) => isOwn(owner, actor));
             if (own.length === 0) continue;
             const living = own.filter(({ version }) => version !== null).length;
-            const life = ownActor(owner, 1);
-            needed.set(life, Math.max(needed.get(life) ?? 0, living));
+            const incarnation = ownActor(owner, 1);
+            needed.set(incarnation, Math.max(needed.get(incarnation) ?? 0, living));
           }
         }
         const bound = [...needed.values()].reduce((sum, siblings) => sum + siblings + 1, 0);
-        for (const { replicas, sights } of worlds) {
+        for (const { replicas, observations } of worlds) {
           for (const { versions } of replicas) expect(versions.length).toBeLessThanOrEqual(bound);
-          for (const { context } of sights) expect(context.length).toBeLessThanOrEqual(bound);
+          for (const { context } of observations) expect(context.length).toBeLessThanOrEqual(bound);
         }
       }),
       { seed: 4 },
@@ -124,7 +126,7 @@ describe('the versions of a key on three nodes, in random schedules', () => {
     let world = newWorld(3);
     for (let client = 0; client < 300; client += 1) {
       const at = client % 3;
-      const full = sightAt(world, at);
+      const full = observationAt(world, at);
       // Every seventh client writes without a context. The nodes exchange their states after every nine
       // writes.
       world = act(
@@ -135,7 +137,7 @@ describe('the versions of a key on three nodes, in random schedules', () => {
         `c${client}`,
       );
       if (client % 9 === 8) world = converge(world);
-      world = { ...world, sights: [BLIND], messages: [] };
+      world = { ...world, observations: [BLIND], messages: [] };
       for (const { versions } of world.replicas) expect(versions.length).toBeLessThanOrEqual(9);
     }
   });

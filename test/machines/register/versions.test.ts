@@ -17,19 +17,20 @@ import {
   converge,
   deliver,
   newWorld,
+  observationAt,
   restart,
-  sightAt,
   type World,
 } from '../../support/causal-cluster.ts';
 
-const ALONE: Owner = { node: 'n1', cluster: ['n1'], life: 'k', floor: 0 };
+const ALONE: Owner = { node: 'n1', cluster: ['n1'], incarnationId: 'k', floor: 0 };
 const put = (versions: Versions, value: Json, context: VersionVector, client = 'c1', owner = ALONE) =>
   write(versions, value, context, client, owner);
 const valuesAt = ({ replicas }: World, at: number) => [...alive(replicas[at] ?? { versions: [] })].sort();
 const everywhere = (world: World) => converge(world).replicas.map((_, at) => valuesAt(converge(world), at));
 /** What a client has seen that knows only its own event. */
-const lastSight = ({ sights, pasts }: World) =>
-  sights.find(({ past }) => past.has(pasts.length - 1)) ?? expect.fail('no client has seen the last event');
+const lastObservation = ({ observations, pasts }: World) =>
+  observations.find(({ past }) => past.has(pasts.length - 1)) ??
+  expect.fail('no client has seen the last event');
 
 describe('on a single node', () => {
   it('the first write of a client is its event 1, that of another client is concurrent, and a context replaces its events', () => {
@@ -106,7 +107,7 @@ describe('a deletion', () => {
 
   it('is not undone by an old message, and does not affect a concurrent write', () => {
     let world = act(newWorld(2), 'write', 0, BLIND);
-    const seen = sightAt(world, 0);
+    const seen = observationAt(world, 0);
     world = converge(world);
     world = act(world, 'delete', 0, seen);
     world = act(world, 'write', 1, seen);
@@ -125,7 +126,7 @@ describe('on several nodes', () => {
       [0, 1],
     ]);
     // The client replaces its write only at the first node.
-    world = act(world, 'write', 0, sightAt(world, 0), 'c1');
+    world = act(world, 'write', 0, observationAt(world, 0), 'c1');
     expect(everywhere(world)).toEqual([
       [1, 2],
       [1, 2],
@@ -135,7 +136,7 @@ describe('on several nodes', () => {
   it('a node that restarts with an empty memory uses new events', () => {
     let world = act(newWorld(2), 'write', 0, BLIND);
     world = deliver(world, 1, world.messages[0] ?? expect.fail('nothing was sent'));
-    const former = sightAt(world, 1);
+    const former = observationAt(world, 1);
     world = act(restart(world, 0), 'write', 0, BLIND);
     expect(everywhere(world)).toEqual([
       [0, 1],
@@ -150,7 +151,7 @@ describe('on several nodes', () => {
 
   it('a context with events that the replica has not received removes them when they arrive', () => {
     let world = act(newWorld(2), 'write', 0, BLIND);
-    world = act(world, 'write', 1, sightAt(world, 0));
+    world = act(world, 'write', 1, observationAt(world, 0));
     expect(valuesAt(world, 1)).toEqual([1]);
     expect(everywhere(world)).toEqual([[1], [1]]);
   });
@@ -158,7 +159,7 @@ describe('on several nodes', () => {
   it('the vector in the reply to a write does not include a sibling that its client has not read', () => {
     let world = act(newWorld(2), 'write', 0, BLIND);
     world = act(world, 'write', 0, BLIND);
-    const acknowledged = lastSight(world);
+    const acknowledged = lastObservation(world);
     world = act(world, 'write', 0, acknowledged);
     expect(everywhere(world)).toEqual([
       [0, 2],
@@ -173,17 +174,17 @@ describe('on several nodes', () => {
     'two alternating writers at %s create at most two siblings and as few actors in fifty rounds',
     (_where, nodes) => {
       let world = newWorld(2);
-      const sights = [BLIND, BLIND];
+      const observations = [BLIND, BLIND];
       for (let round = 0; round < 50; round += 1) {
         for (const [writer, at] of nodes.entries()) {
           world = act(
-            { ...world, sights: [BLIND], messages: [] },
+            { ...world, observations: [BLIND], messages: [] },
             'write',
             at,
-            sights[writer] ?? BLIND,
+            observations[writer] ?? BLIND,
             `c${writer}`,
           );
-          sights[writer] = lastSight(world);
+          observations[writer] = lastObservation(world);
           world = round % 7 === 0 ? converge(world) : world;
           for (const replica of world.replicas) expect(alive(replica).length).toBeLessThanOrEqual(2);
         }
@@ -196,7 +197,7 @@ describe('on several nodes', () => {
 
   it('a context from before a removed tombstone does not include later writes', () => {
     let world = act(newWorld(2), 'write', 0, BLIND);
-    const seen = sightAt(world, 0);
+    const seen = observationAt(world, 0);
     world = converge(act(world, 'delete', 0, seen));
     expect(everywhere(world)).toEqual([[], []]);
     const replicas = world.replicas.map((replica) => ({ ...replica, versions: NO_VERSIONS }));

@@ -113,21 +113,21 @@ describe('a change of members', () => {
   });
 
   it('continues after a failover', async () => {
-    let looks = 0;
+    let reads = 0;
     const { request } = transport;
     const failing: Transport = {
       ...transport,
       async request(to, body) {
         const reply = await request(to, body);
         if (reply?.type === 'change_members_ok' && (reply.outgoing as string[]).length > 0) {
-          looks += 1;
+          reads += 1;
           cluster.host('n1').crash();
         }
         return reply;
       },
     };
     const members = await changeMembers(failing, { remove: ['n3'], add: ['n4', 'n5'] });
-    expect(looks).toBe(1);
+    expect(reads).toBe(1);
     expect(voters(members)).toBe('n1 n2 n4 n5');
     expect(members.leader).not.toBe('n1');
   });

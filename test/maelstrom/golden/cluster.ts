@@ -5,7 +5,7 @@ import { DEFAULT_STORE, SimulatedHost } from '../../../src/testing/simulator/hos
 import { type Body, Network } from '../../../src/testing/simulator/network.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
 import { Trace } from '../../../src/testing/simulator/trace.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 /** The delay of a message between two nodes. */
 const DELAY_MS = 2;
@@ -17,8 +17,8 @@ type ClusterOptions = {
   readonly joins?: readonly string[];
   readonly workload?: Workload;
   readonly rywWaitMs?: number;
-  readonly store?: Omit<StoreOptions, 'life'>;
-  /** Called with every step of every cell. */
+  readonly store?: Omit<StoreOptions, 'incarnationId'>;
+  /** Called with every step of every actor. */
   readonly onStep?: (name: string, step: ActorStep) => void;
 };
 
@@ -43,20 +43,20 @@ export class ScriptedCluster {
     const { joins = [] } = options;
     const founders = nodes.filter((name) => !joins.includes(name));
     this.#tell = (line) => tell(`${this.#schedule.nowMs.toFixed(0).padStart(5)} ms  ${line}`);
-    const dice = new Dice(SEED);
-    this.#network = new Network(this.#schedule, new Dice(dice.seed()), new Trace(), {
+    const prng = new Prng(SEED);
+    this.#network = new Network(this.#schedule, new Prng(prng.seed()), new Trace(), {
       delayMs: [DELAY_MS, DELAY_MS],
     });
     this.#createHost = (name, joining) => {
       const host = new SimulatedHost(name, joining ? [...new Set([...founders, name])] : founders, {
         joins: joining,
         schedule: this.#schedule,
-        dice: new Dice(dice.seed()),
+        prng: new Prng(prng.seed()),
         workload,
         rywWaitMs,
         store,
         syncMs: () => 0,
-        drive: { dice: new Dice(SEED), isChecked: true },
+        drive: { prng: new Prng(SEED), isChecked: true },
         watcher: {
           onStep: (_, step) => onStep(name, step),
           onElection: (_, term) => this.#tell(`${name} leads term ${term}`),

@@ -35,21 +35,21 @@ export const CODE_RULES: readonly CodeRule[] = [
       'a chart uses no clock, randomness, input, output or asynchronous code: events contain the time, the context has a random state, and all work is an effect',
   },
   {
-    rule: 'One gate',
+    rule: 'One stepper',
     holdsIn: everywhere,
     forbidden:
       /\.\s*(?:transition|getInitialSnapshot|microstep)\s*\(|\b(?:createActor|interpret|initialTransition|getNextSnapshot|getInitialSnapshot|getMicrosteps|getNextTransitions)\b/g,
     instead: 'only src/runtime/step.ts advances charts',
     except: {
-      'src/runtime/step.ts': 'it is the gate',
-      'src/runtime/accelerate/': 'the gate uses it to step charts',
-      'src/testing/paths/coverage.ts': 'it compares the gate with a normal XState actor',
+      'src/runtime/step.ts': 'it is the stepper',
+      'src/runtime/accelerate/': 'the stepper uses it to step charts',
+      'src/testing/paths/coverage.ts': 'it compares the stepper with a normal XState actor',
       'src/testing/model-check/detached-machine.ts':
         'it steps machines of users, which may also wait for actors and delays',
       'src/testing/model-check/machine-actor.ts': 'it recognises machines',
       'src/actors/xstate-internals.ts': 'it runs the machines of users as real actors',
       'src/testing/paths/model.ts':
-        'it also steps machines that wait for actors and delays, which the gate would start',
+        'it also steps machines that wait for actors and delays, which the stepper would start',
     },
   },
   {
@@ -98,10 +98,30 @@ export const CODE_RULES: readonly CodeRule[] = [
 
 const UNFINISHED = /\b(?:TODO|FIXME|XXX)\b|@ts-(?:ignore|nocheck|expect-error)/g;
 
+/** Words that once stood for a standard term, with that term. Strings are exempt: they may be part of a format. */
+const STANDARD_TERMS = new Map(
+  Object.entries({
+    crew: 'worker pool',
+    dice: 'PRNG',
+    fate: 'outcome',
+    hire: 'start a worker',
+    judge: 'check, checker',
+    judgement: 'verdict',
+    offspring: 'child process',
+    spell: 'format, serialize',
+    strike: 'inject a fault',
+    twin: 'copy',
+  }),
+);
+
+/** It defines the move `dice`, which is in the links that players have saved. */
+const MOVES = 'src/testing/simulator/moves.ts';
+
 export function codeViolations(sources: readonly Source[]): Violation[] {
   return sources.flatMap((source) => [
     ...CODE_RULES.flatMap((rule) => breaches(rule, source)),
     ...unfinished(source),
+    ...privateWords(source),
   ]);
 }
 
@@ -125,6 +145,15 @@ function unfinished({ file, text }: Source): Violation[] {
     line: lineAt(text, match.index),
     text: `"${match[0]}": finish it, or explain what is missing and why`,
   }));
+}
+
+function privateWords({ file, code }: Source): Violation[] {
+  // Splits names such as `faultDice` and `FAULT_DICE` into words.
+  return [...code.matchAll(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g)].flatMap(({ 0: word, index }) => {
+    const term = STANDARD_TERMS.get(word.toLowerCase());
+    if (term === undefined || (word === 'dice' && file === MOVES)) return [];
+    return { rule: 'Standard terms', file, line: lineAt(code, index), text: `"${word}": write "${term}"` };
+  });
 }
 
 /** Folders of test/ for one kind of test. The other folders mirror machines/ and src/. */

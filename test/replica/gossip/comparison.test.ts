@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
 import { answer, MESSAGE_BYTES, opening } from '../../../src/replica/gossip/comparison.ts';
-import { Items, idOf, spellItem } from '../../../src/replica/gossip/items.ts';
+import { Items, idOf, serializeItem } from '../../../src/replica/gossip/items.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 
 /**
@@ -26,7 +26,7 @@ function take(items: Items, { items: came }: Findings): number {
   for (const item of came) {
     const id = idOf(item);
     const own = items.text(id);
-    const text = spellItem(item);
+    const text = serializeItem(item);
     if (own !== null && own >= text) continue;
     items.set(id, text);
     news += 1;

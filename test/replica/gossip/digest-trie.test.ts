@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DigestTrie, hashItem, placeOf, spellLanes } from '../../../src/replica/gossip/digest-trie.ts';
+import { DigestTrie, formatLanes, hashItem, placeOf } from '../../../src/replica/gossip/digest-trie.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 
 /** Computes the digest of a range directly: the sum of the hashes of all its items. */
@@ -15,7 +15,7 @@ function naiveDigest(items: ReadonlyMap<string, string>, range: string): string 
     low = (low + l) | 0;
     count += 1;
   }
-  return count === 0 ? '' : spellLanes([high, low]);
+  return count === 0 ? '' : formatLanes([high, low]);
 }
 
 const DIGITS = [...'0123456789abcdef'];

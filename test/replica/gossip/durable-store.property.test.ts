@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClientOperation, ClientOutcome } from '../../../machines/operations.ts';
 import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 import { ReplicaCluster } from '../../support/replica-cluster.ts';
 
 // Nodes whose disks lose unsynced writes in a crash. A fixed seed gives the same cases in every run.
@@ -14,7 +14,7 @@ type Asked = { readonly node: string; readonly op: ClientOperation; readonly val
 /** The clients of a cluster, and the replies that they got. */
 class Clients {
   readonly cluster: ReplicaCluster;
-  readonly #dice: Dice;
+  readonly #prng: Prng;
   readonly #asked = new Map<number, Asked>();
   /** The value that each event in a reply has written, or null for a deletion. */
   readonly minted = new Map<string, number | null>();
@@ -31,13 +31,13 @@ class Clients {
 
   constructor(cluster: ReplicaCluster, seed: number) {
     this.cluster = cluster;
-    this.#dice = new Dice(seed);
+    this.#prng = new Prng(seed);
     cluster.onAnswer = (node, { msgId, outcome }) => this.#told(node, msgId as number, outcome);
   }
 
   ask(): void {
     const { running } = this.cluster;
-    const node = running[this.#dice.below(running.length)];
+    const node = running[this.#prng.below(running.length)];
     if (node === undefined) return;
     const msgId = this.#asked.size + 1;
     const asked = { node, ...this.#draw(msgId) };
@@ -49,9 +49,9 @@ class Clients {
   }
 
   #draw(value: number): Pick<Asked, 'op' | 'value'> {
-    const key = this.#dice.chance(0.7) ? 'x' : 'y';
-    const context = this.#dice.chance(0.5) ? this.#seen : [];
-    const kind = this.#dice.below(6);
+    const key = this.#prng.chance(0.7) ? 'x' : 'y';
+    const context = this.#prng.chance(0.5) ? this.#seen : [];
+    const kind = this.#prng.below(6);
     if (kind === 0) return { op: { type: 'kv_write', key, value, context: [] }, value };
     if (kind === 1) return { op: { type: 'kv_delete', key, context: [] }, value: null };
     if (kind === 2) return { op: { type: 'vv_delete', key, context }, value: null };
@@ -143,17 +143,17 @@ describe('a conflict store with disks', () => {
         fc.property(fc.array(happening, { minLength: 20, maxLength: 80 }), fc.nat(), (list, seed) => {
           const cluster = new ReplicaCluster({ nodes, seed, syncMs: 5, graceMs: 300 });
           const clients = new Clients(cluster, seed);
-          const dice = new Dice(seed);
-          const any = () => cluster.names[dice.below(nodes)] as string;
+          const prng = new Prng(seed);
+          const any = () => cluster.names[prng.below(nodes)] as string;
           for (const what of list) {
             if (what === 'ask') clients.ask();
-            if (what === 'run') cluster.run(dice.between(0, 200));
+            if (what === 'run') cluster.run(prng.between(0, 200));
             if (what === 'crash') cluster.restart(any());
             if (what === 'crash all') for (const name of cluster.names) cluster.restart(name);
             if (what === 'cut') cluster.cutOff(any());
             if (what === 'heal') cluster.cut.clear();
             // The clock is set back, so earlier timestamps are in its future.
-            if (what === 'back') cluster.offsetsMs.set(any(), -dice.between(0, 5000));
+            if (what === 'back') cluster.offsetsMs.set(any(), -prng.between(0, 5000));
           }
           cluster.run(1000);
           cluster.cut.clear();

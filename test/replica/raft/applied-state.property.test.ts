@@ -79,7 +79,7 @@ const key = fc.constantFrom<Json>('a', 'b', 1, { a: 1 }, '__proto__');
 const entry: fc.Arbitrary<Entry> = fc
   .record({
     node: fc.constantFrom('n1', 'n2', '__proto__'),
-    life: fc.constantFrom({ incarnation: 1 }, { incarnation: 1 }, { incarnation: 2, previous: 1 }),
+    start: fc.constantFrom({ incarnation: 1 }, { incarnation: 1 }, { incarnation: 2, previous: 1 }),
     number: fc.integer({ min: 1, max: 12 }),
     below: fc.nat(4),
     op: fc.oneof(
@@ -93,10 +93,10 @@ const entry: fc.Arbitrary<Entry> = fc
       }),
     ),
   })
-  .map(({ op, below, number, node, life }) => ({
+  .map(({ op, below, number, node, start }) => ({
     term: 1,
     op,
-    origin: { node, ...life, floor: Math.max(1, number - below) },
+    origin: { node, ...start, floor: Math.max(1, number - below) },
     number,
     bytes: 60,
   }));

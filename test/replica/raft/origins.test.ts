@@ -14,9 +14,9 @@ class NaiveOrigins {
     const ofNode = this.#admitted.filter(({ node }) => node === origin.node);
     const latest = ofNode.at(-1)?.incarnation;
     const begins = latest === undefined || (latest !== origin.incarnation && latest === origin.previous);
-    const ofLife = ofNode.filter(({ incarnation }) => incarnation === origin.incarnation);
-    const isCopy = ofLife.some(({ number }) => number === origin.number);
-    const isSettled = ofLife.some(({ floor }) => floor > origin.number);
+    const ofIncarnation = ofNode.filter(({ incarnation }) => incarnation === origin.incarnation);
+    const isCopy = ofIncarnation.some(({ number }) => number === origin.number);
+    const isSettled = ofIncarnation.some(({ floor }) => floor > origin.number);
     if (!begins && (latest !== origin.incarnation || isCopy || isSettled)) return false;
     this.#admitted.push(origin);
     return true;
@@ -27,7 +27,7 @@ class NaiveOrigins {
  * The incarnation numbers are not ordered: 3 is the first, then 1, then 2. A late message of 9 names an
  * earlier incarnation, or none.
  */
-const LIVES: readonly Pick<Origin, 'incarnation' | 'previous'>[] = [
+const INCARNATIONS: readonly Pick<Origin, 'incarnation' | 'previous'>[] = [
   { incarnation: 3 },
   { incarnation: 3 },
   { incarnation: 1, previous: 3 },
@@ -40,13 +40,13 @@ const LIVES: readonly Pick<Origin, 'incarnation' | 'previous'>[] = [
 const origin = fc
   .record({
     node: fc.constantFrom('a', 'b'),
-    life: fc.constantFrom(...LIVES),
+    start: fc.constantFrom(...INCARNATIONS),
     number: fc.integer({ min: 1, max: 30 }),
     below: fc.oneof(fc.constant(30), fc.nat(6)),
   })
   // The floor of a request is at most its own number, because the request is still open at its origin.
   .map(
-    ({ below, life, ...rest }): Numbered => ({ ...rest, ...life, floor: Math.max(1, rest.number - below) }),
+    ({ below, start, ...rest }): Numbered => ({ ...rest, ...start, floor: Math.max(1, rest.number - below) }),
   );
 
 describe('Which requests have been applied', () => {

@@ -53,7 +53,7 @@ const happenings = fc.array(
 );
 
 describe('waiting reads', () => {
-  it('end once each, never with a state older than their token, and leave no cell or timer', () => {
+  it('end once each, never with a state older than their token, and leave no actor or timer', () => {
     fc.assert(
       fc.property(happenings, (list) => {
         const { readers, sessions, state, timers, answers, redirects } = node(8);

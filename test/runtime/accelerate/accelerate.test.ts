@@ -15,7 +15,7 @@ import {
 import { createTestModel, getShortestPaths } from 'xstate/graph';
 import { accelerate, createScope } from '../../../src/runtime/accelerate/index.ts';
 import { Plans } from '../../../src/runtime/accelerate/plans.ts';
-import { Twin } from '../../../src/runtime/accelerate/recording-copy.ts';
+import { RecordingCopy } from '../../../src/runtime/accelerate/recording-copy.ts';
 import { Run } from '../../../src/runtime/accelerate/run.ts';
 import { internalsOf, type Snapshot } from '../../../src/runtime/accelerate/xstate.ts';
 import { Pair } from './differential.ts';
@@ -154,13 +154,13 @@ describe('it replays', () => {
         ]),
       ),
     });
-    let twins = 0;
+    let copies = 0;
     const own = internalsOf(machine.provide({}));
-    const makeTwin = () => {
-      twins += 1;
-      return new Twin(internalsOf(machine.provide({})));
+    const makeCopy = () => {
+      copies += 1;
+      return new RecordingCopy(internalsOf(machine.provide({})));
     };
-    const plans = new Plans(own, makeTwin, 100);
+    const plans = new Plans(own, makeCopy, 100);
     const scope = createScope(own as unknown as AnyStateMachine, () => {});
     let snapshot = (own as unknown as AnyStateMachine).getInitialSnapshot(
       scope,
@@ -176,7 +176,7 @@ describe('it replays', () => {
       largest = Math.max(largest, plans.size);
     }
     expect(largest).toBe(100);
-    expect(twins).toBeGreaterThan(5);
+    expect(copies).toBeGreaterThan(5);
   });
 
   it('steps with marked functions, with the same outcome as XState', () => {

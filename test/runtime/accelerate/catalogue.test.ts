@@ -37,19 +37,19 @@ const COMBINED = 60;
 
 vi.mock('../../../src/runtime/step.ts', async (original) => {
   const module = await original<typeof import('../../../src/runtime/step.ts')>();
-  const createGate: typeof module.createGate = (chart) => {
-    const gate = module.createGate(chart);
+  const createStepper: typeof module.createStepper = (chart) => {
+    const stepper = module.createStepper(chart);
     const situations = seen.get(chart.id) ?? [];
     seen.set(chart.id, situations);
     return {
-      ...gate,
+      ...stepper,
       step(snapshot, event) {
         if (situations.length < MAX_SITUATIONS) situations.push({ snapshot, event });
-        return gate.step(snapshot, event);
+        return stepper.step(snapshot, event);
       },
     };
   };
-  return { ...module, createGate };
+  return { ...module, createStepper };
 });
 
 /** Returns the result of a step, or its error. */

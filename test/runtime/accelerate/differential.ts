@@ -4,14 +4,14 @@ import { accelerate, createScope } from '../../../src/runtime/accelerate/index.t
 import type { Calls, Event } from './user-functions.ts';
 
 /** Everything that can be observed of one step. */
-export type Sight = { readonly [aspect: string]: unknown };
+export type Observation = { readonly [aspect: string]: unknown };
 
 /** One of the two machines that are compared. */
 export interface Side {
-  start(input: unknown): Sight;
-  send(event: Event): Sight;
+  start(input: unknown): Observation;
+  send(event: Event): Observation;
   /** Continues from a persisted snapshot. */
-  restore(): Sight;
+  restore(): Observation;
 }
 
 export type Mode = 'direct' | 'scope' | 'actor';
@@ -43,22 +43,22 @@ export class SteppedSide implements Side {
     action.exec?.(action.info, action.params);
   };
 
-  start(input: unknown): Sight {
-    return this.#look(() => this.#machine.getInitialSnapshot(this.#scope, input));
+  start(input: unknown): Observation {
+    return this.#observe(() => this.#machine.getInitialSnapshot(this.#scope, input));
   }
 
-  send(event: Event): Sight {
-    return this.#look((snapshot) => this.#machine.transition(snapshot, event as never, this.#scope));
+  send(event: Event): Observation {
+    return this.#observe((snapshot) => this.#machine.transition(snapshot, event as never, this.#scope));
   }
 
-  restore(): Sight {
-    return this.#look((snapshot) => {
+  restore(): Observation {
+    return this.#observe((snapshot) => {
       const persisted = JSON.parse(JSON.stringify(this.#machine.getPersistedSnapshot(snapshot)));
       return this.#machine.restoreSnapshot(persisted as never, this.#scope);
     });
   }
 
-  #look(step: (snapshot: AnyMachineSnapshot) => AnyMachineSnapshot): Sight {
+  #observe(step: (snapshot: AnyMachineSnapshot) => AnyMachineSnapshot): Observation {
     const before = this.#snapshot;
     let failure: unknown = null;
     try {
@@ -69,7 +69,7 @@ export class SteppedSide implements Side {
     const effects = this.#effects;
     this.#effects = [];
     const calls = this.#calls.take();
-    return { failure, calls, effects, isSame: before === this.#snapshot, ...sightOf(this.#snapshot) };
+    return { failure, calls, effects, isSame: before === this.#snapshot, ...observationOf(this.#snapshot) };
   }
 }
 
@@ -87,22 +87,22 @@ export class ActorSide implements Side {
     this.#calls = calls;
   }
 
-  start(input: unknown): Sight {
+  start(input: unknown): Observation {
     return this.#begin({ input });
   }
 
-  send(event: Event): Sight {
+  send(event: Event): Observation {
     // XState logs a warning for every event after the end.
     if (this.#actor?.getSnapshot().status === 'active') this.#actor.send(event);
-    return this.#look();
+    return this.#observe();
   }
 
-  restore(): Sight {
+  restore(): Observation {
     const snapshot = JSON.parse(JSON.stringify(this.#actor?.getPersistedSnapshot()));
     return this.#begin({ snapshot });
   }
 
-  #begin(options: object): Sight {
+  #begin(options: object): Observation {
     const actor = createActor(this.#machine, {
       ...options,
       logger: (...args) => this.#told.push(['log', ...args]),
@@ -123,13 +123,17 @@ export class ActorSide implements Side {
     });
     this.#actor = actor;
     actor.start();
-    return this.#look();
+    return this.#observe();
   }
 
-  #look(): Sight {
+  #observe(): Observation {
     const told = this.#told;
     this.#told = [];
-    return { told, calls: this.#calls.take(), ...sightOf(this.#actor?.getSnapshot() as AnyMachineSnapshot) };
+    return {
+      told,
+      calls: this.#calls.take(),
+      ...observationOf(this.#actor?.getSnapshot() as AnyMachineSnapshot),
+    };
   }
 }
 
@@ -139,7 +143,7 @@ function withoutSelf(params: unknown): unknown {
 }
 
 /** Everything that can be observed of a snapshot. */
-function sightOf(snapshot: AnyMachineSnapshot | null): Sight {
+function observationOf(snapshot: AnyMachineSnapshot | null): Observation {
   if (snapshot === null) return {};
   const { status, output, _nodes: nodes } = snapshot;
   // After an error, the snapshot of an actor is a copy without these properties.
@@ -177,19 +181,19 @@ export class Pair {
     this.#fast = side(accelerated);
   }
 
-  start(input?: unknown): Sight {
+  start(input?: unknown): Observation {
     return this.#compare('start', (side) => side.start(input));
   }
 
-  send(event: Event): Sight {
+  send(event: Event): Observation {
     return this.#compare(JSON.stringify(event), (side) => side.send(event));
   }
 
-  restore(): Sight {
+  restore(): Observation {
     return this.#compare('restore', (side) => side.restore());
   }
 
-  #compare(name: string, act: (side: Side) => Sight): Sight {
+  #compare(name: string, act: (side: Side) => Observation): Observation {
     const expected = act(this.#stock);
     const actual = act(this.#fast);
     for (const aspect of Object.keys(expected)) {

@@ -48,8 +48,8 @@ function compare(machine: AnyStateMachine, events: readonly EventObject[], compi
   let [expected, actual]: [AnyMachineSnapshot | null, AnyMachineSnapshot | null] = [null, null];
   return events.map((event) => {
     [expected, actual] = [stock.step(expected, event), fast.step(actual, event)];
-    const sight = (snapshot: AnyMachineSnapshot) => [Object.keys(snapshot), JSON.stringify(snapshot)];
-    expect(sight(actual)).toEqual(sight(expected));
+    const observation = (snapshot: AnyMachineSnapshot) => [Object.keys(snapshot), JSON.stringify(snapshot)];
+    expect(observation(actual)).toEqual(observation(expected));
     expect(Object.entries(actual.context)).toEqual(Object.entries(expected.context));
     expect(fast.heard).toEqual(stock.heard);
     return actual.context;
@@ -296,7 +296,7 @@ describe('a program', () => {
 
   it('is compiled after the set number of steps, and never if the cache is full', () => {
     /** The number of times that a step checks the context's prototype. Only a compiled program does that. */
-    const looks = (compileAfter: number, limit?: number) => {
+    const lookups = (compileAfter: number, limit?: number) => {
       const machine = machineOf({
         context: { n: 0 },
         on: { go: { actions: update((context) => ({ n: (context.n as number) + 1 })) } },
@@ -318,10 +318,10 @@ describe('a program', () => {
       expect(step({ ...snapshot, context } as never, go()).context).toEqual({ n: 1 });
       return count;
     };
-    expect(looks(Number.POSITIVE_INFINITY)).toBe(0);
-    expect(looks(100)).toBe(0);
-    expect(looks(5)).toBeGreaterThan(0);
-    expect(looks(5, 8)).toBe(0);
+    expect(lookups(Number.POSITIVE_INFINITY)).toBe(0);
+    expect(lookups(100)).toBe(0);
+    expect(lookups(5)).toBeGreaterThan(0);
+    expect(lookups(5, 8)).toBe(0);
     expect(() => accelerate(machineOf({}), { compileAfter: 0 })).toThrow('compileAfter is 0');
   });
 });

@@ -10,16 +10,16 @@ import { type Inspection, inspect } from '../../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
 import { StorageError } from '../../../src/storage/storage-error.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 let root: string;
 let whole: Buffer;
 let truth: unknown;
 
-/** Opens a directory, runs `life` with its disk, and closes it. */
+/** Opens a directory, runs `use` with its disk, and closes it. */
 async function live(
   directory: string,
-  life: (disk: Opened<Uint8Array>['disk']) => Promise<void>,
+  use: (disk: Opened<Uint8Array>['disk']) => Promise<void>,
 ): Promise<void> {
   const { engine, close } = await openDirectory(directory);
   const codec = new CheckedRecords();
@@ -32,7 +32,7 @@ async function live(
       (result) => ('disk' in result ? resolve(result) : reject(new Error(result.text))),
     ),
   );
-  await life(opened.disk);
+  await use(opened.disk);
   await new Promise((resolve) => opened.disk.sync(resolve));
   await close();
 }
@@ -63,18 +63,18 @@ beforeAll(async () => {
   // The next start copies the journal into the database.
   await live(directory, () => Promise.resolve());
   whole = readFileSync(join(directory, 'data.mdb'));
-  truth = await look(directory);
+  truth = await readAll(directory);
 });
 
 afterAll(() => rmSync(root, { recursive: true }));
 
-type Look = {
+type Found = {
   readonly superblock: unknown;
   readonly entries: unknown;
   readonly damage: Inspection['damage'];
 };
 
-async function look(directory: string): Promise<Look> {
+async function readAll(directory: string): Promise<Found> {
   const inner = await LmdbEngine.open(directory, { isReadOnly: true });
   try {
     const engine = viewJournal(directory, inner);
@@ -86,17 +86,17 @@ async function look(directory: string): Promise<Look> {
 }
 
 it('flipped bits anywhere in the database are reported, or do not change any data', async () => {
-  const dice = new Dice(11);
+  const prng = new Prng(11);
   const seen = { told: 0, harmless: 0 };
   for (let round = 0; round < 30; round += 1) {
     const directory = join(root, `copy ${round}`);
     cpSync(join(root, 'whole'), directory, { recursive: true });
     const bytes = Buffer.from(whole);
-    const places = Array.from({ length: 1 + dice.below(3) }, () => dice.below(bytes.length));
-    for (const place of places) bytes[place] = (bytes[place] as number) ^ (1 << dice.below(8));
+    const places = Array.from({ length: 1 + prng.below(3) }, () => prng.below(bytes.length));
+    for (const place of places) bytes[place] = (bytes[place] as number) ^ (1 << prng.below(8));
     writeFileSync(join(directory, 'data.mdb'), bytes);
     try {
-      const found = await look(directory);
+      const found = await readAll(directory);
       if (found.damage.length === 0) expect(found, `bytes ${places.join(', ')}`).toEqual(truth);
       seen[found.damage.length === 0 ? 'harmless' : 'told'] += 1;
     } catch (error) {

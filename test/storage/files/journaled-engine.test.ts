@@ -6,7 +6,7 @@ import type { Engine, Put } from '../../../src/storage/engine.ts';
 import { openJournal, viewJournal } from '../../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { StorageError } from '../../../src/storage/storage-error.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 type Bytes = Uint8Array;
 let root: string;
@@ -44,7 +44,7 @@ function sorted(map: ReadonlyMap<string, string>): [string, string][] {
 
 describe('the engine of a directory', () => {
   it('is a sorted map, before and after the journal is copied to the database, and after a crash', async () => {
-    const dice = new Dice(1);
+    const prng = new Prng(1);
     const directory = join(root, 'data');
     let engine = await open(directory);
     const map = new Map<string, string>();
@@ -54,8 +54,8 @@ describe('the engine of a directory', () => {
       const batch = new Map<string, string | null>();
       for (let i = 0; i < size; i += 1) {
         batch.set(
-          `k${dice.below(4000)}`,
-          dice.chance(0.3) ? null : `${round} ${'x'.repeat(dice.below(300))}`,
+          `k${prng.below(4000)}`,
+          prng.chance(0.3) ? null : `${round} ${'x'.repeat(prng.below(300))}`,
         );
       }
       await commit(
@@ -75,7 +75,7 @@ describe('the engine of a directory', () => {
         await engine.close();
         engine = await open(directory);
       }
-      const [from, to] = [`k${dice.below(4000)}`, `k${dice.below(4000)}`].sort() as [string, string];
+      const [from, to] = [`k${prng.below(4000)}`, `k${prng.below(4000)}`].sort() as [string, string];
       const within = sorted(map).filter(([key]) => key >= from && key < to);
       expect([...engine.keys(from, to)]).toEqual(within.map(([key]) => key));
       expect(engine.last(from, to)?.[0]).toBe(within.at(-1)?.[0]);
@@ -106,7 +106,7 @@ describe('the engine of a directory', () => {
     await commit(engine, [['a', text('1')]]);
     await engine.close();
     const old = readFileSync(join(directory, 'data.mdb'));
-    for (let life = 0; life < 2; life += 1) {
+    for (let incarnation = 0; incarnation < 2; incarnation += 1) {
       engine = await open(directory);
       await commit(engine, [['a', text('2')]]);
       await engine.close();

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Put } from '../../../src/storage/engine.ts';
 import { checkLmdbFile, LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { StorageError } from '../../../src/storage/storage-error.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 let root: string;
 let file: string;
@@ -20,14 +20,14 @@ afterEach(() => rmSync(root, { recursive: true }));
 /** Returns a database file with branches, leaves, pages for large values, and free pages. */
 async function fill(): Promise<Buffer> {
   const engine = await LmdbEngine.open(root);
-  const dice = new Dice(3);
+  const prng = new Prng(3);
   for (let round = 0; round < 12; round += 1) {
     const batch = new Map<string, Uint8Array | null>();
     for (let i = 0; i < 200; i += 1) {
-      const size = dice.chance(0.03) ? 9000 : dice.below(200);
+      const size = prng.chance(0.03) ? 9000 : prng.below(200);
       batch.set(
-        `k${dice.below(900)}${'y'.repeat(dice.below(60))}`,
-        dice.chance(0.3) ? null : new Uint8Array(size).fill(1),
+        `k${prng.below(900)}${'y'.repeat(prng.below(60))}`,
+        prng.chance(0.3) ? null : new Uint8Array(size).fill(1),
       );
     }
     await new Promise<void>((resolve, reject) =>

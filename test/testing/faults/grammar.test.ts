@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { drawInjections, readNemesis, spellNemesis } from '../../../src/testing/faults/grammar.ts';
+import { drawInjections, formatNemesis, readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { FAULTS } from '../../../src/testing/faults/index.ts';
 
 describe('--nemesis', () => {
@@ -29,12 +29,12 @@ describe('--nemesis', () => {
     );
   });
 
-  // A seed whose faults could not be spelled would have no replay command.
-  it('reads what it has spelled, for everything that seeds draw', () => {
+  // A seed whose faults could not be formatted would have no replay command.
+  it('reads what it has formatted, for everything that seeds draw', () => {
     const met = new Set<string>();
     for (let seed = 0; seed < 300; seed += 1) {
       const drawn = drawInjections(seed, FAULTS);
-      expect(readNemesis(spellNemesis(drawn))).toEqual(drawn);
+      expect(readNemesis(formatNemesis(drawn))).toEqual(drawn);
       for (const { fault } of drawn) met.add(fault);
     }
     expect(met.size).toBe(FAULTS.filter(({ drawn }) => drawn.share > 0).length);

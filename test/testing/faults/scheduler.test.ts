@@ -6,10 +6,10 @@ import { FaultScheduler } from '../../../src/testing/faults/scheduler.ts';
 import { turnsOf } from '../../../src/testing/faults/turns.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
 import { simulate } from '../../../src/testing/simulator/simulation.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 /** What the nemesis did, as `time fault nodes`. */
-function strikes(nemesis: string): string[] {
+function injected(nemesis: string): string[] {
   const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 3, seconds: 10, opsPerSecond: 1 };
   const { history } = simulate({ ...options, nemesis: readNemesis(nemesis) });
   return history
@@ -19,7 +19,7 @@ function strikes(nemesis: string): string[] {
 
 describe('the faults of a simulation', () => {
   it('are told when they begin and once when they end, of the same nodes, at the latest by the healing', () => {
-    const told = strikes('kill@1,pause@1,partition@1,loss:0.1').map((line) =>
+    const told = injected('kill@1,pause@1,partition@1,loss:0.1').map((line) =>
       line.split(' ').slice(1).join(' '),
     );
     expect(told.length).toBeGreaterThan(20);
@@ -35,15 +35,15 @@ describe('the faults of a simulation', () => {
   });
 
   it('ask a leader to hand over to another node, never to itself', () => {
-    const transfers = strikes('transfer@5').filter((line) => line.includes('transfer'));
+    const transfers = injected('transfer@5').filter((line) => line.includes('transfer'));
     expect(transfers.length).toBeGreaterThan(20);
     expect(transfers.filter((line) => /(n\d),\1$/.test(line))).toEqual([]);
   });
 
   // A failure can be reduced by leaving out one fault after the other.
-  it('strike as they did when another fault is left out', () => {
-    const alone = strikes('clock-skew:20@1');
-    const clocks = strikes('clock-skew:20@1,loss:0.2,pause@1').filter((line) => line.includes('clock-skew'));
+  it('occur as they did when another fault is left out', () => {
+    const alone = injected('clock-skew:20@1');
+    const clocks = injected('clock-skew:20@1,loss:0.2,pause@1').filter((line) => line.includes('clock-skew'));
     expect(alone.length).toBeGreaterThan(3);
     expect(clocks).toEqual(alone.filter((line) => line.includes('clock-skew')));
   });
@@ -56,7 +56,7 @@ it('the first partition of real processes always splits the cluster; later ones 
       const timers: (() => void)[] = [];
       const scheduler = new FaultScheduler({
         clock: { nowMs: 0, after: (_ms, run) => timers.push(run) },
-        dice: new Dice(seed),
+        prng: new Prng(seed),
         cluster: { nodes, cut: () => () => {} } as unknown as FaultyCluster,
         load: { loadMs: 60_000, intervalMs: 10_000 },
         record: () => {},
@@ -75,7 +75,7 @@ describe('the turns of a fault of real processes', () => {
     const ms = fc.integer({ min: 100, max: 200_000 });
     fc.assert(
       fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, place, seed) => {
-        const turns = turnsOf({ loadMs, intervalMs }, place, new Dice(seed));
+        const turns = turnsOf({ loadMs, intervalMs }, place, new Prng(seed));
         const edges = [0, ...turns.flatMap(({ fromMs, toMs }) => [fromMs, toMs ?? loadMs])];
         expect(edges.every((edge, i) => i === 0 || edge > (edges[i - 1] as number))).toBe(true);
         expect(turns[0]?.toMs).toBeLessThanOrEqual(0.9 * loadMs);
@@ -87,7 +87,7 @@ describe('the turns of a fault of real processes', () => {
   });
 
   it('are a long one, a second one that ends, and one to the end, with --time-limit 20', () => {
-    const turns = turnsOf({ loadMs: 20_000, intervalMs: 10_000 }, 0, new Dice(1));
+    const turns = turnsOf({ loadMs: 20_000, intervalMs: 10_000 }, 0, new Prng(1));
     expect(turns.map(({ fromMs, toMs }) => toMs && Math.round(toMs - fromMs))).toEqual([
       9000,
       expect.any(Number),
@@ -111,7 +111,7 @@ describe('the turns of a fault of real processes', () => {
     const load = { loadMs: 10_000, intervalMs: 10_000 };
     const scheduler = new FaultScheduler({
       clock,
-      dice: new Dice(1),
+      prng: new Prng(1),
       cluster,
       load,
       record: () => {},
@@ -133,7 +133,7 @@ describe('the turns of a fault of real processes', () => {
     ]);
   });
 
-  it('begin later if the fault cannot strike yet, and end as planned', () => {
+  it('begin later if the fault cannot be injected yet, and end as planned', () => {
     const [[fromMs, toMs] = []] = bandsOf('partition', 4000);
     expect(fromMs).toBeCloseTo(4050, -2);
     expect(toMs).toBeCloseTo(bandsOf('partition')[0]?.[1] ?? 0);

@@ -61,9 +61,9 @@ test('the verdict for a small history is the same as that of trying every order'
   const seen = { ok: 0, illegal: 0, unknown: 0 };
   const property = fc.property(small, fc.integer(), fc.boolean(), (options, mutation, mutated) => {
     const events = simulateRegisters({ ...options, keys: ['x'] });
-    const judged = mutated ? withOwnProcesses(mutate(events, mutation)) : events;
-    const { verdict, keys } = checkLinearizability(judged);
-    const expected = isLinearizableByTrial(judged) ? 'ok' : 'illegal';
+    const checked = mutated ? withOwnProcesses(mutate(events, mutation)) : events;
+    const { verdict, keys } = checkLinearizability(checked);
+    const expected = isLinearizableByTrial(checked) ? 'ok' : 'illegal';
     // A history without completed operations is legal, but its verdict is "unknown" because nothing was
     // checked.
     expect(verdict).toBe(keys.length === 0 ? 'unknown' : expected);

@@ -3,7 +3,7 @@ import { createMachine, emit } from 'xstate';
 import { check } from '../../../src/testing/model-check/check.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
 import { always, system } from '../../../src/testing/model-check/system.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 // Random machines that send each other events. The reductions may not hide any combination of their states.
 
@@ -13,27 +13,27 @@ const SEEDS = 25;
 /** Larger systems are left out. */
 const MAX_STATES = 1500;
 
-function machineOf(dice: Dice) {
-  const places = Array.from({ length: 2 + dice.below(3) }, (_, i) => `s${i}`);
-  const anyOf = (from: readonly string[]) => from[dice.below(from.length)] as string;
+function machineOf(prng: Prng) {
+  const places = Array.from({ length: 2 + prng.below(3) }, (_, i) => `s${i}`);
+  const anyOf = (from: readonly string[]) => from[prng.below(from.length)] as string;
   const transition = () => ({
     target: anyOf(places),
-    actions: dice.chance(0.5) ? [emit({ type: anyOf(TYPES) })] : [],
+    actions: prng.chance(0.5) ? [emit({ type: anyOf(TYPES) })] : [],
   });
   const states = places.map((place) => {
-    const handled = TYPES.filter(() => dice.chance(0.7)).map((type) => [type, transition()]);
-    return [place, { on: Object.fromEntries(handled), after: dice.chance(0.5) ? { 1: transition() } : {} }];
+    const handled = TYPES.filter(() => prng.chance(0.7)).map((type) => [type, transition()]);
+    return [place, { on: Object.fromEntries(handled), after: prng.chance(0.5) ? { 1: transition() } : {} }];
   });
   return createMachine({ id: 'any', initial: 's0', states: Object.fromEntries(states) });
 }
 
 /** The combinations of states that a search sees; null if there are too many. */
 function statesSeen(seed: number, search: SearchOptions): readonly string[] | null {
-  const dice = new Dice(seed);
-  const [pair, single] = [machineOf(dice), machineOf(dice)];
-  const [forPair, forSingle] = [0, 1].map(() => [{ type: TYPES[dice.below(3)] as string }]);
+  const prng = new Prng(seed);
+  const [pair, single] = [machineOf(prng), machineOf(prng)];
+  const [forPair, forSingle] = [0, 1].map(() => [{ type: TYPES[prng.below(3)] as string }]);
   const seen = new Set<string>();
-  const look = ({
+  const observe = ({
     ann,
     bob,
     cid,
@@ -44,9 +44,9 @@ function statesSeen(seed: number, search: SearchOptions): readonly string[] | nu
     connect: Object.fromEntries(NAMES.map((name) => [name, NAMES.filter((other) => other !== name)])),
     events: { ann: forPair, bob: forPair, cid: forSingle },
     symmetric: [['ann', 'bob']],
-    duplicates: dice.chance(0.7),
-    crashes: dice.below(2),
-    properties: [always('seen', look as never)],
+    duplicates: prng.chance(0.7),
+    crashes: prng.below(2),
+    properties: [always('seen', observe as never)],
   } as never);
   return check(model, { ...search, maxStates: MAX_STATES }).complete ? [...seen].sort() : null;
 }

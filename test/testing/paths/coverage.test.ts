@@ -32,7 +32,7 @@ describe('coverage', () => {
       'on.bright dim #1 [canDim] is never false',
       'on.dimmed (always) [isDark] is never true',
     ]);
-    expect(report).toMatchObject({ chart: 'lamp', lives: 1, steps: 2, states: 6, transitions: 8, guards: 2 });
+    expect(report).toMatchObject({ chart: 'lamp', runs: 1, steps: 2, states: 6, transitions: 8, guards: 2 });
   });
 
   it('counts states that are left in the same step', () => {
@@ -61,7 +61,7 @@ describe('coverage', () => {
     expect(table).toContain('lamp: never taken: on.bright dim #2 (nobody dims it)');
   });
 
-  it('throws an error if a chart behaves differently in the gate and in XState', () => {
+  it('throws an error if a chart behaves differently in the stepper and in XState', () => {
     let calls = 0;
     const forgetful = createMachine({
       id: 'forgetful',

@@ -30,7 +30,7 @@ export const lamp = lampSetup.createMachine({
   id: 'lamp',
   context: { light: 0 },
   initial: 'off',
-  on: { look: {}, break: '.broken' },
+  on: { observed: {}, break: '.broken' },
   states: {
     off: { on: { press: { target: 'on', actions: ['shine', 'click'] }, dim: {} } },
     on: {
@@ -39,7 +39,7 @@ export const lamp = lampSetup.createMachine({
       states: {
         bright: {
           on: {
-            look: { actions: 'click' },
+            observed: { actions: 'click' },
             dim: [
               { guard: { type: 'canDim', params: { least: 1 } }, target: 'dimmed', actions: 'dim' },
               { target: 'dimmed', actions: 'darken' },

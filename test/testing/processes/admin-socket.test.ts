@@ -14,8 +14,8 @@ async function connected(path: string): Promise<SocketTransport> {
   }
 }
 
-it('operators change the cluster of a running test through its socket, and the run is judged as ever', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'actorum-door-'));
+it('operators change the cluster of a running test through its socket, and the run is checked as ever', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'actorum-socket-'));
   const path = join(dir, 'test.sock');
   try {
     const run = ran(['--listen', path, '--time-limit', '4', '--rate', '50', '--no-report']);

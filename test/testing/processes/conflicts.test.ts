@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { checkSurvival, parseHistory, type SurvivalResult } from '../../../src/testing/histories/index.ts';
 import type { Results } from '../../../src/testing/processes/results.ts';
-import { faultsIn, struckBy } from './faults-in.ts';
+import { faultsIn, injectedFaults } from './faults-in.ts';
 import { type Ran, ran } from './ran.ts';
 
 // Whole runs of lww-kv: against small nodes of known character, and against the real ones.
@@ -33,7 +33,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
     expect(results.anomalies).toEqual([]);
     expect(code).toBe(0);
     expect(survivalOf(results)).toMatchObject({ lost: 0, converged: true });
-    expect(struckBy(history)).toContain('kill-all');
+    expect(injectedFaults(history)).toContain('kill-all');
     expect(results.faults.every(({ fromMs, toMs }) => toMs !== null && toMs > fromMs)).toBe(true);
   });
 
@@ -42,7 +42,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
     const { code, results, history } = await tested(null, [...faults, '--mode', 'vv']);
     expect(code).toBe(0);
     expect(results.messages.lost).toBeGreaterThan(0);
-    expect(struckBy(history).size).toBe(4);
+    expect(injectedFaults(history).size).toBe(4);
     expect(faultsIn(history).at(-1)).toBe('heal');
   });
 
@@ -133,6 +133,6 @@ test('real nodes lose nothing in vv when they are killed, one by one and all at 
   expect(results.anomalies).toEqual([]);
   expect(survivalOf(results)).toMatchObject({ lost: 0, forgotten: 0, converged: true });
   expect(survivalOf(results).acknowledged).toBeGreaterThan(0);
-  expect(struckBy(history).size).toBeGreaterThan(0);
+  expect(injectedFaults(history).size).toBeGreaterThan(0);
   expect(code).toBe(0);
 });

@@ -22,8 +22,8 @@ export function unpaired(history: readonly HistoryEvent[]): string[] {
   return [...open].flatMap(([name, count]) => (count === 0 ? [] : [`${name}: ${count}`]));
 }
 
-/** The names of the faults that struck. */
-export function struckBy(history: readonly HistoryEvent[]): Set<string> {
+/** The names of the injected faults. */
+export function injectedFaults(history: readonly HistoryEvent[]): Set<string> {
   return new Set(
     faultsIn(history).flatMap((fault) => {
       const [name = ''] = fault.split(' ');

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { faultsIn, struckBy, unpaired } from './faults-in.ts';
+import { faultsIn, injectedFaults, unpaired } from './faults-in.ts';
 import { type Ran, ran } from './ran.ts';
 
 // Whole runs against small nodes of known character: what faults do to processes, and what the run makes of them.
@@ -15,7 +15,7 @@ function tested(fault: string | null, args: readonly string[], durable = DURABLE
 }
 
 describe.concurrent('nodes that are killed', () => {
-  test('come back to what they wrote down, and every strike is in the history with its end', async () => {
+  test('come back to what they wrote down, and every fault is in the history with its end', async () => {
     const { code, history, results, text } = await tested(null, [
       '--nemesis',
       'kill:leader',
@@ -79,7 +79,7 @@ describe.concurrent('nodes that are killed', () => {
     expect(results.anomalies).toEqual([]);
     expect(code).toBe(0);
     expect(unpaired(history)).toEqual([]);
-    expect(struckBy(history).size).toBeGreaterThanOrEqual(2);
+    expect(injectedFaults(history).size).toBeGreaterThanOrEqual(2);
     expect(results.recoveryMs).not.toBeNull();
   });
 });

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { fateOf, Links } from '../../../src/testing/faults/links.ts';
+import { deliveriesOf, Links } from '../../../src/testing/faults/links.ts';
 import { Network } from '../../../src/testing/processes/network.ts';
 import type { NodeProcess } from '../../../src/testing/processes/node-process.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();
@@ -18,7 +18,7 @@ function network() {
   const notes: string[] = [];
   const net = new Network({
     latency: { kind: 'constant', meanMs: 0 },
-    dice: new Dice(7),
+    prng: new Prng(7),
     nowMs: () => performance.now(),
     onViolation: (node, problem) => violations.push(`${node} ${problem}`),
     onNote: (node, text) => notes.push(`${node} ${text}`),
@@ -191,8 +191,8 @@ test('a node may send in the name of a client, as in Maelstrom, but not of one t
 });
 
 test('sound links leave every message as it is, and draw nothing', () => {
-  const dice = new Dice(1);
-  const other = new Dice(1);
-  expect(fateOf(new Links().troubleOf('n1', 'n2'), dice)).toEqual([0]);
-  expect(dice.fraction()).toBe(other.fraction());
+  const prng = new Prng(1);
+  const other = new Prng(1);
+  expect(deliveriesOf(new Links().faultOf('n1', 'n2'), prng)).toEqual([0]);
+  expect(prng.fraction()).toBe(other.fraction());
 });

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { faultsIn, struckBy, unpaired } from './faults-in.ts';
+import { faultsIn, injectedFaults, unpaired } from './faults-in.ts';
 import { type Ran, ran } from './ran.ts';
 
 // Short runs against our own nodes, on real disks. What takes longer is for `actorum test` by hand.
 
-async function judged(args: readonly string[]): Promise<Ran> {
+async function runTest(args: readonly string[]): Promise<Ran> {
   const run = await ran(['--rate', '300', '--nemesis-interval', '0.5', '--no-report', ...args]);
   const { results, history } = run;
   expect(results.anomalies).toEqual([]);
-  // On a busy machine the cluster may serve nothing in this short time, which is unknown. The last reads are judged.
+  // On a busy machine the cluster may serve nothing in this short time, which is unknown. The last reads are checked.
   expect([true, 'unknown']).toContain(results.valid);
   expect(results.headlines.join()).toContain('LINEARIZABLE');
   expect(unpaired(history)).toEqual([]);
@@ -20,26 +20,26 @@ async function judged(args: readonly string[]): Promise<Ran> {
 const SHORT_LOGS = ['--', '--checkpoint-entries', '20', '--trailing-entries', '2'];
 
 test('nodes that are killed and cut off at once stay linearizable', async () => {
-  const { history, results } = await judged(['--time-limit', '2.5', '--nemesis', 'kill,partition']);
-  expect(struckBy(history)).toEqual(new Set(['kill', 'partition']));
+  const { history, results } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill,partition']);
+  expect(injectedFaults(history)).toEqual(new Set(['kill', 'partition']));
   expect(results.messages.lost).toBeGreaterThan(0);
 });
 
 test('acknowledged writes survive when the power goes everywhere, in the midst of snapshots', async () => {
-  const { history } = await judged(['--time-limit', '2.5', '--nemesis', 'kill-all', ...SHORT_LOGS]);
+  const { history } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill-all', ...SHORT_LOGS]);
   expect(faultsIn(history)).toContain('kill-all n1 n2 n3');
 });
 
 test('members come and go while nodes are killed, and a node that was removed says nothing wrong', async () => {
   // Of the changes that are drawn, only one in seven is possible with three members.
   const faults = ['--nemesis', 'membership@10,kill', '--time-limit', '6'];
-  const { results } = await judged([...faults, ...SHORT_LOGS]);
+  const { results } = await runTest([...faults, ...SHORT_LOGS]);
   expect(results.faults.map(({ fault }) => fault)).toContain('membership');
 });
 
 test('a paused leader, slow disks and clocks that jump change nothing in what is said', async () => {
   const faults = ['--nemesis', 'pause:leader,slow-disk,clock-skew@2', '--time-limit', '2'];
-  const { results } = await judged(['-w', 'ryw-kv', ...faults]);
+  const { results } = await runTest(['-w', 'ryw-kv', ...faults]);
   expect(new Set(results.faults.map(({ fault }) => fault))).toEqual(
     new Set(['pause', 'slow-disk', 'clock-skew']),
   );
@@ -47,6 +47,6 @@ test('a paused leader, slow disks and clocks that jump change nothing in what is
 
 // The test ended with an error at the first answer of a leader, because this reply was unknown.
 test('leaders hand over when they are asked to', async () => {
-  const { results } = await judged(['--nemesis', 'transfer@4', '--time-limit', '2']);
+  const { results } = await runTest(['--nemesis', 'transfer@4', '--time-limit', '2']);
   expect(results.faults.map(({ fault }) => fault)).toContain('transfer');
 });

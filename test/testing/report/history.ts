@@ -1,7 +1,7 @@
 import type { FaultBand } from '../../../src/testing/faults/fault.ts';
 import type { HistoryEvent } from '../../../src/testing/histories/index.ts';
 import type { RunSource } from '../../../src/testing/report/source.ts';
-import type { Judgement } from '../../../src/testing/workloads/workload.ts';
+import type { Verdict } from '../../../src/testing/workloads/workload.ts';
 import { Tally } from '../../../src/util/tally.ts';
 
 /** Builds a history. The operations of one process do not overlap. */
@@ -41,8 +41,8 @@ export function band(
   return { fault, nodes, fromMs, toMs, text: nodes.join(' ') };
 }
 
-/** A judgement in which every property holds, apart from `more`. */
-export function judged(more: Partial<Judgement> = {}): Judgement {
+/** A verdict in which every property holds, apart from `more`. */
+export function verdictWith(more: Partial<Verdict> = {}): Verdict {
   return {
     valid: true,
     headlines: [{ kind: 'good', mark: 'LINEARIZABLE', text: 'every property held' }],
@@ -72,7 +72,7 @@ export function sourceWith(history: readonly HistoryEvent[], about: Partial<RunS
     recoveryMs: null,
     messages: new Tally(),
     leaderships: [],
-    judgement: judged(),
+    verdict: verdictWith(),
     ...about,
   };
 }

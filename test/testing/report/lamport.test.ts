@@ -6,7 +6,7 @@ import type { RunSource } from '../../../src/testing/report/source.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
 import { runTask } from '../../../src/testing/simulator/task.ts';
 import { MessageLog } from '../../../src/util/message-log.ts';
-import { judged, Script, sourceWith } from './history.ts';
+import { Script, sourceWith, verdictWith } from './history.ts';
 
 /** The texts beside the diagram, from top to bottom. */
 function rowsOf(source: RunSource, selector = ''): string[] {
@@ -39,7 +39,7 @@ function staleRun(messageLog: MessageLog): RunSource {
     );
   }
   const contradictions = contradictionsIn(checkLinearizability(history), null, null);
-  return sourceWith(history, { messageLog, judgement: judged({ valid: false, contradictions }) });
+  return sourceWith(history, { messageLog, verdict: verdictWith({ valid: false, contradictions }) });
 }
 
 it('shows the operations of an anomaly, and the messages that carry their requests', () => {
@@ -60,8 +60,8 @@ it('says so if the log has no room for the anomaly, and needs no bodies', () => 
 });
 
 it('ends at a failure of a node', () => {
-  const judgement = judged({ valid: false, anomalies: [{ type: 'crash', text: '', timeMs: 2000 }] });
-  expect(rowsOf({ ...staleRun(new MessageLog()), judgement }).at(-1)).toContain('copy (lost');
+  const verdict = verdictWith({ valid: false, anomalies: [{ type: 'crash', text: '', timeMs: 2000 }] });
+  expect(rowsOf({ ...staleRun(new MessageLog()), verdict }).at(-1)).toContain('copy (lost');
 });
 
 it('draws an arrival before the message that it causes at the same time', () => {

@@ -10,7 +10,7 @@ import { reportPage } from '../../../src/testing/report/index.ts';
 import { pageOf } from '../../../src/testing/report/page.ts';
 import type { RunSource } from '../../../src/testing/report/source.ts';
 import { summaryOf } from '../../../src/testing/report/summary.ts';
-import { band, judged, Script, sourceWith } from './history.ts';
+import { band, Script, sourceWith, verdictWith } from './history.ts';
 import { HOSTILE, violatedRun } from './violated-run.ts';
 
 function parsed(sources: readonly RunSource[]) {
@@ -67,7 +67,7 @@ describe('the page of a run', () => {
     const history = script.history();
     const contradictions = contradictionsIn(checkLinearizability(history), null, null);
     const { document } = parsed([
-      sourceWith(history, { judgement: judged({ valid: false, contradictions }) }),
+      sourceWith(history, { verdict: verdictWith({ valid: false, contradictions }) }),
     ]);
     expect(document.querySelectorAll('.evidence > .groups .violation')).toHaveLength(1);
     expect(document.querySelectorAll('.evidence > details .violation')).toHaveLength(2);
@@ -126,7 +126,7 @@ describe('the page of a run', () => {
       return sourceWith([], {
         workload: 'lww-kv',
         mode,
-        judgement: judged({
+        verdict: verdictWith({
           headlines: [{ kind: lost > 0 ? 'fair' : 'good', mark: 'LOST', text }],
           contradictions:
             lost === 0 ? [] : [{ title: 'n4 lost it', text: 'lost', operations: [], culprits: [] }],
@@ -191,7 +191,7 @@ describe('the headline of a report', () => {
 
   it('is the same as in the terminal if there is a violation, a loss or an unknown verdict', () => {
     const verdict = (valid: false | 'unknown', text: string) => ({
-      judgement: judged({
+      verdict: verdictWith({
         valid,
         headlines: [{ kind: valid === false ? 'bad' : 'fair', mark: 'UNKNOWN', text }],
       }),

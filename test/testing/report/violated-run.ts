@@ -2,7 +2,7 @@ import { checkLinearizability, contradictionsIn } from '../../../src/testing/his
 import type { RunSource } from '../../../src/testing/report/source.ts';
 import { MessageLog } from '../../../src/util/message-log.ts';
 import { Tally } from '../../../src/util/tally.ts';
-import { band, judged, Script, sourceWith } from './history.ts';
+import { band, Script, sourceWith, verdictWith } from './history.ts';
 
 export const HOSTILE = '</script><img src=x onerror=alert(1)>"&\u2028';
 
@@ -35,7 +35,7 @@ export function violatedRun(): RunSource {
       band('transfer', 10, 10, ['n1', 'n2']),
       band(HOSTILE, 11, null, [HOSTILE]),
     ],
-    judgement: judged({
+    verdict: verdictWith({
       valid: false,
       headlines: [{ kind: 'bad', mark: HOSTILE, text: HOSTILE }],
       notes: [HOSTILE, 'and more'],

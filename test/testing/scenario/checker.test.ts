@@ -8,7 +8,7 @@ import {
   type TrailPage,
 } from '../../../src/actors/recent-steps.ts';
 import type { HistoryEvent } from '../../../src/testing/histories/history.ts';
-import { judgeActors, type Sent, type Watched } from '../../../src/testing/scenario/checker.ts';
+import { checkActors, type Sent, type Watched } from '../../../src/testing/scenario/checker.ts';
 import { CALM, simulateActors } from './simulate.ts';
 
 /** Each test spoils one thing in the history of a correct run. */
@@ -68,12 +68,12 @@ const unanswered = (events: readonly HistoryEvent[]) => [
 ];
 
 it('accepts the correct run', () => {
-  expect(judgeActors(scenario, history).valid).toBe(true);
+  expect(checkActors(scenario, history).valid).toBe(true);
 });
 
 it('has no verdict without the trail', () => {
   expect(
-    judgeActors(
+    checkActors(
       scenario,
       history.filter(({ f }) => f !== 'trail'),
     ).valid,
@@ -121,7 +121,7 @@ it.each([
     ),
   ],
 ])('finds %s', (_, words, spoiled) => {
-  const { valid, headlines } = judgeActors(scenario, spoiled);
+  const { valid, headlines } = checkActors(scenario, spoiled);
   expect(headlines.map(({ mark, text }) => `${mark}: ${text}`).join()).toContain(words);
   expect(valid).toBe(false);
 });
@@ -129,7 +129,7 @@ it.each([
 describe('events between actors', () => {
   const run = simulateActors(seats, 1, CALM);
   const all = trailIn(run.history);
-  const marks = (spoiled: readonly HistoryEvent[]) => judgeActors(run.scenario, spoiled).headlines[0]?.mark;
+  const marks = (spoiled: readonly HistoryEvent[]) => checkActors(run.scenario, spoiled).headlines[0]?.mark;
   const message = all.find((entry) => causeOf(entry).type === 'message') as TrailEntry;
   const [index, change] = all.find(([, { sent }]) =>
     sent?.some(({ id }) => id === causeOf(message).key),

@@ -90,7 +90,7 @@ it('an actor begins by itself with its input, and its child gets errors with the
     properties: [eventually('sent', ({ job }) => job.matches('sent') && job.context.year === 1970)],
   });
   expect(check(model).verdict).toBe('holds');
-  expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, judgement: { valid: true } });
+  expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, verdict: { valid: true } });
 });
 
 it('a trace of a check can be replayed', () => {
@@ -114,7 +114,7 @@ it('no tool runs a promise or an action of the machine', () => {
   expect(check(model).verdict).toBe('holds');
   expect(simulateActors(model, 1, CALM)).toMatchObject({
     failure: null,
-    judgement: { details: { unseen: [] } },
+    verdict: { details: { unseen: [] } },
   });
   expect(calls).toEqual([]);
   check(scenario({ ...model.scenario, runsActions: true }));
@@ -138,7 +138,7 @@ it('properties see an actor with a fixed id, and the events that are under way t
     ],
   });
   expect(check(model)).toMatchObject({ verdict: 'holds', states: 28 });
-  expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, judgement: { valid: true } });
+  expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, verdict: { valid: true } });
 });
 
 it('without a scenario, the fields of events and outputs are guessed, and lead to every state', () => {
@@ -146,7 +146,7 @@ it('without a scenario, the fields of events and outputs are guessed, and lead t
   expect(guessed.copy(null).events.map(({ event }) => event)).toContainEqual({ type: 'PAY', amount: 2 });
   expect(simulateActors(guessed, 1, { ...CALM, seconds: '20' })).toMatchObject({
     failure: null,
-    judgement: { details: { unseen: [] } },
+    verdict: { details: { unseen: [] } },
   });
 });
 
@@ -170,7 +170,7 @@ it('guesses the input of a machine that cannot start without one', () => {
   });
   expect(
     simulateActors(guessScenario([{ name: 'job', machine: machine as unknown as AnyStateMachine }]), 1, CALM)
-      .judgement,
+      .verdict,
   ).toMatchObject({
     valid: true,
     details: { unseen: [] },

@@ -6,7 +6,7 @@ import limiter from '../../../examples/rate-limiter/rate-limiter.ts';
 import seats from '../../../examples/seats/seats.ts';
 import todo from '../../../examples/todo/todo.ts';
 import { Scenario } from '../../../src/testing/scenario/scenario.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 import { EVENTS, randomSystem, World } from '../../actors/random-system.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
 import { MORE } from '../../support/more.ts';
@@ -18,7 +18,7 @@ it.each(seeds(1))(
   'orders survive a minute of kills and partitions, and subscribers see every state (seed %i)',
   (seed) => {
     const nemesis = 'kill:leader@0.15,kill-all@0.05,partition@0.15,client-loss:0.02';
-    const { failure, judgement, history } = simulateActors(order, seed, {
+    const { failure, verdict, history } = simulateActors(order, seed, {
       nodes: '3',
       seconds: '60',
       ops: '40',
@@ -28,7 +28,7 @@ it.each(seeds(1))(
       nemesis,
     });
     expect(failure).toBeNull();
-    expect(judgement.details.unseen).toEqual([]);
+    expect(verdict.details.unseen).toEqual([]);
     expect(history.filter(({ f }) => f === 'watch').length).toBeGreaterThan(40);
   },
 );
@@ -68,8 +68,8 @@ it.each(Object.entries({ order, seats }))(
 
 it('random machines with children pass under every fault', () => {
   for (const seed of seeds(6)) {
-    const dice = new Dice(seed);
-    const tape = new Tape(Uint8Array.from({ length: 8000 }, () => dice.below(256)));
+    const prng = new Prng(seed);
+    const tape = new Tape(Uint8Array.from({ length: 8000 }, () => prng.below(256)));
     const options = {
       actors: { m0: randomSystem(xstate, tape, new World(), 1) },
       events: { m0: EVENTS.map((type) => ({ type })) },

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { Availability, NodeAvailability, Unavailable } from '../../../src/testing/simulator/availability.ts';
-import { SolutionRun } from '../../../src/testing/simulator/leaderless-run.ts';
+import { HandlerRun } from '../../../src/testing/simulator/leaderless-run.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
 import { LogRun, simulate } from '../../../src/testing/simulator/simulation.ts';
 
@@ -12,21 +12,21 @@ const LIMIT_MS = 2000;
 describe('a cluster whose clients are not served', () => {
   const schedule = { nowMs: 0 };
   let cut: string[];
-  let hosts: { name: string; life: number; isRunning: boolean; isDiskSound: boolean }[];
-  let judge: Availability;
+  let hosts: { name: string; incarnation: number; isRunning: boolean; isDiskSound: boolean }[];
+  let checker: Availability;
 
   beforeEach(() => {
     schedule.nowMs = 0;
     cut = [];
-    hosts = NAMES.map((name) => ({ name, life: 0, isRunning: true, isDiskSound: true }));
-    judge = new Availability({
+    hosts = NAMES.map((name) => ({ name, incarnation: 0, isRunning: true, isDiskSound: true }));
+    checker = new Availability({
       schedule,
       hosts,
       network: { isLinked: (a, b) => !cut.includes(a) && !cut.includes(b) },
       memberships: () => [membershipOf(NAMES)],
       limitMs: LIMIT_MS,
     });
-    judge.update();
+    checker.update();
   });
 
   function change(names: readonly string[], state: Partial<(typeof hosts)[0]>): void {
@@ -38,7 +38,7 @@ describe('a cluster whose clients are not served', () => {
     for (let tries = forMs / 100; tries > 0; tries -= 1) {
       schedule.nowMs += 100;
       const node = nodes[tries % nodes.length] as string;
-      judge.ended({ f: 'write', node, startedMs: schedule.nowMs - 50, isServed });
+      checker.ended({ f: 'write', node, startedMs: schedule.nowMs - 50, isServed });
     }
   }
 
@@ -55,14 +55,14 @@ describe('a cluster whose clients are not served', () => {
 
   it('fails the run when only the leader has a slow disk', () => {
     change(['n1'], { isDiskSound: false });
-    judge.update();
+    checker.update();
     expect(() => write(LIMIT_MS + 100)).toThrow('n2, n3 could reach each other');
   });
 
   it('does not excuse writes by reads', () => {
     expect(() => {
       for (let i = 0; i < 30; i += 1) {
-        judge.ended({ f: 'read', node: 'n1', startedMs: schedule.nowMs, isServed: true });
+        checker.ended({ f: 'read', node: 'n1', startedMs: schedule.nowMs, isServed: true });
         write(100);
       }
     }).toThrow('none of 21 writes succeeded');
@@ -72,29 +72,29 @@ describe('a cluster whose clients are not served', () => {
     ['two nodes are down', () => change(['n2', 'n3'], { isRunning: false })],
     ['two disks fail', () => change(['n2', 'n3'], { isDiskSound: false })],
     ['no two nodes reach each other', () => cut.push('n1', 'n2')],
-  ])('is excused while %s, and has the whole time again afterwards', (_, strike) => {
-    strike();
-    judge.update();
+  ])('is excused while %s, and has the whole time again afterwards', (_, inject) => {
+    inject();
+    checker.update();
     write(10_000);
     cut.length = 0;
     change(NAMES, { isRunning: true, isDiskSound: true });
-    judge.update();
+    checker.update();
     write(LIMIT_MS);
     expect(() => write(100)).toThrow(Unavailable);
   });
 
   it('has the whole time again when a node that may lead restarts, or a vote is lost', () => {
     write(LIMIT_MS);
-    change(['n1'], { life: 1 });
-    judge.update();
+    change(['n1'], { incarnation: 1 });
+    checker.update();
     write(LIMIT_MS);
-    judge.messageFailed('n1', 'n2', 'append.request');
-    judge.messageFailed('n1', 'n2', 'vote.response');
+    checker.messageFailed('n1', 'n2', 'append.request');
+    checker.messageFailed('n1', 'n2', 'vote.response');
     write(LIMIT_MS);
     expect(() => write(100)).toThrow(Unavailable);
   });
 
-  it('is not judged by clients of a node that does not belong to it', () => {
+  it('is not checked by clients of a node that does not belong to it', () => {
     const alone = new Availability({
       schedule,
       hosts,
@@ -103,14 +103,14 @@ describe('a cluster whose clients are not served', () => {
       limitMs: LIMIT_MS,
     });
     alone.update();
-    judge = alone;
+    checker = alone;
     write(2 * LIMIT_MS, false, ['n2', 'n3']);
     expect(() => write(300, false, ['n1'])).toThrow('n1 ran and its disk worked from');
   });
 
-  it('is not judged by clients of a node that cannot reach the leader', () => {
+  it('is not checked by clients of a node that cannot reach the leader', () => {
     cut.push('n3');
-    judge.update();
+    checker.update();
     write(2 * LIMIT_MS, false, ['n3']);
     expect(() => write(300, false, ['n1'])).toThrow('n1, n2 could reach each other');
   });
@@ -161,12 +161,12 @@ describe('a simulated cluster serves its clients', () => {
 describe('a node without a leader that does not serve a request', () => {
   function failWith(change: object, startedMs = 1500): void {
     const schedule = { nowMs: 0 };
-    const host = { name: 'n1', life: 0, isRunning: true, isDiskSound: true };
-    const judge = new NodeAvailability({ schedule, hosts: [host] });
-    judge.update();
+    const host = { name: 'n1', incarnation: 0, isRunning: true, isDiskSound: true };
+    const checker = new NodeAvailability({ schedule, hosts: [host] });
+    checker.update();
     schedule.nowMs = startedMs + 1000;
     Object.assign(host, change);
-    judge.ended({ f: 'add', node: 'n1', startedMs, isServed: false });
+    checker.ended({ f: 'add', node: 'n1', startedMs, isServed: false });
   }
 
   it('fails the run if it was healthy', () => {
@@ -176,15 +176,15 @@ describe('a node without a leader that does not serve a request', () => {
   });
 
   it('is excused by a stop, a restart, a bad disk, or its first second', () => {
-    for (const change of [{ isRunning: false }, { life: 1 }, { isDiskSound: false }])
+    for (const change of [{ isRunning: false }, { incarnation: 1 }, { isDiskSound: false }])
       expect(() => failWith(change)).not.toThrow();
     expect(() => failWith({}, 900)).not.toThrow();
   });
 
   it('is noticed in a simulation', () => {
     const options = { ...drawOptions(1, 'g-counter'), ...CALM, seconds: 5 };
-    expect(new SolutionRun(options, () => {}, null).run().failure).toBeNull();
-    const run = new SolutionRun(options, () => {}, null);
+    expect(new HandlerRun(options, () => {}, null).run().failure).toBeNull();
+    const run = new HandlerRun(options, () => {}, null);
     run.advance(2000);
     run.network.attach('n1', () => {});
     expect(run.run().failure).toMatch(/^n1 ran and its disk worked/);

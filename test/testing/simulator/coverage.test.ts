@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { readNemesis, spellNemesis } from '../../../src/testing/faults/grammar.ts';
+import { formatNemesis, readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { Seeds } from '../../../src/testing/simulator/coverage.ts';
 import { CALM, drawOptions, type SimulationOptions } from '../../../src/testing/simulator/options.ts';
 
@@ -17,7 +17,7 @@ const optionsOf = (seed: number): SimulationOptions => ({
 
 /** What the runs reach: those with the fault always something new. */
 function reachedBy(options: SimulationOptions, place: number): readonly string[] {
-  return spellNemesis(options.nemesis) === 'pause@1' ? ['common', `rare ${place}`] : ['common'];
+  return formatNemesis(options.nemesis) === 'pause@1' ? ['common', `rare ${place}`] : ['common'];
 }
 
 /** @param lag how many runs are under way at the same time */

@@ -11,7 +11,7 @@ import { simulate } from '../../../src/testing/simulator/simulation.ts';
 /**
  * One run of a cluster, and then the same run once for every moment between two operations of any disk: there its node
  * crashes, and finds its commit on the disk or not, and starts again. Found by program, so none is left out: the
- * first commit of a life, votes, entries, checkpoints, and the removal of what a checkpoint has made superfluous.
+ * first commit of an incarnation, votes, entries, checkpoints, and the removal of what a checkpoint has made superfluous.
  */
 const RUN: SimulationOptions = {
   ...drawOptions(11, 'lin-kv'),

@@ -120,7 +120,7 @@ describe('the witness before a disk', () => {
     witness.restarted(found(3, { base: { index: 7, term: 3 }, checkpoint }));
   });
 
-  it('sees a life that is not after the one before', () => {
+  it('sees an incarnation that is not after the one before', () => {
     expect(() => witnessed().witness.restarted(found(1, null))).toThrow(/greater incarnation/);
   });
 

@@ -3,7 +3,7 @@ import type { DiskFailure } from '../../../src/runtime/ports.ts';
 import type { Put } from '../../../src/storage/engine.ts';
 import { PlainRecords } from '../../../src/storage/records.ts';
 import { CHECKED, type Records, SimulatedDrive } from '../../../src/testing/simulator/drive.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 const RECORDS: Records<string> = {
   codec: new PlainRecords() as never,
@@ -19,7 +19,7 @@ const BATCH: readonly Put<string>[] = [
 /** A drive whose syncs end when they are told to. */
 function driveWith(seed: number) {
   const waiting: (() => void)[] = [];
-  const drive = new SimulatedDrive<string>(new Dice(seed), RECORDS, (run) => waiting.push(run));
+  const drive = new SimulatedDrive<string>(new Prng(seed), RECORDS, (run) => waiting.push(run));
   const sync = () =>
     waiting.splice(0).forEach((run) => {
       run();
@@ -147,7 +147,7 @@ describe('damage to bytes', () => {
 
   it('leaves the value itself alone, and flips exactly one bit of a copy', () => {
     for (let seed = 1; seed <= 50; seed += 1) {
-      const flipped = CHECKED.flipped(value, new Dice(seed));
+      const flipped = CHECKED.flipped(value, new Prng(seed));
       const bits = [...flipped].map(
         (byte, i) => (byte ^ (value[i] as number)).toString(2).replace(/0/g, '').length,
       );
@@ -159,7 +159,7 @@ describe('damage to bytes', () => {
   it('tears by leaving a first part, and nothing or zeros after it', () => {
     const met = new Set<string>();
     for (let seed = 1; seed <= 50; seed += 1) {
-      const torn = CHECKED.torn(value, new Dice(seed));
+      const torn = CHECKED.torn(value, new Prng(seed));
       const kept = [...torn].findIndex((byte, i) => byte !== value[i]);
       met.add(torn.length < value.length ? 'shorter' : 'zeros');
       expect(

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { type Hire, hireProcess, simCommand } from '../../../src/cli/sim.ts';
+import { processStarter, type StartWorker, simCommand } from '../../../src/cli/sim.ts';
 import { UsageError } from '../../../src/host/command-line.ts';
 import { type Outcome, type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
@@ -11,7 +11,7 @@ import { BUNDLE } from '../../end-to-end/node-process.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
-async function run(args: readonly string[], hire: Hire = hireProcess(BUNDLE)) {
+async function run(args: readonly string[], startWorker: StartWorker = processStarter(BUNDLE)) {
   let printed = '';
   let warned = '';
   vi.spyOn(process.stdout, 'write').mockImplementation((text) => {
@@ -22,7 +22,7 @@ async function run(args: readonly string[], hire: Hire = hireProcess(BUNDLE)) {
     warned += String(text);
     return true;
   });
-  const code = await simCommand(args, hire);
+  const code = await simCommand(args, startWorker);
   vi.restoreAllMocks();
   return { code, printed, warned };
 }
@@ -33,7 +33,7 @@ const FAILING = ['--workload', 'lww-kv', '--gossip-interval-ms', '60000', '--sec
 const PASSING = ['--seed', '1', '--runs', '2', '--seconds', '1'];
 
 /** Workers that are no processes, and answer what the test says. */
-function answering(answer: (task: Task) => Reply): Hire {
+function answering(answer: (task: Task) => Reply): StartWorker {
   return ({ onReady, onFinished }) => {
     setImmediate(onReady);
     return { give: (task) => setImmediate(() => onFinished(answer(task))), dismiss: () => {} };
@@ -90,15 +90,15 @@ describe('actorum sim --jobs', () => {
   });
 
   it('says before the first run that a trace cannot be written', async () => {
-    const hire = vi.fn(hireProcess(BUNDLE));
-    const refused = run(['--runs', '9', '--jobs', '2', '--trace', '/nowhere/at/all.jsonl'], hire);
+    const startWorker = vi.fn(processStarter(BUNDLE));
+    const refused = run(['--runs', '9', '--jobs', '2', '--trace', '/nowhere/at/all.jsonl'], startWorker);
     await expect(refused).rejects.toThrow(/--trace is "\/nowhere\/at\/all.jsonl", which cannot be written/);
-    expect(hire).not.toHaveBeenCalled();
+    expect(startWorker).not.toHaveBeenCalled();
   });
 
   it.each([[[]], [['--json']]])('tells where a process has died, and how to go there: %j', async (args) => {
-    const hire: Hire = (events) => {
-      const worker = hireProcess(BUNDLE)(events);
+    const startWorker: StartWorker = (events) => {
+      const worker = processStarter(BUNDLE)(events);
       // It never hears of that seed: on a slow machine it might have done with it before it dies.
       const give: typeof worker.give = (task) => {
         if (task.options.seed === 12) worker.dismiss();
@@ -108,7 +108,7 @@ describe('actorum sim --jobs', () => {
     };
     const page = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.html');
     const many = ['--seed', '10', '--runs', '50', '--jobs', '2', '--seconds', '1', '--report', page];
-    const { code, printed, warned } = await run([...many, ...args], hire);
+    const { code, printed, warned } = await run([...many, ...args], startWorker);
     expect(code).toBe(1);
     expect(warned).toContain('there is no trace and no report');
     if (args.length === 0) {
@@ -181,18 +181,18 @@ describe('actorum sim --jobs', () => {
   it('does not hang when no process can be started', async () => {
     const program = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'broken.js');
     writeFileSync(program, 'process.exit(3)');
-    const refused = run(['--runs', '3', '--jobs', '2', '--seconds', '1'], hireProcess(program));
+    const refused = run(['--runs', '3', '--jobs', '2', '--seconds', '1'], processStarter(program));
     await expect(refused).rejects.toThrow(UsageError);
     await expect(refused).rejects.toThrow(/exited with status 3 before its first run/);
   });
 
   it('starts no process for one run, and never more than there are runs', async () => {
-    const hire = vi.fn(hireProcess(BUNDLE));
-    await run(['--seed', '1', '--seconds', '1', '--jobs', '4'], hire);
-    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '1'], hire);
-    expect(hire).toHaveBeenCalledTimes(0);
-    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '9'], hire);
-    expect(hire).toHaveBeenCalledTimes(3);
+    const startWorker = vi.fn(processStarter(BUNDLE));
+    await run(['--seed', '1', '--seconds', '1', '--jobs', '4'], startWorker);
+    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '1'], startWorker);
+    expect(startWorker).toHaveBeenCalledTimes(0);
+    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '9'], startWorker);
+    expect(startWorker).toHaveBeenCalledTimes(3);
   });
 
   it.each([2, 1])('tells a terminal how far it is, and cleans up after itself: --jobs %i', async (jobs) => {

@@ -40,7 +40,7 @@ describe('the reference and the registers', () => {
       [write(1, origin(1, 1)), cas(1, 2, origin(1, 2)), write(1, origin(1, 1))],
       2,
     ],
-    ['a request of an earlier life', [write(1, origin(2, 1)), write(2, origin(1, 9))], 1],
+    ['a request of an earlier incarnation', [write(1, origin(2, 1)), write(2, origin(1, 9))], 1],
     ['one that its node has settled', [write(1, origin(1, 5, 4)), write(2, origin(1, 3))], 1],
     [
       'a cas that fits, and one that does not',
@@ -49,13 +49,17 @@ describe('the reference and the registers', () => {
     ],
     ['a cas of nothing', [cas(1, 2, origin(1, 1))], undefined],
     ['a cas that creates', [cas(1, 2, origin(1, 1), true)], 2],
-    ['a later life with a lower number', [write(1, origin(2, 1)), write(2, next(1, 2))], 2],
+    ['a later incarnation with a lower number', [write(1, origin(2, 1)), write(2, next(1, 2))], 2],
     [
-      'a late request of a life that never came to be',
+      'a late request of an incarnation that never came to be',
       [write(1, origin(2, 1)), write(2, next(1, 2)), write(3, next(3, 2))],
       2,
     ],
-    ['a change of membership, which begins no life', [members(origin(2, 1)), write(2, origin(1, 9))], 2],
+    [
+      'a change of membership, which begins no incarnation',
+      [members(origin(2, 1)), write(2, origin(1, 9))],
+      2,
+    ],
   ])('agree on %s', (_what, entries, value) => {
     const [registers, reference] = [new ReplicatedState(), new Reference()];
     registers.apply(1, entries);

@@ -28,7 +28,7 @@ describe('sessions keep their four guarantees', () => {
         const result = simulate(options);
         const told = [
           `replay: ${replayCommand(options)}`,
-          ...result.judgement.anomalies.map(({ text }) => text),
+          ...result.verdict.anomalies.map(({ text }) => text),
         ];
         expect(result.failure, told.join('\n')).toBeNull();
         note(result);
@@ -48,9 +48,9 @@ describe('sessions keep their four guarantees', () => {
 
   it('also at a rest from faults, where each guarantee has much to hold and every node serves', () => {
     const options = { ...drawOptions(1, 'ryw-kv'), nodes: 5, seconds: 5, concurrency: 10, opsPerSecond: 60 };
-    const { failure, judgement, history } = simulate({ ...options, ...CALM, maxDelayMs: 60 });
+    const { failure, verdict, history } = simulate({ ...options, ...CALM, maxDelayMs: 60 });
     expect(failure).toBeNull();
-    const { indices, sessions } = judgement.details as { indices: IndicesResult; sessions: SessionsResult };
+    const { indices, sessions } = verdict.details as { indices: IndicesResult; sessions: SessionsResult };
     expect(indices.verdict).toBe('ok');
     for (const [name, { checked }] of Object.entries(sessions.guarantees)) {
       expect(checked, name).toBeGreaterThan(10);

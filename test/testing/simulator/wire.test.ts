@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
+import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { Network } from '../../../src/testing/simulator/network.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
 import { simulate } from '../../../src/testing/simulator/simulation.ts';
-import { simulateStore } from '../../../src/testing/simulator/store-simulation.ts';
 import type { Body } from '../../../src/testing/simulator/trace.ts';
 import { Trace } from '../../../src/testing/simulator/trace.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 function wire(onlyLines = false) {
   const schedule = new Schedule();
   const trace = new Trace();
-  const network = new Network(schedule, new Dice(1), trace, { onlyLines });
+  const network = new Network(schedule, new Prng(1), trace, { onlyLines });
   const arrived: unknown[] = [];
   network.attach(
     'n2',

@@ -50,7 +50,7 @@ function staged(tasks: number, workers: number) {
     taskOf: (index) => index,
     decides: (result) => result === 'bad',
     onProgress: (finished) => progress.push(finished),
-    hire: (events) => {
+    startWorker: (events) => {
       const puppet = new Puppet(events);
       puppets.push(puppet);
       return puppet;
@@ -80,7 +80,7 @@ function staged(tasks: number, workers: number) {
 const settled = () => new Promise((resolve) => setImmediate(resolve));
 const indices = (endings: readonly Ending<string>[]) => endings.map(({ index }) => index);
 
-describe('a crew', () => {
+describe('a worker pool', () => {
   it('hands results on in the order of the tasks, whoever was faster', async () => {
     const { endings, over, ready, finish, progress } = staged(4, 3);
     await ready();
@@ -166,7 +166,7 @@ describe('a crew', () => {
       taskOf: (index) => index,
       decides: () => false,
       onProgress: () => {},
-      hire: (events) => {
+      startWorker: (events) => {
         const puppet = new Puppet(events);
         dismissed.push(puppet);
         queueMicrotask(() => events.onReady());

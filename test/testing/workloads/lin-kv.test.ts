@@ -4,14 +4,14 @@ import { linKv, outcomeOf } from '../../../src/testing/workloads/lin-kv.ts';
 import { replyProblem } from '../../../src/testing/workloads/replies.ts';
 import { rywKv } from '../../../src/testing/workloads/ryw-kv.ts';
 import type { Clients, Reply, Workload } from '../../../src/testing/workloads/workload.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 import { Script } from '../report/history.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 
 function clientsOf(workload: Workload, seed: number, more = {}): Clients {
-  const dice = new Dice(seed);
-  return workload.clients({ dice, count: 6, nodes: () => NODES, ...more });
+  const prng = new Prng(seed);
+  return workload.clients({ prng, count: 6, nodes: () => NODES, ...more });
 }
 
 const outcome = (f: string, reply: Reply) => outcomeOf({ f }, reply);
@@ -144,7 +144,7 @@ describe('the clients of registers', () => {
     expect(new Set(calls.map(({ operation }) => operation.key))).toEqual(new Set([1]));
     expect(clients.next(3).operation.key).toBe(2);
     expect(clients.next(4).operation.key).toBe(0);
-    // A store that loses keys which nobody uses any more was judged linearizable.
+    // A store that loses keys which nobody uses any more was checked linearizable.
     expect([...clients.finalCalls('n2')].map(({ operation }) => operation.key)).toEqual([0, 2, 1]);
   });
 
@@ -217,9 +217,9 @@ test('error 22 for a missing key is a note, but an anomaly of our own nodes', ()
   const refused = { type: 'fail', error: 'precondition-failed' } as const;
   const history = new Script().op(0, { f: 'cas', key: 1, value: [0, 1] }, [1, 2], refused).history();
   const context = { isCancelled: () => false, circumstances: {} };
-  expect(linKv.judge(history, context)).toMatchObject({
+  expect(linKv.check(history, context)).toMatchObject({
     valid: true,
     notes: [expect.stringContaining('answer 20')],
   });
-  expect(linKv.judge(history, { ...context, isStrict: true })).toMatchObject({ valid: false, notes: [] });
+  expect(linKv.check(history, { ...context, isStrict: true })).toMatchObject({ valid: false, notes: [] });
 });

@@ -6,13 +6,13 @@ import { echo } from '../../../src/testing/workloads/echo.ts';
 import { kafka } from '../../../src/testing/workloads/kafka.ts';
 import { txnListAppend } from '../../../src/testing/workloads/transactions.ts';
 import type { ClientsOptions, Workload } from '../../../src/testing/workloads/workload.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 import { Recorder } from '../histories/recorder.ts';
 
 const CONTEXT = { isCancelled: () => false, circumstances: {} };
 
 function clientsOf(workload: Workload, more: Partial<ClientsOptions> = {}) {
-  return workload.clients({ dice: new Dice(1), count: 1, nodes: () => ['n1'], ...more });
+  return workload.clients({ prng: new Prng(1), count: 1, nodes: () => ['n1'], ...more });
 }
 
 function requestsOf(workload: Workload, more: Partial<ClientsOptions> = {}) {
@@ -52,7 +52,7 @@ test('messages per operation count every operation that began', () => {
   const { events } = new Recorder()
     .whole(0, 'broadcast', null, 'info', { value: 1 })
     .whole(1, 'read', null, 'ok', { value: [1] });
-  expect(broadcast.judge(events, { ...CONTEXT, messages: 9 }).messagesPerOperation).toBe(4.5);
+  expect(broadcast.check(events, { ...CONTEXT, messages: 9 }).messagesPerOperation).toBe(4.5);
 });
 
 test.each([
@@ -61,7 +61,7 @@ test.each([
 ])('with a missing echo under %s, valid is %s', (f, valid) => {
   const { events } = new Recorder().whole(0, 'echo', null, 'fail', { value: 'a' });
   const fault: HistoryEvent = { index: 2, timeMs: 2, process: 'nemesis', type: 'info', f };
-  expect(echo.judge([...events, fault], CONTEXT).valid).toBe(valid);
+  expect(echo.check([...events, fault], CONTEXT).valid).toBe(valid);
 });
 
 describe('the final polls of kafka', () => {

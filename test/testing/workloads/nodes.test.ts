@@ -91,7 +91,7 @@ const MISSING = new Map(
   ),
 );
 
-function judged(
+function runTest(
   workload: string,
   [program, , options = '']: Case,
   seconds: number,
@@ -111,17 +111,17 @@ describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
       .map((one) => [one.join(', '), one] as const);
 
   test.for(named(true))('%s', async ([, one], context) => {
-    const { code, text } = await judged(workload, one, 0.8, context);
+    const { code, text } = await runTest(workload, one, 0.8, context);
     expect(code, text).toBe(0);
   });
 
   test.for(named(false))('%s', async ([, one], context) => {
     const [, expected] = one;
     const typesOf = ({ results }: Ran) => results.anomalies.map(({ type }) => type);
-    let run = await judged(workload, one, 0.5, context);
+    let run = await runTest(workload, one, 0.5, context);
     // A race needs enough operations, and a slow machine needs more time for them.
     for (const seconds of [2, 8, 16])
-      if (!typesOf(run).includes(expected)) run = await judged(workload, one, seconds, context);
+      if (!typesOf(run).includes(expected)) run = await runTest(workload, one, seconds, context);
     expect(typesOf(run), run.text).toContain(expected);
     expect(run.code).toBe(1);
     expect(run.text).not.toMatch(/^VALID/m);

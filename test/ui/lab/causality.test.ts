@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { judge, pastOf, type TrueWrite } from '../../../src/ui/lab/causality.ts';
+import { findAnomalies, pastOf, type TrueWrite } from '../../../src/ui/lab/causality.ts';
 
 type Writes = Map<string, TrueWrite>;
 
@@ -21,20 +21,20 @@ describe('the true causal order', () => {
     const writes: Writes = new Map();
     note(writes, 'a', 0, []);
     note(writes, 'b', 10, []);
-    expect(judge(writes, ['a']).lost).toEqual([
+    expect(findAnomalies(writes, ['a']).lost).toEqual([
       { id: 'b', survivors: ['a'], toOlder: true, toItsPast: false },
     ]);
-    expect(judge(writes, ['b']).lost).toEqual([
+    expect(findAnomalies(writes, ['b']).lost).toEqual([
       { id: 'a', survivors: ['b'], toOlder: false, toItsPast: false },
     ]);
-    expect(judge(writes, ['a', 'b'])).toEqual({ lost: [], falseSiblings: [] });
+    expect(findAnomalies(writes, ['a', 'b'])).toEqual({ lost: [], falseSiblings: [] });
   });
 
   it('reports a write that lost to a write which it had replaced', () => {
     const writes: Writes = new Map();
     note(writes, 'a', 0, []);
     note(writes, 'b', 10, ['a']);
-    expect(judge(writes, ['a'])).toEqual({
+    expect(findAnomalies(writes, ['a'])).toEqual({
       lost: [{ id: 'b', survivors: ['a'], toOlder: true, toItsPast: true }],
       falseSiblings: ['a'],
     });
@@ -44,15 +44,17 @@ describe('the true causal order', () => {
     const writes: Writes = new Map();
     note(writes, 'a', 0, []);
     note(writes, 'd', 10, ['a'], true);
-    expect(judge(writes, [])).toEqual({ lost: [], falseSiblings: [] });
+    expect(findAnomalies(writes, [])).toEqual({ lost: [], falseSiblings: [] });
     note(writes, 'b', 20, []);
-    expect(judge(writes, []).lost).toEqual([{ id: 'b', survivors: ['d'], toOlder: true, toItsPast: false }]);
+    expect(findAnomalies(writes, []).lost).toEqual([
+      { id: 'b', survivors: ['d'], toOlder: true, toItsPast: false },
+    ]);
   });
 
   it('reports a version that is still shown although a write has replaced it', () => {
     const writes: Writes = new Map();
     note(writes, 'a', 0, []);
     note(writes, 'b', 10, ['a']);
-    expect(judge(writes, ['a', 'b'])).toEqual({ lost: [], falseSiblings: ['a'] });
+    expect(findAnomalies(writes, ['a', 'b'])).toEqual({ lost: [], falseSiblings: ['a'] });
   });
 });

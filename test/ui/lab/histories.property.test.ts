@@ -30,7 +30,7 @@ describe('in random histories', () => {
         const { shown, left, story } = outcome(name, script);
         expect(shown).toEqual(left);
         expect(story.converged).toBe(true);
-        expect(story.judgement).toEqual({ lost: [], falseSiblings: [] });
+        expect(story.anomalies).toEqual({ lost: [], falseSiblings: [] });
       }),
       { seed: 11, numRuns: 300 },
     );
@@ -41,7 +41,7 @@ describe('in random histories', () => {
       fc.property(histories, fc.constantFrom('pruned', 'server-vectors'), (script, name) => {
         const { shown, left, story } = outcome(name, script);
         expect(shown).toEqual(expect.arrayContaining(left));
-        expect(story.judgement.lost).toEqual([]);
+        expect(story.anomalies.lost).toEqual([]);
       }),
       { seed: 12, numRuns: 300 },
     );
@@ -68,7 +68,7 @@ describe('in random histories', () => {
           // If nothing is left, the result does not say which of several deletes has won.
           const steps = script.steps.filter((step) => step.type !== 'write' || !step.deletes);
           const { story } = outcome(name, { ...script, steps, skewMs: { n1, n2, n3 } });
-          expect(story.judgement.lost.filter(({ toItsPast }) => toItsPast)).toEqual([]);
+          expect(story.anomalies.lost.filter(({ toItsPast }) => toItsPast)).toEqual([]);
           for (const { happening, versions } of story.events) {
             if (happening.type === 'write') expect(versions.map(({ id }) => id)).toEqual([happening.id]);
           }

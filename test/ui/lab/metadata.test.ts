@@ -24,7 +24,7 @@ describe('the size of metadata', () => {
           [20, 20],
           [20, 3],
         ] as const) {
-          expect(told(name, nodes, replicas, seed).judgement).toEqual({ lost: [], falseSiblings: [] });
+          expect(told(name, nodes, replicas, seed).anomalies).toEqual({ lost: [], falseSiblings: [] });
         }
       }
     },
@@ -40,7 +40,7 @@ describe('the size of metadata', () => {
 
   it('causes false conflicts if vectors are pruned, and none if they are small enough', () => {
     const made = (nodes: number) =>
-      SEEDS.reduce((sum, seed) => sum + told('pruned', nodes, nodes, seed).judgement.falseSiblings.length, 0);
+      SEEDS.reduce((sum, seed) => sum + told('pruned', nodes, nodes, seed).anomalies.falseSiblings.length, 0);
     expect(made(3)).toBe(0);
     expect(made(30)).toBeGreaterThan(0);
   });
@@ -54,11 +54,11 @@ describe('the size of metadata', () => {
     'is one timestamp, which misses conflicts: %s',
     (name) => {
       const stories = SEEDS.map((seed) => told(name, 20, 3, seed));
-      for (const { entries, judgement } of stories) {
+      for (const { entries, anomalies } of stories) {
         expect(entries).toBe(1);
-        expect(judgement.falseSiblings).toEqual([]);
+        expect(anomalies.falseSiblings).toEqual([]);
       }
-      expect(stories.every(({ judgement }) => judgement.lost.length > 0)).toBe(true);
+      expect(stories.every(({ anomalies }) => anomalies.lost.length > 0)).toBe(true);
     },
   );
 });

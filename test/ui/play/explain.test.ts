@@ -32,9 +32,9 @@ it.each(PLANTED)(
     const { options, faults } = smallest;
     expect(faults.length).toBeLessThanOrEqual(3);
     expect(failureOf(linkOf(options) ?? '')).toContain(property);
-    const { strikes = [] } = options;
-    for (const at of strikes.keys())
-      expect(createRun({ ...options, strikes: strikes.toSpliced(at, 1) }).run().failure).toBeNull();
+    const { timedFaults = [] } = options;
+    for (const at of timedFaults.keys())
+      expect(createRun({ ...options, timedFaults: timedFaults.toSpliced(at, 1) }).run().failure).toBeNull();
   },
 );
 

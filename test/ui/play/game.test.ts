@@ -4,16 +4,16 @@ import { createRun } from '../../../src/testing/simulator/task.ts';
 import { Game } from '../../../src/ui/play/game.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
 import { Session } from '../../../src/ui/play/session.ts';
-import { Dice } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/util/prng.ts';
 import { MORE } from '../../support/more.ts';
 
 const END = Number.POSITIVE_INFINITY;
 const resultOf = (link: string) => createRun(readLink(link).options).run();
 
 /** Does what a restless player might do. */
-function fiddle(game: Game, dice: Dice): void {
+function fiddle(game: Game, prng: Prng): void {
   const { hosts, transits, nowMs } = game.session;
-  const [a, b = a] = dice.shuffled(hosts.map(({ name }) => name));
+  const [a, b = a] = prng.shuffled(hosts.map(({ name }) => name));
   const atNode = ['kill', 'start', 'write', 'read'].map((verb) => `${verb}:${a}`);
   const faults = [
     `cut:${a}:${b}`,
@@ -22,9 +22,9 @@ function fiddle(game: Game, dice: Dice): void {
     `clock:${a}:-5000`,
     `lose:${transits[0]?.number ?? 1}`,
   ];
-  game.seek(Math.max(0, nowMs + dice.pick([0, 200, dice.between(-100, 300)])));
-  if (dice.chance(0.3)) game.step(dice.pick([-1, 1] as const), dice.chance(0.5));
-  game.play(dice.pick([...atNode, ...faults, 'repair', 'dice:1', 'writer:300']));
+  game.seek(Math.max(0, nowMs + prng.pick([0, 200, prng.between(-100, 300)])));
+  if (prng.chance(0.3)) game.step(prng.pick([-1, 1] as const), prng.chance(0.5));
+  game.play(prng.pick([...atNode, ...faults, 'repair', 'dice:1', 'writer:300']));
 }
 
 it.each(Array.from({ length: 6 * MORE }, (_, at) => at + 1))(
@@ -32,8 +32,8 @@ it.each(Array.from({ length: 6 * MORE }, (_, at) => at + 1))(
   (seed) => {
     const link = ['sync-ms=0', `seed=${seed}&ops=10`, `seed=${seed}&ops=10&workload=lww-kv`][seed % 3];
     const game = new Game(readLink(`${link}&seconds=4`));
-    const dice = new Dice(seed);
-    for (let turn = 0; turn < 30; turn += 1) fiddle(game, dice);
+    const prng = new Prng(seed);
+    for (let turn = 0; turn < 30; turn += 1) fiddle(game, prng);
     const { session } = game;
     session.advance(END);
     const shared = linkOf(session.options) ?? '';
@@ -56,11 +56,11 @@ it('going back keeps the future, until a move replaces it', () => {
   expect(game.session.hosts.filter(({ isDown }) => isDown).map(({ name }) => name)).toEqual(['n2']);
 });
 
-it('judges a session at any moment, and plays on from there', () => {
+it('checks a session at any moment, and plays on from there', () => {
   const game = new Game(readLink('moves=700:write:n1,800:kill:n2&t=1000'));
   game.finish();
   while (game.soughtMs !== null) game.tick(16);
-  expect(game.session.result?.judgement.valid).toBe(true);
+  expect(game.session.result?.verdict.valid).toBe(true);
   game.prolong();
   expect(game.takesMoves).toBe(true);
   expect(game.session.hosts[1]?.isDown).toBe(true);
@@ -99,17 +99,17 @@ it('a player can repair a link that the nemesis has cut', () => {
   expect(network.cutLinks).toEqual([]);
 });
 
-it('other dice keep the past, and change even the time of the next fault', () => {
+it('another seed keeps the past, and changes even the time of the next fault', () => {
   const timesOf = (moves: string) =>
     resultOf(`nemesis=pause@3&seconds=4&moves=${moves}`).faults.map(({ fromMs }) => fromMs);
   const [usual, other] = [timesOf(''), timesOf('2000:dice:1')];
   expect(other.filter((ms) => usual.includes(ms))).toEqual(usual.filter((ms) => ms < 2000));
 });
 
-it.each([3, 7, 129])('the strikes of seed %i repeat its run', (seed) => {
-  const { options, strikes, traceHash } = resultOf(`seed=${seed}&seconds=3&ops=10`);
-  expect(strikes.length).toBeGreaterThan(1);
-  expect(resultOf(linkOf({ ...options, strikes }) ?? '').traceHash).toBe(traceHash);
+it.each([3, 7, 129])('the timed faults of seed %i repeat its run', (seed) => {
+  const { options, timedFaults, traceHash } = resultOf(`seed=${seed}&seconds=3&ops=10`);
+  expect(timedFaults.length).toBeGreaterThan(1);
+  expect(resultOf(linkOf({ ...options, timedFaults }) ?? '').traceHash).toBe(traceHash);
 });
 
 it.each([

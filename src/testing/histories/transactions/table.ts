@@ -210,7 +210,7 @@ class Values {
   readonly #lists = new Column();
   readonly #others: Json[] = [null];
   readonly #strings = new Map<unknown, number>();
-  readonly #spellings = new Map<unknown, number>();
+  readonly #canonical = new Map<unknown, number>();
 
   encode(value: Json): number {
     if (!Array.isArray(value)) return this.#intern(value);
@@ -232,7 +232,7 @@ class Values {
     if (value === null) return ~0;
     if (typeof value === 'number' && value >= 0 && value === (value | 0)) return value;
     const [codes, name] =
-      typeof value === 'string' ? [this.#strings, value] : [this.#spellings, identity(value)];
+      typeof value === 'string' ? [this.#strings, value] : [this.#canonical, identity(value)];
     let code = codes.get(name);
     if (code === undefined) {
       code = ~(2 * (this.#others.push(value) - 1));

@@ -1,6 +1,7 @@
 import type { SnapshotFrom } from 'xstate';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import { join } from '../../../../machines/clocks/version-vector.ts';
+import type { Item } from '../../../../machines/conflict-store/items.ts';
 import {
   type GossipEffect,
   type GossipEvent,
@@ -9,10 +10,9 @@ import {
 import type { Findings } from '../../../../machines/gossip/messages.ts';
 import { siblingsRegisterMachine } from '../../../../machines/register/siblings.machine.ts';
 import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/register/versions.ts';
-import type { Item } from '../../../../machines/store/items.ts';
 import { answer, opening } from '../../../replica/gossip/comparison.ts';
-import { Items, idOf, spellItem } from '../../../replica/gossip/items.ts';
-import { createGate } from '../../../runtime/step.ts';
+import { Items, idOf, serializeItem } from '../../../replica/gossip/items.ts';
+import { createStepper } from '../../../runtime/step.ts';
 import type { Intrusion, Model, Outcome, Property, Sent } from '../model.ts';
 
 /**
@@ -65,7 +65,7 @@ export function gossipModel(
   register = siblingsRegisterMachine,
 ): Model<Node, Event, GossipWorld> {
   const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
-  const [links, registers] = [createGate(gossipMachine), createGate(register)];
+  const [links, registers] = [createStepper(gossipMachine), createStepper(register)];
   const acquainted = links.step(
     links.start({ intervalMs: 1, startDelayMs: 1, replyTimeoutMs: 1, seed: 1 }).snapshot,
     { type: 'peer.met' },
@@ -79,7 +79,7 @@ export function gossipModel(
     const isSpent = effects.some(({ type }) => type === 'number.spent');
     return { ...node, versions: snapshot.context.versions, floor: node.floor + (isSpent ? 1 : 0) };
   };
-  const ownerOf = (id: string, { floor }: Node) => ({ node: id, cluster: nodes, life: 'a', floor });
+  const ownerOf = (id: string, { floor }: Node) => ({ node: id, cluster: nodes, incarnationId: 'a', floor });
   const take = (id: string, node: Node, items: readonly Item[]): Node =>
     items.reduce(
       (now, item) =>
@@ -235,7 +235,7 @@ function itemOf({ versions }: Node): Item {
 function itemsOf(node: Node): Items {
   const items = new Items();
   const item = itemOf(node);
-  if (node.versions.length > 0) items.set(idOf(item), spellItem(item));
+  if (node.versions.length > 0) items.set(idOf(item), serializeItem(item));
   return items;
 }
 

@@ -4,7 +4,7 @@ import type { Entry, RaftEffect, RaftEvent, RaftMessage } from '../../../../mach
 import { entryAt, type Log, lastIndex, slice } from '../../../../machines/raft/log.ts';
 import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../../machines/raft/terms.ts';
-import { createGate, type Gate } from '../../../runtime/step.ts';
+import { createStepper, type Stepper } from '../../../runtime/step.ts';
 import { type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
 import { isDead, remainder, viewOf } from './raft-view.ts';
 import {
@@ -46,13 +46,13 @@ export function raftModel(
 ): Model<RaftNode, NodeEvent, RaftWorld> {
   const { nodes, ...left } = limits;
   const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
-  const gates = gatesOf(machine);
+  const steppers = steppersOf(machine);
   const isSlow = limits.crashes > 0;
 
   function start(id: string, incarnation: number, disk: Disk): Outcome<RaftNode, NodeEvent> {
     const isEmpty = disk.term === 0 && disk.entries.length === 0;
     const restored = { ...disk, base: { index: 0, term: 0 }, checkpoint: null, incoming: null };
-    const { snapshot } = gates.plain.start({
+    const { snapshot } = steppers.plain.start({
       id,
       voters: actors,
       seed: 1,
@@ -73,7 +73,7 @@ export function raftModel(
       const { log, ownLog, term, leader } = snapshot.context;
       const leads = snapshot.matches('leader');
       const origin = { node: id, incarnation, floor: 1 };
-      const tell = (told: RaftEvent, from = node) => [run(gates.plain, id, from, told, isSlow)];
+      const tell = (told: RaftEvent, from = node) => [run(steppers.plain, id, from, told, isSlow)];
       switch (event.type) {
         case 'crash':
           return [start(id, incarnation + 1, disk)];
@@ -128,7 +128,7 @@ export function raftModel(
         }
         case 'prevote.request':
           if (!snapshot.matches({ candidate: 'preVote' })) return tell(event);
-          return gates.ties.map((gate) => run(gate, id, node, event, isSlow));
+          return steppers.ties.map((stepper) => run(stepper, id, node, event, isSlow));
         default: {
           const outcomes = tell(event);
           const isQuiet = event.isAnswered === true && event.type === 'append.request' && event.term === term;
@@ -158,15 +158,15 @@ export function raftModel(
   };
 }
 
-type Gates = { readonly plain: Gate<Machine>; readonly ties: readonly Gate<Machine>[] };
+type Steppers = { readonly plain: Stepper<Machine>; readonly ties: readonly Stepper<Machine>[] };
 
 /**
  * When two nodes ask for pre-votes at the same time, their names decide which one goes first. The search tries both, so nodes can
  * swap names, and the result holds for any names.
  */
-function gatesOf(machine: Machine): Gates {
+function steppersOf(machine: Machine): Steppers {
   const deferring = (from: string) =>
-    createGate(
+    createStepper(
       machine.provide({
         guards: {
           defersTo: ({ context, event }) =>
@@ -180,7 +180,7 @@ function gatesOf(machine: Machine): Gates {
 
 /** Passes events to the chart until nothing follows from them, and carries out the effects. */
 function run(
-  gate: Gate<Machine>,
+  stepper: Stepper<Machine>,
   id: string,
   node: RaftNode,
   first: RaftEvent,
@@ -195,7 +195,7 @@ function run(
   while (event !== null) {
     const effects: RaftEffect[] = [];
     const tell = (event: RaftEvent) => {
-      const step = gate.step(snapshot, event);
+      const step = stepper.step(snapshot, event);
       snapshot = step.snapshot;
       effects.push(...step.effects);
     };

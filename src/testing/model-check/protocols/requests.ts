@@ -3,7 +3,7 @@ import type { Entry, Origin } from '../../../../machines/raft/events.ts';
 import type { RequestEvent, Submission } from '../../../../machines/requests/events.ts';
 import { requestMachine } from '../../../../machines/requests/request.machine.ts';
 import { Origins } from '../../../replica/raft/origins.ts';
-import { createGate } from '../../../runtime/step.ts';
+import { createStepper } from '../../../runtime/step.ts';
 import type { Intrusion, Model, Outcome, Property, Sent } from '../model.ts';
 import { stateText, symmetries } from '../model.ts';
 
@@ -39,15 +39,15 @@ type Event =
   | { readonly type: 'commit' }
   | { readonly type: 'deadline'; readonly number: number };
 
-type Write = { readonly applied: number; readonly fate: Fate };
-type Fate = 'open' | 'answered' | 'refused' | 'unknown';
+type Write = { readonly applied: number; readonly outcome: RequestOutcome };
+type RequestOutcome = 'open' | 'answered' | 'refused' | 'unknown';
 export type RequestWorld = {
   readonly writes: number;
   readonly elections: number;
   /** For each write of each node: how often it was applied, and what the client knows. */
-  readonly fates: { readonly [node: string]: readonly Write[] };
+  readonly outcomes: { readonly [node: string]: readonly Write[] };
 };
-type Note = { readonly node: string; readonly number: number; readonly is: Fate | 'applied' };
+type Note = { readonly node: string; readonly number: number; readonly is: RequestOutcome | 'applied' };
 
 const LOG = 'log';
 
@@ -57,7 +57,7 @@ export function requestsModel(
   machine = requestMachine,
 ): Model<Local, Event, RequestWorld> {
   const nodes = Array.from({ length: limits.nodes }, (_, i) => `n${i + 1}`);
-  const gate = createGate(machine);
+  const stepper = createStepper(machine);
 
   /** Passes an event to some charts of a node, and carries out their effects. */
   function tell(
@@ -71,13 +71,13 @@ export function requestsModel(
     const floor = charts.find(({ status }) => status === 'active')?.context.first ?? charts.length + 1;
     const after = charts.map((chart) => {
       if (chart.status !== 'active' || !isFor(chart)) return chart;
-      const { snapshot, effects } = gate.step(chart, event);
+      const { snapshot, effects } = stepper.step(chart, event);
       const number = snapshot.context.first;
       for (const effect of effects) {
         const origin = { node: id, incarnation: 1, floor };
         if (effect.type === 'forward')
           sent.push({ to: LOG, event: { type: 'forward', term, origin, number } });
-        if (effect.type === 'answer') note = { node: id, number, is: fateOf(snapshot.value) };
+        if (effect.type === 'answer') note = { node: id, number, is: outcomeOf(snapshot.value) };
       }
       return snapshot;
     });
@@ -87,7 +87,7 @@ export function requestsModel(
   return {
     actors: [LOG, ...nodes],
     symmetries: symmetries([nodes]),
-    shared: { writes: limits.writes, elections: limits.elections, fates: {} },
+    shared: { writes: limits.writes, elections: limits.elections, outcomes: {} },
     start: (id) => ({
       local: id === LOG ? { term: 0, entries: [], applied: 0, origins: [] } : { term: 0, charts: [] },
       sent: [],
@@ -109,7 +109,7 @@ export function requestsModel(
             sinceMs: 0,
             minIndex: 0,
           };
-          const { snapshot } = gate.start({ first: number, requests: [write] });
+          const { snapshot } = stepper.start({ first: number, requests: [write] });
           const begun = { ...node, charts: [...node.charts, snapshot] };
           const note: Note = { node: id, number, is: 'open' };
           if (node.term === 0) return [{ local: begun, sent: [], note }];
@@ -167,16 +167,16 @@ const PROPERTIES: readonly Property<Local, RequestWorld, Event>[] = [
   everyWrite('a write is applied at most once', ({ applied }) => applied <= 1),
   everyWrite(
     'a write that was refused is never applied',
-    ({ applied, fate }) => fate !== 'refused' || applied === 0,
+    ({ applied, outcome }) => outcome !== 'refused' || applied === 0,
   ),
   everyWrite(
     'a write that was acknowledged is applied',
-    ({ applied, fate }) => fate !== 'answered' || applied === 1,
+    ({ applied, outcome }) => outcome !== 'answered' || applied === 1,
   ),
   {
     kind: 'sometimes',
     name: 'a write is acknowledged',
-    holds: ({ shared }) => writesOf(shared).some(({ fate }) => fate === 'answered'),
+    holds: ({ shared }) => writesOf(shared).some(({ outcome }) => outcome === 'answered'),
   },
 ];
 
@@ -184,7 +184,7 @@ function everyWrite(name: string, holds: (write: Write) => boolean): Property<Lo
   return { kind: 'always', name, holds: ({ shared }) => writesOf(shared).every(holds) };
 }
 
-function fateOf(state: Chart['value']): Fate {
+function outcomeOf(state: Chart['value']): RequestOutcome {
   return state === 'answered' || state === 'refused' || state === 'unknown' ? state : 'open';
 }
 
@@ -246,12 +246,13 @@ function intrusionsOf(
 }
 
 function record(world: RequestWorld, { node, number, is }: Note): RequestWorld {
-  const writes = [...(world.fates[node] ?? [])];
-  const known = writes[number - 1] ?? { applied: 0, fate: 'open' };
-  writes[number - 1] = is === 'applied' ? { ...known, applied: known.applied + 1 } : { ...known, fate: is };
-  return { ...world, fates: { ...world.fates, [node]: writes } };
+  const writes = [...(world.outcomes[node] ?? [])];
+  const known = writes[number - 1] ?? { applied: 0, outcome: 'open' };
+  writes[number - 1] =
+    is === 'applied' ? { ...known, applied: known.applied + 1 } : { ...known, outcome: is };
+  return { ...world, outcomes: { ...world.outcomes, [node]: writes } };
 }
 
-function writesOf({ fates }: RequestWorld): readonly Write[] {
-  return Object.values(fates).flat();
+function writesOf({ outcomes }: RequestWorld): readonly Write[] {
+  return Object.values(outcomes).flat();
 }

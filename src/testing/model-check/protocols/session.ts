@@ -2,7 +2,7 @@ import type { SnapshotFrom } from 'xstate';
 import type { RywReadEffect, RywReadEvent } from '../../../../machines/session/ryw-read.machine.ts';
 import { rywReadMachine } from '../../../../machines/session/ryw-read.machine.ts';
 import { sessionMachine } from '../../../../machines/session/session.machine.ts';
-import { createGate } from '../../../runtime/step.ts';
+import { createStepper } from '../../../runtime/step.ts';
 import { type Intrusion, type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
 
 /**
@@ -59,7 +59,7 @@ export function sessionModel(
   machine = rywReadMachine,
 ): Model<Node, Event, SessionWorld> {
   const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
-  const [reads, sessions] = [createGate(machine), createGate(sessionMachine)];
+  const [reads, sessions] = [createStepper(machine), createStepper(sessionMachine)];
 
   /** The answer to the client, which the node remembers. */
   const show = (node: Node, number: number, index: number, isRead: boolean): Outcome<Node, Event> => {

@@ -133,10 +133,10 @@ function markupOf({ operation, kind, label, detail, from, to, y }: Bar): string 
   const when = `from ${formatMs(invocation.timeMs)} ${until}`;
   const onKey = key === null ? '' : `, key ${shortened(JSON.stringify(key), 26)}`;
   const about = `${label} ${detail}${onKey}, process ${process}, ${when}`;
-  const look = { class: `deed ${kind}${isOpen ? ' open' : ''}` };
+  const appearance = { class: `deed ${kind}${isOpen ? ' open' : ''}` };
   const size = { x: from, y: y - BAR / 2, width: Math.max(4, to - from), height: BAR, rx: 5 };
   return [
-    element('rect', { ...look, ...size }, element('title', {}, escaped(about))),
+    element('rect', { ...appearance, ...size }, element('title', {}, escaped(about))),
     text(from + 8, y - 2, label, `deed-name ${kind}`),
     text(from + 8, y + 13, detail, 'deed-detail'),
   ].join('');

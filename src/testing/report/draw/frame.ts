@@ -69,14 +69,15 @@ export function picture(run: RunData, view: View, about: Picture): string {
   const { name, label, height, left, hasValues, marks, faults, nothing } = about;
   const x = scaleOf(view);
   const inner = plotWidth(view);
-  const upright = (timeMs: number, look: Look) => line(x(timeMs), 0, x(timeMs), height, look);
+  const upright = (timeMs: number, appearance: Appearance) =>
+    line(x(timeMs), 0, x(timeMs), height, appearance);
   const load = run.load === null ? [] : [run.load.fromMs, run.load.toMs].filter((timeMs) => timeMs > 0);
   const begun = run.faults.filter(
     ({ fromMs, toMs }) => toMs > fromMs && fromMs >= view.fromMs && fromMs <= view.toMs,
   );
   const plot = [
     ...(faults === 'itself' || begun.length > MOST_LINES ? [] : begun).map(({ colour, fromMs }) =>
-      upright(fromMs, faultLook(colour, 'start')),
+      upright(fromMs, faultAppearance(colour, 'start')),
     ),
     ...marks,
     ...load.map((timeMs) => upright(timeMs, { class: 'phase' })),
@@ -134,16 +135,20 @@ function faultLanes({ faults }: RunData, view: View, top: number): string[] {
         const [from, to] = [Math.max(0, x(fromMs)), Math.min(plotWidth(view), x(toMs))];
         return box(LEFT + from, y, Math.max(1, to - from), FAULT_LANE - 1);
       });
-    const look = faultLook(some[0]?.colour ?? '');
-    return element('path', { ...look, d: path.join('') }, element('title', {}, escaped(faultWords(name))));
+    const appearance = faultAppearance(some[0]?.colour ?? '');
+    return element(
+      'path',
+      { ...appearance, d: path.join('') },
+      element('title', {}, escaped(faultWords(name))),
+    );
   });
 }
 
 /** The class and the style of an element. */
-export type Look = { readonly class: string; readonly style?: string };
+export type Appearance = { readonly class: string; readonly style?: string };
 
 /** The look of an element in the colour of a fault. @param kind further CSS classes */
-export function faultLook(colour: string, kind = ''): Look {
+export function faultAppearance(colour: string, kind = ''): Appearance {
   return { class: `fault ${kind}`.trim(), style: `--fault:${colour}` };
 }
 
@@ -162,7 +167,7 @@ export type Bar = {
   readonly toMs: number;
   readonly y: number;
   readonly height: number;
-  readonly look: Look;
+  readonly appearance: Appearance;
   /** The text that appears under the pointer. */
   readonly title: string;
   /** The first one that fits into the visible part of the bar is its label. */
@@ -170,14 +175,14 @@ export type Bar = {
 };
 
 /** Draws a period as a bar; nothing if it is not visible. */
-export function bar(view: View, { fromMs, toMs, y, height, look, title, labels }: Bar): string {
+export function bar(view: View, { fromMs, toMs, y, height, appearance, title, labels }: Bar): string {
   const x = scaleOf(view);
   const [left, right] = [Math.max(0, x(fromMs)), Math.min(plotWidth(view), x(toMs))];
   if (right < left) return '';
   const size = { x: x(fromMs), y, width: Math.max(2, x(toMs) - x(fromMs)), height, rx: 2 };
   const label = labels.find((words) => words.length * LETTER + 8 <= right - left) ?? '';
   return (
-    element('rect', { ...look, ...size }, element('title', {}, escaped(title))) +
+    element('rect', { ...appearance, ...size }, element('title', {}, escaped(title))) +
     text(left + 4, y + height / 2 + 4, label, 'in-bar on-dark')
   );
 }

@@ -4,7 +4,7 @@ import type { LoggedMessage } from '../../../util/message-log.ts';
 import type { ShownFault } from '../data.ts';
 import { type Excerpt, excerptOf, isClient } from '../excerpt.ts';
 import type { RunSource } from '../source.ts';
-import { faultLook, faultWords } from './frame.ts';
+import { faultAppearance, faultWords } from './frame.ts';
 
 /**
  * A Lamport diagram (Lamport 1978, figure 1), with time running down: a line for each process, and an arrow for each
@@ -83,7 +83,7 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
     if (row.kind === 'fault')
       return element(
         'g',
-        faultLook(row.colour),
+        faultAppearance(row.colour),
         line(TIMES, top, right, top, { class: 'cut' }) + label('said'),
       );
     const { message } = row;
@@ -96,7 +96,7 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
   });
   const heads = lanes.map(
     (name) =>
-      line(x(name), HEAD - 6, x(name), height, { class: 'life' }) +
+      line(x(name), HEAD - 6, x(name), height, { class: 'lifeline' }) +
       text(
         x(name),
         HEAD - 12,
@@ -150,8 +150,8 @@ function wordsOf(row: Row): string {
   if (row.kind === 'fault') return row.words;
   const { src, dest, type, lost, endedMs } = row.message;
   if (row.kind === 'end') return `${dest} receives ${type} from ${src}`;
-  const fate = lost !== null ? ` (lost: ${lost})` : endedMs === null ? ' (still on its way)' : '';
-  return `${src} → ${dest} ${type}${fate} ${fieldsOf(row.message)}`.trimEnd();
+  const outcome = lost !== null ? ` (lost: ${lost})` : endedMs === null ? ' (still on its way)' : '';
+  return `${src} → ${dest} ${type}${outcome} ${fieldsOf(row.message)}`.trimEnd();
 }
 
 /** The fields of the body besides its type and ids. Of a text that was cut, they are the rest of the text. */

@@ -8,7 +8,7 @@ import {
   bar,
   box,
   type Draw,
-  faultLook,
+  faultAppearance,
   faultWords,
   type Picture,
   picture,
@@ -169,13 +169,13 @@ function faultBar(view: View, { name, colour, what, fromMs, toMs, ended }: Shown
   const words = what === '' ? name : `${name}: ${what}`;
   if (toMs > fromMs) {
     const title = `${words} (${formatMs(fromMs)} to ${formatMs(toMs)}${ended ? '' : ', the end of the run'})`;
-    const look = faultLook(colour, ended ? 'bar' : 'bar open');
-    return bar(view, { fromMs, toMs, y, height: 14, look, title, labels: [what] });
+    const appearance = faultAppearance(colour, ended ? 'bar' : 'bar open');
+    return bar(view, { fromMs, toMs, y, height: 14, appearance, title, labels: [what] });
   }
   const at = scaleOf(view)(fromMs);
   const diamond = `M${at - 5} ${y + 7}l5 -6l5 6l-5 6Z`;
   const title = element('title', {}, escaped(`${words} (at ${formatMs(fromMs)})`));
-  return element('path', { ...faultLook(colour, 'bar'), d: diamond }, title);
+  return element('path', { ...faultAppearance(colour, 'bar'), d: diamond }, title);
 }
 
 /** For all nodes together, and for each: in which windows of time operations were served. */
@@ -229,7 +229,7 @@ const elections: Draw = (run, view) => {
       toMs,
       y: middle(nodes.indexOf(node)) - 8,
       height: 16,
-      look: { class: 'reign' },
+      appearance: { class: 'reign' },
       title: `${node} led term ${term}, ${formatMs(fromMs)} to ${formatMs(toMs)}`,
       labels: [`term ${term}`, String(term)],
     }),

@@ -79,7 +79,7 @@ export const drawTimeline: Draw = (run, view) => {
             toMs: chosen.endedMs,
             y: TOP + chosen.lane * each,
             height: each,
-            look: { class: 'chosen' },
+            appearance: { class: 'chosen' },
             title: '',
             labels: [],
           }),

@@ -7,7 +7,7 @@ import { connectTo, HERE, isUndelivered, ownBuild, publish, SEEDS, WHO } from '.
 
 /** A task that was offered to the workers. */
 type Offer<T, R> = { readonly order: Order<T, R>; readonly joiner: Joiner; heardMs: number };
-/** What a caller of `hire` wants to have done. */
+/** What a caller of `startWorker` wants to have done. */
 type Order<T, R> = {
   readonly number: number;
   readonly task: T;
@@ -59,7 +59,7 @@ export class RemoteWorkers<T, R> {
   }
 
   /** Stands for one process at a time, on any machine. */
-  readonly hire = (events: WorkerEvents<R>): Worker<T> => {
+  readonly startWorker = (events: WorkerEvents<R>): Worker<T> => {
     queueMicrotask(events.onReady);
     return {
       give: (task) => {

@@ -1,6 +1,6 @@
 import { activeIds } from '../../../trace/world.ts';
 import { drawingOf, type StateNode } from './charts.ts';
-import { mainActorOf, standingsOf } from './node-status.ts';
+import { mainActorOf, statusesOf } from './node-status.ts';
 import { chosenActor, type Props } from './view.ts';
 import { tint } from './words.ts';
 
@@ -16,7 +16,7 @@ export function Cards(props: Props) {
   const nodes = recording.isOfActors ? recent.filter((node) => world.nodes.has(node)) : recent;
   // A single actor is on the first screen already.
   if (recording.isOfActors && nodes.length < 2) return null;
-  return standingsOf(world, nodes).map(({ name, role, text, isCutOff }) => {
+  return statusesOf(world, nodes).map(({ name, role, text, isCutOff }) => {
     const node = world.nodes.get(name);
     const [actor = null, main] = mainActorOf(node) ?? [];
     const { term, log, commitIndex } = (actor === 'raft' && main?.context) || {};

@@ -1,7 +1,7 @@
 import type { NodeView, World } from '../../../trace/world.ts';
 import type { Flight } from './arrows.ts';
 import { useSize } from './frames.tsx';
-import { standingsOf } from './node-status.ts';
+import { statusesOf } from './node-status.ts';
 import { familyOf } from './picture.ts';
 import { Client, Link, Member, Message, MOST_BOXES, MOST_LABELS, ringOf } from './ring.tsx';
 
@@ -26,14 +26,14 @@ export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps)
           <Link key={`${a} ${b}`} {...{ ring, world, a, b }} />
         ))}
         <Client ring={ring} text="clients" />
-        {standingsOf(world, nodes).map((standing) => (
+        {statusesOf(world, nodes).map((status) => (
           <Member
-            key={standing.name}
+            key={status.name}
             ring={ring}
-            standing={standing}
-            boxes={boxesOf(world.nodes.get(standing.name))}
-            isChosen={standing.name === chosen}
-            choose={() => choose(standing.name)}
+            status={status}
+            boxes={boxesOf(world.nodes.get(status.name))}
+            isChosen={status.name === chosen}
+            choose={() => choose(status.name)}
           />
         ))}
         {flights.map(({ arrow: { id, from, to, type, text, receivedMs }, progress, isLost }) => (

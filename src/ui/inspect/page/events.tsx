@@ -34,13 +34,17 @@ export function Events({ recording, player, view, setView }: Props) {
       <ol class="scroller">
         {found.map((at) => {
           const record = recording.recordAt(at) as TraceRecord;
-          const [who, what, more, look] = describe(record, recording.picture);
+          const [who, what, more, appearance] = describe(record, recording.picture);
           const go = () => {
             player.show(at);
             if (record.kind === 'step') setView({ node: record.node, actor: record.actor });
           };
           return (
-            <li key={at} class={`${look} ${at === player.moment ? 'shown' : ''}`} style={tint(look)}>
+            <li
+              key={at}
+              class={`${appearance} ${at === player.moment ? 'shown' : ''}`}
+              style={tint(appearance)}
+            >
               <button type="button" onClick={go}>
                 <time>{(record.t / 1000).toFixed(3)}</time>
                 <b>{who}</b>

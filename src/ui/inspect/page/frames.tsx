@@ -11,11 +11,11 @@ type Moving = { readonly version: number };
 export function useMoves(player: Moving, everyMs = 0, place?: RefObject<HTMLElement | null>): void {
   const [, refresh] = useReducer((count: number) => count + 1, 0);
   const shown = useRef({ version: -1, atMs: Number.NEGATIVE_INFINITY });
-  const isInSight = useRef(true);
+  const isVisible = useRef(true);
   useEffect(() => {
     if (!place?.current) return;
     const observer = new IntersectionObserver((entries) => {
-      isInSight.current = entries.at(-1)?.isIntersecting ?? true;
+      isVisible.current = entries.at(-1)?.isIntersecting ?? true;
     });
     observer.observe(place.current);
     return () => observer.disconnect();
@@ -24,7 +24,7 @@ export function useMoves(player: Moving, everyMs = 0, place?: RefObject<HTMLElem
     const next = (nowMs: number) => {
       frame = requestAnimationFrame(next);
       const { version, atMs } = shown.current;
-      if (player.version === version || nowMs - atMs < everyMs || !isInSight.current) return;
+      if (player.version === version || nowMs - atMs < everyMs || !isVisible.current) return;
       shown.current = { version: player.version, atMs: nowMs };
       refresh(0);
     };

@@ -60,11 +60,11 @@ function Verdict({ recording }: Pick<BarProps, 'recording'>) {
   const { verdict } = recording.world;
   if (verdict === null) return null;
   const { text, lostWrites = 0 } = verdict;
-  const look = lostWrites > 0 ? 'illegal' : verdict.verdict;
+  const appearance = lostWrites > 0 ? 'illegal' : verdict.verdict;
   return (
     <span
-      class={`chip verdict ${look}`}
-      style={tint({ ok: 'good', unknown: 'refusal', illegal: 'lost' }[look])}
+      class={`chip verdict ${appearance}`}
+      style={tint({ ok: 'good', unknown: 'refusal', illegal: 'lost' }[appearance])}
       title={text}
     >
       {lostWrites > 0 ? `${lostWrites.toLocaleString('en-US')} acknowledged writes were lost` : text}

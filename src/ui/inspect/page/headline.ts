@@ -1,6 +1,6 @@
 import type { World } from '../../../trace/world.ts';
 import { counted } from '../../../util/html/numbers.ts';
-import { isCut, type Standing, standingsOf } from './node-status.ts';
+import { isCut, type NodeStatus, statusesOf } from './node-status.ts';
 
 /** `n1`, `n1 and n2`, `n1, n2 and n3`. */
 const LIST = new Intl.ListFormat('en-GB');
@@ -10,19 +10,19 @@ const LIST = new Intl.ListFormat('en-GB');
  * the actors of one process: the state of the chosen one.
  */
 export function headlineOf(world: World, chosen?: string): string {
-  const standings = standingsOf(world, [...world.nodes.keys()]);
+  const statuses = statusesOf(world, [...world.nodes.keys()]);
   if (chosen !== undefined) {
-    const { text = 'not running' } = standings.find(({ name }) => name === chosen) ?? {};
-    const others = standings.filter(({ name }) => name !== chosen).length;
+    const { text = 'not running' } = statuses.find(({ name }) => name === chosen) ?? {};
+    const others = statuses.filter(({ name }) => name !== chosen).length;
     const is = /^[a-z ]+$/.test(text) ? 'is' : 'is in';
     return `${chosen} ${is} ${text}${others === 0 ? '' : `, with ${counted(others, 'other actor')}`}.`;
   }
   const facts = [
-    opaqueNodesOf(world) ?? leadershipOf(standings),
-    troubleOf(standings, ({ role }) => role === 'down', 'down'),
-    troubleOf(standings, ({ role }) => role === 'paused', 'paused'),
-    troubleOf(standings, ({ role, isCutOff }) => isCutOff && role !== 'down', 'cut off from the others'),
-    partitionOf(world, standings),
+    opaqueNodesOf(world) ?? leadershipOf(statuses),
+    problemOf(statuses, ({ role }) => role === 'down', 'down'),
+    problemOf(statuses, ({ role }) => role === 'paused', 'paused'),
+    problemOf(statuses, ({ role, isCutOff }) => isCutOff && role !== 'down', 'cut off from the others'),
+    partitionOf(world, statuses),
   ];
   return `${facts.filter((fact) => fact !== null).join('; ')}.`;
 }
@@ -33,8 +33,8 @@ function opaqueNodesOf({ nodes }: World): string | null {
   return length === 0 ? null : counted(length, 'node runs', 'nodes run');
 }
 
-function leadershipOf(standings: readonly Standing[]): string {
-  const withRole = (wanted: Standing['role']) => standings.filter(({ role }) => role === wanted);
+function leadershipOf(statuses: readonly NodeStatus[]): string {
+  const withRole = (wanted: NodeStatus['role']) => statuses.filter(({ role }) => role === wanted);
   const [leader, rival] = withRole('leader');
   const [old] = withRole('old-leader');
   if (leader !== undefined) {
@@ -51,18 +51,18 @@ function leadershipOf(standings: readonly Standing[]): string {
   return withRole('other').length > 0 ? 'Every node takes writes' : 'No node runs yet';
 }
 
-function troubleOf(
-  standings: readonly Standing[],
-  has: (standing: Standing) => boolean,
+function problemOf(
+  statuses: readonly NodeStatus[],
+  has: (status: NodeStatus) => boolean,
   text: string,
 ): string | null {
-  const names = standings.filter(has).map(({ name }) => name);
+  const names = statuses.filter(has).map(({ name }) => name);
   return names.length === 0 ? null : `${LIST.format(names)} ${names.length === 1 ? 'is' : 'are'} ${text}`;
 }
 
 /** Describes a partition in which every node can still reach another one. */
-function partitionOf(world: World, standings: readonly Standing[]): string | null {
-  const alone = new Set(standings.filter(({ isCutOff }) => isCutOff).map(({ name }) => name));
+function partitionOf(world: World, statuses: readonly NodeStatus[]): string | null {
+  const alone = new Set(statuses.filter(({ isCutOff }) => isCutOff).map(({ name }) => name));
   const links = world.cut.filter(([from, to]) => !alone.has(from) && !alone.has(to));
   const [first] = links;
   if (first === undefined) return null;
@@ -72,7 +72,7 @@ function partitionOf(world: World, standings: readonly Standing[]): string | nul
   if (isOnePair) return `${from} and ${to} cannot reach each other`;
   const groups = groupsOf(
     world,
-    standings.map(({ name }) => name).filter((name) => !alone.has(name)),
+    statuses.map(({ name }) => name).filter((name) => !alone.has(name)),
   );
   const pairs = new Set(links.map((ends) => [...ends].sort().join()));
   return groups.length === 1

@@ -4,7 +4,7 @@ import { type ActorView, activeIds, type NodeView, type World } from '../../../t
 import { stateText } from './words.ts';
 
 /** The state of a node at one moment, for pictures, cards and the headline. */
-export type Standing = {
+export type NodeStatus = {
   readonly name: string;
   readonly role: Role;
   /** The role in words. */
@@ -29,7 +29,7 @@ export type Role =
   /** A node without elections, as in the conflict store. */
   | 'other';
 
-export function standingsOf(world: World, nodes: readonly string[]): Standing[] {
+export function statusesOf(world: World, nodes: readonly string[]): NodeStatus[] {
   const leader = leaderIn(world);
   return nodes.map((name) => {
     if (SERVICE_NAMES.includes(name))

@@ -14,7 +14,7 @@ const LIVE_DELAY_MS = 400;
 /** How many messages, without heartbeats, a viewer can follow at once. */
 const FOLLOWED = 16;
 /** How long a message approximately stays visible during playback. */
-const IN_SIGHT_MS = 4000;
+const VISIBLE_MS = 4000;
 /** The approximate duration of playing a recorded run, unless the viewer selects another speed. */
 const WHOLE_RUN_MS = 45_000;
 const SPAN_MS = { min: 20, max: 2000 } as const;
@@ -63,7 +63,7 @@ export class Player {
    * the speed.
    */
   get spanMs(): number {
-    const playedMs = this.#wasPlayed ? (this.pace * IN_SIGHT_MS) / 2 : 0;
+    const playedMs = this.#wasPlayed ? (this.pace * VISIBLE_MS) / 2 : 0;
     return roundUp(Math.max(closeSpanMs(this.#recording.picture), playedMs));
   }
 

@@ -11,7 +11,7 @@ const MAX_FOUND = 120;
 export const MAX_SEARCHED = 50_000;
 
 /** A record for people: who, what, more about it, and the name of its colour. */
-export type Described = readonly [who: string, what: string, more: string, look: string];
+export type Described = readonly [who: string, what: string, more: string, appearance: string];
 
 export function describe(record: TraceRecord, picture: Picture): Described {
   switch (record.kind) {

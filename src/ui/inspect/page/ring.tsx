@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import type { World } from '../../../trace/world.ts';
-import { isCut, type Standing } from './node-status.ts';
+import { isCut, type NodeStatus } from './node-status.ts';
 import { tint } from './words.ts';
 
 /** The parts of the picture of a cluster, for the live view and for the page of `actorum play`. */
@@ -140,7 +140,7 @@ export function Message({ ring, from, to, progress, family, text, showsText, isL
 
 type MemberProps = {
   readonly ring: Ring;
-  readonly standing: Standing;
+  readonly status: NodeStatus;
   /** The end of its log, or its values. */
   readonly boxes: readonly { readonly text: string; readonly isCommitted: boolean }[];
   readonly isChosen: boolean;
@@ -153,8 +153,8 @@ type MemberProps = {
 export const MOST_BOXES = 5;
 
 /** A node with its role and the end of its log. */
-export function Member({ ring, standing, boxes, isChosen, choose, children }: MemberProps) {
-  const { name, role, text, term, isCutOff } = standing;
+export function Member({ ring, status, boxes, isChosen, choose, children }: MemberProps) {
+  const { name, role, text, term, isCutOff } = status;
   const { radius } = ring;
   const what = isCutOff && role !== 'down' ? `${text}, cut off` : text;
   const side = radius > 30 ? 24 : 20;

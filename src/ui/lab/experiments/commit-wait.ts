@@ -1,5 +1,5 @@
 import { mean, sum } from 'd3-array';
-import { Dice } from '../../../util/prng.ts';
+import { Prng } from '../../../util/prng.ts';
 import { after, type Script, type Step } from '../script.ts';
 import { type Story, tell } from '../story.ts';
 import type { Strategy } from '../strategies/strategy.ts';
@@ -24,14 +24,14 @@ const UNCERTAINTIES_MS = [0, 1, 2, 5, 10, 20, 50, 100, 200];
 
 /** A chain of writes on random nodes, whose clocks are wrong by up to `errorMs` in either direction. */
 export function chainScript(nodes: number, errorMs: number, seed: number): Script {
-  const dice = new Dice(seed);
+  const prng = new Prng(seed);
   const names = namesOf(nodes);
   const steps = Array.from({ length: LINKS }, (_, i): Step => {
-    const deed = { type: 'write', node: dice.pick(names), client: `c${i + 1}`, id: `w${i + 1}` } as const;
-    const ms = 1 + dice.below(10);
+    const deed = { type: 'write', node: prng.pick(names), client: `c${i + 1}`, id: `w${i + 1}` } as const;
+    const ms = 1 + prng.below(10);
     return { ...(i === 0 ? { atMs: 0 } : after(`w${i}`, ms)), ...deed };
   });
-  const errors = names.map((_, i) => [errorMs, -errorMs][i] ?? dice.between(-errorMs, errorMs));
+  const errors = names.map((_, i) => [errorMs, -errorMs][i] ?? prng.between(-errorMs, errorMs));
   const skewMs = Object.fromEntries(names.map((name, i) => [name, Math.round(errors[i] ?? 0)]));
   return { nodes: names, skewMs, latencyMs: 5, steps };
 }

@@ -30,7 +30,7 @@ export type Finding = {
   readonly curves: readonly Curve[];
 };
 
-/** The fate of the writes: how good it is, its name in tables, and its meaning. */
+/** The outcome of the writes: how good it is, its name in tables, and its meaning. */
 export const OUTCOMES = {
   kept: {
     kind: 'good',
@@ -93,11 +93,11 @@ export type Expected = {
 
 /** Determines the verdict from the versions that are left at the end of a run. */
 export function verdictOf(story: Story, expected: Expected): Verdict {
-  const { strategy, script, shown, judgement, events } = story;
+  const { strategy, script, shown, anomalies, events } = story;
   const outcome = outcomeOf(story);
   const left = shown[script.nodes[0] as string] ?? [];
   const ids = left.map(({ id }) => id).join(' and ');
-  const losses = judgement.lost.map(({ id }) => `${id} ${outcome}`).join(', ');
+  const losses = anomalies.lost.map(({ id }) => `${id} ${outcome}`).join(', ');
   const summaries: { readonly [outcome in Outcome]?: string } = {
     lost: losses,
     dropped: losses,
@@ -121,15 +121,15 @@ export function verdictOf(story: Story, expected: Expected): Verdict {
     outcome,
     expected: expected[strategy] ?? expected.others,
     summary: summaries[outcome] ?? (ids === '' ? 'nothing is left, as it should be' : `${ids} stays`),
-    evidence: [...judgement.lost.flatMap((loss) => lossLines(story, loss)), ...refusals.slice(0, 1), ...ends],
+    evidence: [...anomalies.lost.flatMap((loss) => lossLines(story, loss)), ...refusals.slice(0, 1), ...ends],
   };
 }
 
-function outcomeOf({ judgement, shown, events, converged }: Story): Outcome {
+function outcomeOf({ anomalies, shown, events, converged }: Story): Outcome {
   if (!converged) return 'diverged';
-  if (judgement.lost.some(({ toOlder, toItsPast }) => toOlder || toItsPast)) return 'lost';
-  if (judgement.lost.length > 0) return 'dropped';
-  if (judgement.falseSiblings.length > 0) return 'confused';
+  if (anomalies.lost.some(({ toOlder, toItsPast }) => toOlder || toItsPast)) return 'lost';
+  if (anomalies.lost.length > 0) return 'dropped';
+  if (anomalies.falseSiblings.length > 0) return 'confused';
   if (events.some(({ happening }) => happening.type === 'refused')) return 'refused';
   return Object.values(shown).some((versions) => versions.length > 1) ? 'siblings' : 'kept';
 }

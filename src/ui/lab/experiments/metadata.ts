@@ -1,5 +1,5 @@
 import { sum } from 'd3-array';
-import { Dice } from '../../../util/prng.ts';
+import { Prng } from '../../../util/prng.ts';
 import { gather, type Script, type Step } from '../script.ts';
 import { tell } from '../story.ts';
 import type { Strategy } from '../strategies/strategy.ts';
@@ -31,18 +31,18 @@ const WRITES_PER_CLIENT = 3;
  * @param replicas how many of the nodes have the key
  */
 export function metadataScript(nodes: number, replicas: number, seed: number): Script {
-  const dice = new Dice(seed);
+  const prng = new Prng(seed);
   const holders = namesOf(replicas);
   const [hub] = holders as [string, ...string[]];
   const steps: Step[] = [];
   const writes = WRITES_PER_CLIENT * nodes;
   for (let i = 1; i <= writes; i += 1) {
     const atMs = i * PACE_MS;
-    const node = dice.pick(holders);
-    const client = `c${dice.below(nodes) + 1}`;
-    const writtenMs = atMs + 2 * LATENCY_MS + dice.below(2 * PACE_MS);
+    const node = prng.pick(holders);
+    const client = `c${prng.below(nodes) + 1}`;
+    const writtenMs = atMs + 2 * LATENCY_MS + prng.below(2 * PACE_MS);
     if (node !== hub) steps.push({ type: 'send', atMs, from: hub, to: node });
-    if (dice.chance(0.9)) steps.push({ type: 'read', atMs: atMs + 2 * LATENCY_MS, node, client });
+    if (prng.chance(0.9)) steps.push({ type: 'read', atMs: atMs + 2 * LATENCY_MS, node, client });
     steps.push({ type: 'write', atMs: writtenMs, node, client, id: `w${i}` });
     if (node !== hub) steps.push({ type: 'send', atMs: writtenMs + 2, from: node, to: hub });
   }
@@ -126,8 +126,8 @@ export const metadata: Experiment = {
       SIZES.flatMap((nodes) => {
         const script = metadataScript(nodes, replicasOf(nodes), options.seed);
         return options.strategies.map((strategy): Price => {
-          const { entries, bytes, judgement } = tell(script, strategy, settings);
-          const mistakes = { missed: judgement.lost.length, false: judgement.falseSiblings.length };
+          const { entries, bytes, anomalies } = tell(script, strategy, settings);
+          const mistakes = { missed: anomalies.lost.length, false: anomalies.falseSiblings.length };
           return { strategy: strategy.name, nodes, entries, bytes, ...mistakes };
         });
       }),

@@ -1,4 +1,4 @@
-import { Dice } from '../../../util/prng.ts';
+import { Prng } from '../../../util/prng.ts';
 import { after, exchange, type Step } from '../script.ts';
 import { tell } from '../story.ts';
 import type { Strategy, StrategySettings } from '../strategies/strategy.ts';
@@ -12,7 +12,7 @@ import {
   verdictOf,
 } from './experiment.ts';
 
-/** An experiment that runs one script under every strategy, and judges the versions that are left. */
+/** An experiment that runs one script under every strategy, and checks the versions that are left. */
 type Schedule = Omit<Experiment, 'run'> & {
   /** How far the clock of the first node is ahead; 0 by default. */
   skewMs?(options: LabOptions): number;
@@ -35,7 +35,7 @@ function scripted({ name, title, question, lesson, variants, ...schedule }: Sche
     lesson,
     run(options) {
       const nodes = namesOf(options.nodes);
-      const [first, second] = new Dice(options.seed).shuffled(nodes) as [string, string];
+      const [first, second] = new Prng(options.seed).shuffled(nodes) as [string, string];
       const steps = schedule.steps(options, first, second);
       const last = steps.findLast((step) => step.type === 'write')?.id ?? '';
       const skewMs = schedule.skewMs === undefined ? {} : { [first]: schedule.skewMs(options) };
@@ -56,7 +56,7 @@ function scripted({ name, title, question, lesson, variants, ...schedule }: Sche
 
 /** The time between the acknowledgement of the first write and the beginning of the second, in milliseconds. */
 export function gapOf({ seed }: Pick<LabOptions, 'seed'>): number {
-  return 150 + new Dice(seed).below(101);
+  return 150 + new Prng(seed).below(101);
 }
 
 /**
@@ -186,12 +186,12 @@ export const amnesia = scripted({
   }),
   // The same strategy with a node that keeps its name after it has lost its memory, and counts from 1 again.
   variants: (strategy) =>
-    strategy.countsLives
+    strategy.countsIncarnations
       ? [
           {
             ...strategy,
             name: `${strategy.name}, node keeps its name`,
-            createReplica: (setup) => strategy.createReplica({ ...setup, life: 1 }),
+            createReplica: (setup) => strategy.createReplica({ ...setup, incarnation: 1 }),
           },
         ]
       : [],

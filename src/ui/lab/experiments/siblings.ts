@@ -1,4 +1,4 @@
-import { Dice } from '../../../util/prng.ts';
+import { Prng } from '../../../util/prng.ts';
 import { after, exchange, type Script, type Step } from '../script.ts';
 import { type Story, tell } from '../story.ts';
 import {
@@ -17,7 +17,7 @@ const ROUNDS_DRAWN = 3;
 /** Two clients write in turns at one node. Each replaces its own latest write, and has never read the other's. */
 function siblingsScript({ nodes: count, seed }: LabOptions, rounds: number): Script {
   const nodes = namesOf(count);
-  const node = new Dice(seed).pick(nodes);
+  const node = new Prng(seed).pick(nodes);
   const steps = Array.from({ length: rounds }, (_, i): Step[] => {
     const [round, atMs] = [i + 1, (i + 1) * 100];
     const turn = i === 0 ? {} : after(`b${i}`, 1);
@@ -34,7 +34,7 @@ function siblingsScript({ nodes: count, seed }: LabOptions, rounds: number): Scr
   };
 }
 
-function judged(story: Story): Verdict {
+function verdictOfStory(story: Story): Verdict {
   const verdict = verdictOf(story, {
     'server-vectors': ['explodes'],
     lamport: ['dropped', 'lost'],
@@ -74,6 +74,6 @@ export const siblings: Experiment = {
           .map(({ versions }, i) => ({ series: strategy, x: i + 1, y: versions.length })),
       ),
     };
-    return { stories: tellAll(ROUNDS_DRAWN), verdicts: told.map(judged), curves: [curve] };
+    return { stories: tellAll(ROUNDS_DRAWN), verdicts: told.map(verdictOfStory), curves: [curve] };
   },
 };

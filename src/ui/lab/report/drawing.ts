@@ -18,8 +18,8 @@ const TITLE = 42;
 /** A picture in the page. On a narrow page it scrolls sideways, so that its text stays readable. */
 export function inPage({ width, height, label, content }: Drawing): string {
   const style = `min-width:${Math.round(width * READABLE)}px`;
-  const look = { viewBox: `0 0 ${width} ${height}`, style, role: 'img', 'aria-label': label };
-  return `<div class="scroll">${element('svg', look, content)}</div>`;
+  const appearance = { viewBox: `0 0 ${width} ${height}`, style, role: 'img', 'aria-label': label };
+  return `<div class="scroll">${element('svg', appearance, content)}</div>`;
 }
 
 /** A picture as a file of its own, on a card with a title. */
@@ -32,6 +32,6 @@ export function asFile(title: string, drawing: Drawing): string {
     text(PADDING, 28, title, 'title'),
     element('g', { transform: `translate(${PADDING} ${TITLE})` }, drawing.content),
   ];
-  const look = { xmlns: 'http://www.w3.org/2000/svg', viewBox: `0 0 ${width} ${height}`, ...size };
-  return `${element('svg', { ...look, role: 'img', 'aria-label': drawing.label }, parts.join(''))}\n`;
+  const appearance = { xmlns: 'http://www.w3.org/2000/svg', viewBox: `0 0 ${width} ${height}`, ...size };
+  return `${element('svg', { ...appearance, role: 'img', 'aria-label': drawing.label }, parts.join(''))}\n`;
 }

@@ -39,9 +39,9 @@ type Words = readonly [words: string, kind: string];
  * acknowledgement are red.
  */
 export function spaceTime(story: Story): Drawing {
-  const { script, strategy, judgement } = story;
+  const { script, strategy, anomalies } = story;
   const nodes = nodesShown(story);
-  const lost = judgement.lost.map(({ id }) => id);
+  const lost = anomalies.lost.map(({ id }) => id);
   const x = (node: string) => AXIS + LANE * nodes.indexOf(node) + 14;
   const events = story.events.filter(({ node }) => nodes.includes(node));
   const { rows, bottom } = placeRows(events);
@@ -186,14 +186,14 @@ function messages(
 }
 
 /** The versions of a replica at the end. Several versions are siblings, or were replaced and should be gone. */
-function endLines({ shown, judgement }: Story, node: string): Words[] {
+function endLines({ shown, anomalies }: Story, node: string): Words[] {
   const versions = shown[node] ?? [];
   if (versions.length < 2) return [[versions[0] === undefined ? 'nothing' : `= ${versions[0].id}`, 'shown']];
   return [
     ['siblings:', 'shown sibling'],
     ...versions.map(
       ({ id }): Words =>
-        judgement.falseSiblings.includes(id) ? [`${id}, replaced`, 'shown false'] : [id, 'shown sibling'],
+        anomalies.falseSiblings.includes(id) ? [`${id}, replaced`, 'shown false'] : [id, 'shown sibling'],
     ),
   ];
 }

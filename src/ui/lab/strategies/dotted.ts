@@ -6,10 +6,10 @@ import {
   siblingsRegisterMachine,
 } from '../../../../machines/register/siblings.machine.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
-import { createGate } from '../../../runtime/step.ts';
+import { createStepper } from '../../../runtime/step.ts';
 import { printVector, type Strategy } from './strategy.ts';
 
-const gate = createGate(siblingsRegisterMachine);
+const stepper = createStepper(siblingsRegisterMachine);
 
 /** Uses the same register with version vectors as the conflict store. */
 export const dotted: Strategy = {
@@ -18,15 +18,15 @@ export const dotted: Strategy = {
   idea: 'Each version has a dot, which identifies the write, and a vector of the writes that its author had read.',
   colour: '#009e73',
   keepsSiblings: true,
-  countsLives: true,
+  countsIncarnations: true,
   joinContexts: (a, b) =>
     join((a as VersionVector | null) ?? EMPTY_VECTOR, (b as VersionVector | null) ?? EMPTY_VECTOR),
-  createReplica({ node, nodes, life }) {
-    let { snapshot } = gate.start(undefined);
+  createReplica({ node, nodes, incarnation }) {
+    let { snapshot } = stepper.start(undefined);
     let floor = 0;
-    const owner = (): Owner => ({ node, cluster: nodes, life: `${life}`, floor });
+    const owner = (): Owner => ({ node, cluster: nodes, incarnationId: `${incarnation}`, floor });
     const take = (event: SiblingsEvent) => {
-      const step = gate.step(snapshot, event);
+      const step = stepper.step(snapshot, event);
       snapshot = step.snapshot;
       for (const effect of step.effects) if (effect.type === 'number.spent') floor += 1;
     };

@@ -15,7 +15,7 @@ export type Strategy = {
   /** It keeps concurrent versions side by side. */
   readonly keepsSiblings?: true;
   /** A node that has lost its memory gets a new name for its events. */
-  readonly countsLives?: true;
+  readonly countsIncarnations?: true;
   createReplica(setup: ReplicaSetup): Replica;
   /** The context of a client that has seen what both contexts cover. */
   joinContexts(a: Context, b: Context): Context;
@@ -25,7 +25,7 @@ export type ReplicaSetup = {
   readonly node: string;
   readonly nodes: readonly string[];
   /** The number of the node's incarnation, from 1. It increases when the node loses its memory. */
-  readonly life: number;
+  readonly incarnation: number;
   readonly settings: StrategySettings;
 };
 

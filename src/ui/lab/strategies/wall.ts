@@ -2,11 +2,11 @@ import { nextTimestamp } from '../../../../machines/clocks/wall.ts';
 import type { Json } from '../../../../machines/json.ts';
 import { type LwwEvent, lwwRegisterMachine } from '../../../../machines/register/lww.machine.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
-import { createGate } from '../../../runtime/step.ts';
+import { createStepper } from '../../../runtime/step.ts';
 import { EPOCH_MS } from '../script.ts';
 import type { Strategy } from './strategy.ts';
 
-const gate = createGate(lwwRegisterMachine);
+const stepper = createStepper(lwwRegisterMachine);
 
 /** Uses the same register and timestamps as the conflict store. */
 export const wall: Strategy = {
@@ -16,10 +16,10 @@ export const wall: Strategy = {
   colour: '#d55e00',
   joinContexts: () => null,
   createReplica() {
-    let { snapshot } = gate.start(undefined);
+    let { snapshot } = stepper.start(undefined);
     let last: number | null = null;
     const take = (event: LwwEvent) => {
-      snapshot = gate.step(snapshot, event).snapshot;
+      snapshot = stepper.step(snapshot, event).snapshot;
     };
     return {
       write({ id, deletes, aheadMs }, clockMs) {

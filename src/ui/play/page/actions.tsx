@@ -4,7 +4,7 @@ import { cutsBetween, type Session } from '../session.ts';
 import { chosenHost, type Props } from './view.ts';
 
 /** A button and its moves. Without moves it is disabled. */
-type Action = readonly [label: string, moves: readonly string[], look?: 'harm'];
+type Action = readonly [label: string, moves: readonly string[], appearance?: 'harm'];
 
 const SLOW_DISK_MS = 300;
 const CLOCK_STEP_MS = 5000;
@@ -38,11 +38,11 @@ export function Actions(props: Props) {
           ‹ {title}
         </button>
       )}
-      {actions.map(([label, moves, look], place) => (
+      {actions.map(([label, moves, appearance], place) => (
         <button
           key={place}
           type="button"
-          class={look}
+          class={appearance}
           aria-disabled={moves.length === 0}
           onClick={() => game.play(...moves)}
         >

@@ -3,7 +3,7 @@ import { lastTerm } from '../../../../machines/raft/log.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
 import type { World } from '../../../trace/world.ts';
 import { useMoves, useSize } from '../../inspect/page/frames.tsx';
-import { isCut, standingsOf } from '../../inspect/page/node-status.ts';
+import { isCut, statusesOf } from '../../inspect/page/node-status.ts';
 import { familyOf } from '../../inspect/page/picture.ts';
 import {
   asButton,
@@ -61,7 +61,7 @@ export function Board(props: Props) {
           <path key={`${a}-${b}`} class="cross" d={pathOf(ring.placeOf(a), ring.placeOf(b))} />
         ))}
         <Client ring={ring} {...clientOf(session)} />
-        {standingsOf(world, names).map((standing, at) => {
+        {statusesOf(world, names).map((status, at) => {
           const host = session.hosts[at] as SimulatedHost;
           const values = valuesOf(host).map(({ text }) => ({ text, isCommitted: true }));
           const hasClock = host.isRunning && host.node?.storeReplica;
@@ -69,9 +69,7 @@ export function Board(props: Props) {
             <Member
               key={host.name}
               ring={ring}
-              standing={
-                hasClock ? { ...standing, text: clockText(session.nowMs + host.clockOffsetMs) } : standing
-              }
+              status={hasClock ? { ...status, text: clockText(session.nowMs + host.clockOffsetMs) } : status}
               boxes={[
                 ...entriesOf(host, MOST_BOXES, session.seen.get(host.name)),
                 ...values.slice(-MOST_BOXES),
@@ -140,7 +138,7 @@ function Remarks({ host, ring, isFirst }: RemarksProps) {
   return remarks.map((text, line) => (
     <text
       key={text}
-      class={text.startsWith('voted') ? 'remark' : 'remark trouble'}
+      class={text.startsWith('voted') ? 'remark' : 'remark fault'}
       x={isFirst ? ring.radius + 60 : 0}
       y={y - 14 * line}
     >

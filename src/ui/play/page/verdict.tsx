@@ -11,11 +11,11 @@ export function Verdict(props: Props) {
   const { game } = props;
   const { result } = game.furthest;
   if (result === null) return null;
-  const { failure, judgement, traceHash } = result;
-  const headlines = judgement.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
+  const { failure, verdict, traceHash } = result;
+  const headlines = verdict.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
   // Last-writer-wins may lose writes without breaking a promise.
-  const isFine = judgement.headlines.every(({ kind }) => kind === 'good');
-  const [look, title] =
+  const isFine = verdict.headlines.every(({ kind }) => kind === 'good');
+  const [appearance, title] =
     failure !== null
       ? ['bad', 'This run breaks a promise']
       : isFine
@@ -23,15 +23,15 @@ export function Verdict(props: Props) {
         : ['', 'How this run ends'];
   return (
     <section class="card verdict">
-      <h2 class={look}>{title}</h2>
+      <h2 class={appearance}>{title}</h2>
       <p>{failure === null ? headlines.join(' ') : `${propertyOf(failure)}.`}</p>
-      {look === 'good' && result.options.workload === 'lin-kv' ? (
+      {appearance === 'good' && result.options.workload === 'lin-kv' ? (
         <p class="quiet">This means that clients got only answers that a single computer could have given.</p>
       ) : null}
       <details class="quiet">
         <summary>Evidence</summary>
         <pre>
-          {[failure ?? [], judgement.anomalies.map(({ text }) => text), `trace hash ${traceHash}`]
+          {[failure ?? [], verdict.anomalies.map(({ text }) => text), `trace hash ${traceHash}`]
             .flat()
             .join('\n')}
         </pre>

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import {
   ask,
   changeRequest,
+  formatMembership,
   memberEntry,
   members,
   network,
-  spelled,
   told,
 } from '../../../support/memberships.ts';
 import { appendRequest, entry, proposal, write } from '../../../support/messages.ts';
@@ -30,7 +30,7 @@ describe('Thesis 4.1: safety of changing members', () => {
     ask(all, 'a', { add: ['d', 'e'] });
     // Only a, d and e have the change: a majority of the new five, but not of the old three.
     all.settle(partition(['a', 'd', 'e'], ['b', 'c']));
-    expect(spelled(all.node('d').context.membership)).toBe('abcde<abc');
+    expect(formatMembership(all.node('d').context.membership)).toBe('abcde<abc');
     const written = all.node('a').context.commitIndex;
     all.heartbeat('a', partition(['a', 'd', 'e'], ['b', 'c']));
     expect(all.node('a').context.commitIndex, 'a majority of the five alone commits nothing').toBe(written);
@@ -49,7 +49,7 @@ describe('Thesis 4.1: safety of changing members', () => {
     const message = { from: 'b', term: 1, entries: [memberEntry(1, members('abcd', { outgoing: 'abc' }))] };
     chart.hear(appendRequest(message));
     expect(chart.context.commitIndex).toBe(0);
-    expect(spelled(chart.context.membership)).toBe('abcd<abc');
+    expect(formatMembership(chart.context.membership)).toBe('abcd<abc');
     expect(chart.context.peers).toEqual(['b', 'c', 'd']);
   });
 
@@ -57,9 +57,9 @@ describe('Thesis 4.1: safety of changing members', () => {
     const chart = follower('b', {
       restored: restored(1, [entry(1), memberEntry(1, members('ab', { outgoing: 'abc' }))]),
     });
-    expect(spelled(chart.context.membership)).toBe('ab<abc');
+    expect(formatMembership(chart.context.membership)).toBe('ab<abc');
     chart.hear(appendRequest({ from: 'c', term: 2, prevIndex: 1, prevTerm: 1, entries: [entry(2)] }));
-    expect(spelled(chart.context.membership)).toBe('abc');
+    expect(formatMembership(chart.context.membership)).toBe('abc');
     expect(chart.context.peers).toEqual(['b', 'c']);
   });
 
@@ -70,7 +70,7 @@ describe('Thesis 4.1: safety of changing members', () => {
       memberEntry(1, members('abd')),
     ];
     const chart = follower('b', { restored: restored(1, log) }).restarted();
-    expect(spelled(chart.context.membership)).toBe('abd');
+    expect(formatMembership(chart.context.membership)).toBe('abd');
   });
 
   it('one change at a time: another is refused until the first is complete', () => {
@@ -83,7 +83,7 @@ describe('Thesis 4.1: safety of changing members', () => {
     chart.endTurn();
     acknowledgeAll(chart);
     chart.endTurn();
-    expect(spelled(chart.context.membership)).toBe('abcd');
+    expect(formatMembership(chart.context.membership)).toBe('abcd');
     expect(told(chart.step(changeRequest(chart, { remove: ['d'] })))).toEqual([
       '11 a change is in progress (index 3)',
     ]);
@@ -99,7 +99,7 @@ describe('Thesis 4.1: safety of changing members', () => {
     expect(told(chart.step(changeRequest(chart, { learners: ['d'] })))).toEqual([
       '11 a has just become the leader and has not committed an entry of its term yet',
     ]);
-    expect(spelled(chart.context.membership)).toBe('abc');
+    expect(formatMembership(chart.context.membership)).toBe('abc');
   });
 
   it("the schedule in Ongaro's correction: a new leader knows of any change that an earlier leader could still commit", () => {
@@ -145,7 +145,7 @@ describe('Thesis 4.1: safety of changing members', () => {
     ask(all, 'a', { add: ['d'] });
     all.settle(partition(['a', 'b', 'd']));
     all.heartbeat('a', partition(['a', 'b', 'd']));
-    expect(spelled(all.node('a').context.membership)).toBe('abcd');
+    expect(formatMembership(all.node('a').context.membership)).toBe('abcd');
     expect(all.node('c').context.peers).toEqual(['a', 'b', 'd']);
     all.step('a', { type: 'transfer.requested', to: 'd' });
     all.settle();
@@ -226,16 +226,16 @@ describe("a leader's reply to a change of members", () => {
   it('a request for another leadership gets no reply', () => {
     const chart = servingLeader();
     expect(chart.step(changeRequest(chart, { remove: ['b'] }, { term: 7 }))).toEqual([]);
-    expect(spelled(chart.context.membership)).toBe('abc');
+    expect(formatMembership(chart.context.membership)).toBe('abc');
   });
 
   it('a leader answers each incarnation of a node once, and no copy of its request, however late', () => {
     const chart = servingLeader();
     const request = changeRequest(chart, { add: ['d'] }, { number: 5 });
-    const life = (incarnation: number) => ({ ...request, by: { ...request.by, incarnation } });
-    expect(told(chart.step(life(3)))).toHaveLength(1);
+    const requestIn = (incarnation: number) => ({ ...request, by: { ...request.by, incarnation } });
+    expect(told(chart.step(requestIn(3)))).toHaveLength(1);
     // The clock of the node may have been set back before its restart.
-    expect(told(chart.step(life(2)))).toHaveLength(1);
-    for (const incarnation of [3, 2]) expect(told(chart.step(life(incarnation)))).toEqual([]);
+    expect(told(chart.step(requestIn(2)))).toHaveLength(1);
+    for (const incarnation of [3, 2]) expect(told(chart.step(requestIn(incarnation)))).toEqual([]);
   });
 });

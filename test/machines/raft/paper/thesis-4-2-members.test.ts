@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import {
   ask,
   changeRequest,
+  formatMembership,
   memberEntry,
   members,
   network,
-  spelled,
   told,
 } from '../../../support/memberships.ts';
 import {
@@ -42,7 +42,7 @@ describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
   it('receives the log as a learner, which takes one entry and no joint consensus', () => {
     const chart = teacher();
     expect(chart.state).toBe('leader.serving');
-    expect(spelled(chart.context.membership)).toBe('abc+d');
+    expect(formatMembership(chart.context.membership)).toBe('abc+d');
     chart.step(proposal({ from: 'a', term: 1 }, write(1)));
     // The first message to d is a probe for the last common entry.
     expect(sent(chart.endTurn(), 'append.request').map(({ to }) => to)).toEqual(['b']);
@@ -95,7 +95,7 @@ describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
     expect([stranger.state, stranger.context.term]).toEqual(['follower.waiting', 0]);
     const entries = [entry(1), memberEntry(1, members('abc', { learners: 'd' }))];
     stranger.hear(appendRequest({ from: 'a', term: 1, entries }));
-    expect(spelled(stranger.context.membership)).toBe('abc+d');
+    expect(formatMembership(stranger.context.membership)).toBe('abc+d');
   });
 
   it('votes, because other nodes may know of its promotion earlier', () => {
@@ -128,7 +128,7 @@ describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
     expect(ask()).toEqual(['11 d does not answer the leader, so it cannot become a voter now']);
     chart.hear(accepted({ from: 'd', term: 1, index: 2 }));
     expect(ask()).toEqual([]);
-    expect(spelled(chart.context.membership)).toBe('abcd<abc');
+    expect(formatMembership(chart.context.membership)).toBe('abcd<abc');
   });
 
   it('can become a voter while it lacks at most as many entries as the setting allows', () => {
@@ -153,10 +153,10 @@ describe('Thesis 4.2.2: a leader that removes itself', () => {
     ask(all, 'a', { remove: ['a'] });
     all.settle(partition(['a', 'b'], ['c']));
     // a and b are a majority of the old voters. Only b is one of the new voters.
-    expect(spelled(all.node('a').context.membership)).toBe('bc<abc');
+    expect(formatMembership(all.node('a').context.membership)).toBe('bc<abc');
     expect(all.node('a').state).toBe('leader.changing');
     all.heartbeat('a', partition(['a', 'b', 'c']));
-    expect(spelled(all.node('b').context.membership)).toBe('bc');
+    expect(formatMembership(all.node('b').context.membership)).toBe('bc');
     expect(all.node('a').state).toMatch(/^follower/);
   });
 
@@ -166,7 +166,7 @@ describe('Thesis 4.2.2: a leader that removes itself', () => {
     chart.endTurn();
     acknowledgeAll(chart);
     chart.endTurn();
-    expect([chart.state, spelled(chart.context.membership)]).toEqual(['leader.changing', 'bc']);
+    expect([chart.state, formatMembership(chart.context.membership)]).toEqual(['leader.changing', 'bc']);
     chart.hear(accepted({ from: 'c', term: 1, index: 3 }));
     expect(chart.context.commitIndex, 'c is half of the new voters').toBe(2);
     chart.hear(accepted({ from: 'b', term: 1, index: 3 }));
@@ -199,7 +199,7 @@ describe('Thesis 4.2.3: servers that were removed', () => {
     const all = network('abc');
     ask(all, 'a', { remove: ['c'] });
     all.settle();
-    expect(spelled(all.node('c').context.membership)).toBe('ab');
+    expect(formatMembership(all.node('c').context.membership)).toBe('ab');
     expect(all.node('a').context.peers).toEqual(['b']);
     all.step('c', { type: 'election.timeout' });
     all.step('c', { type: 'election.timeout' });
@@ -213,8 +213,8 @@ describe('Thesis 4.2.3: servers that were removed', () => {
     ask(all, 'a', { remove: ['c'] });
     all.settle(partition(['a', 'b'], ['c']));
     all.heartbeat('a', partition(['a', 'b'], ['c']));
-    expect(spelled(all.node('a').context.membership)).toBe('ab');
-    expect(spelled(all.node('c').context.membership)).toBe('abc');
+    expect(formatMembership(all.node('a').context.membership)).toBe('ab');
+    expect(formatMembership(all.node('c').context.membership)).toBe('abc');
     for (let i = 0; i < 5; i += 1) {
       all.step('c', { type: 'election.timeout' });
       all.settle();

@@ -1,5 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { ask, changeRequest, memberEntry, members, network, spelled } from '../../../support/memberships.ts';
+import {
+  ask,
+  changeRequest,
+  formatMembership,
+  memberEntry,
+  members,
+  network,
+} from '../../../support/memberships.ts';
 import {
   accepted,
   entry,
@@ -43,7 +50,7 @@ function jointCandidate(): RaftChart {
 describe('Thesis 4.3: joint consensus', () => {
   it('commits only with a majority of the old voters and a majority of the new ones', () => {
     const chart = joint();
-    expect([chart.state, spelled(chart.context.membership)]).toEqual(['leader.changing', 'ade<abc']);
+    expect([chart.state, formatMembership(chart.context.membership)]).toEqual(['leader.changing', 'ade<abc']);
     chart.hear(accepted({ from: 'b', term: 1, index: 3 }));
     chart.hear(accepted({ from: 'c', term: 1, index: 3 }));
     expect(chart.context.commitIndex, 'all old voters').toBe(2);
@@ -114,11 +121,12 @@ describe('Thesis 4.3: joint consensus', () => {
   it('ends when it is committed, and the old voters get the new membership', () => {
     const chart = joint();
     for (const from of ['b', 'd']) chart.hear(accepted({ from, term: 1, index: 3 }));
-    expect(spelled(chart.context.membership), 'the joint membership lasts until the end of the turn').toBe(
-      'ade<abc',
-    );
+    expect(
+      formatMembership(chart.context.membership),
+      'the joint membership lasts until the end of the turn',
+    ).toBe('ade<abc');
     const effects = chart.endTurn();
-    expect(spelled(chart.context.membership)).toBe('ade');
+    expect(formatMembership(chart.context.membership)).toBe('ade');
     expect(chart.context.peers).toEqual(['d', 'e']);
     const farewell = sent(effects, 'append.request').filter(({ message }) =>
       message.entries.some(({ op }) => op?.type === 'members' && op.membership.outgoing.length === 0),
@@ -136,7 +144,10 @@ describe('Thesis 4.3: joint consensus', () => {
     const all = network('ab');
     ask(all, 'a', { remove: ['b'] });
     all.settle();
-    expect([all.node('a').state, spelled(all.node('a').context.membership)]).toEqual(['leader.serving', 'a']);
+    expect([all.node('a').state, formatMembership(all.node('a').context.membership)]).toEqual([
+      'leader.serving',
+      'a',
+    ]);
     all.step('a', proposal({ from: 'a', term: 1 }, write(1)));
     expect(all.node('a').context.commitIndex).toBe(all.node('a').context.log.length);
   });
@@ -149,11 +160,11 @@ describe('Thesis 4.3: joint consensus', () => {
     all.step('a', changeRequest(all.node('a'), { add: ['d', 'e'], remove: ['a', 'c'] }));
     // All nodes have the joint membership. Their responses do not reach a.
     all.settle((_from, to) => to === 'a');
-    expect(spelled(all.node('d').context.membership)).toBe('bde<abc');
+    expect(formatMembership(all.node('d').context.membership)).toBe('bde<abc');
     const withoutA = partition(['b', 'c', 'd', 'e'], ['a']);
     all.elect('d', withoutA);
     expect(all.node('d').state).toBe('leader.serving');
-    for (const id of ['b', 'd', 'e']) expect(spelled(all.node(id).context.membership)).toBe('bde');
+    for (const id of ['b', 'd', 'e']) expect(formatMembership(all.node(id).context.membership)).toBe('bde');
     expect(all.node('c').context.peers, 'c has the new membership').toEqual(['b', 'd', 'e']);
   });
 
@@ -165,12 +176,12 @@ describe('Thesis 4.3: joint consensus', () => {
     ask(all, 'a', { add: ['d'], remove: ['b', 'c'] });
     all.settle(partition(['a', 'd'], ['b', 'c']));
     all.heartbeat('a', partition(['a', 'd'], ['b', 'c']));
-    expect(spelled(all.node('a').context.membership)).toBe('ad<abc');
+    expect(formatMembership(all.node('a').context.membership)).toBe('ad<abc');
     // The old voters elect another leader, and a truncates its joint entry.
     all.elect('b', partition(['a', 'd'], ['b', 'c']));
     all.heartbeat('b');
     for (const id of ['a', 'b', 'c', 'd']) {
-      expect(spelled(all.node(id).context.membership)).toBe('abc+d');
+      expect(formatMembership(all.node(id).context.membership)).toBe('abc+d');
     }
   });
 });

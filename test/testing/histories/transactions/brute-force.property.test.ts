@@ -8,7 +8,7 @@ import {
   type Operation,
   operations,
 } from '../../../../src/testing/histories/index.ts';
-import { Dice } from '../../../../src/util/prng.ts';
+import { Prng } from '../../../../src/util/prng.ts';
 import { MORE } from '../../../support/more.ts';
 import { Recorder } from '../recorder.ts';
 import { perform, type State, type Steps, simulateTransactions } from './database.ts';
@@ -146,12 +146,12 @@ function* allHistories(length: number, write: Write): Iterable<HistoryEvent[]> {
 /** Concurrent histories with failed and unknown transactions, in which some reads are stale. */
 function* randomHistories(count: number, write: Write): Iterable<HistoryEvent[]> {
   for (let seed = 1; seed <= count; seed += 1) {
-    const dice = new Dice(seed);
+    const prng = new Prng(seed);
     const stale = ([f, key, value]: MicroOperation): MicroOperation => {
-      if (f !== 'r' || dice.chance(0.6)) return [f, key, value];
+      if (f !== 'r' || prng.chance(0.6)) return [f, key, value];
       return [f, key, Array.isArray(value) && value.length > 1 ? value.slice(0, -1) : null];
     };
-    const isolation = dice.pick(['serial', 'snapshot'] as const);
+    const isolation = prng.pick(['serial', 'snapshot'] as const);
     const events = simulateTransactions({ seed, count: 7, clients: 3, write, isolation });
     yield events.map((event) =>
       event.type === 'ok' ? { ...event, value: (event.value as Steps).map(stale) } : event,
@@ -180,29 +180,29 @@ function* staleHistories(
   mostSteps: number,
 ): Iterable<HistoryEvent[]> {
   for (let seed = 1; seed <= count; seed += 1) {
-    const dice = new Dice(seed);
+    const prng = new Prng(seed);
     const recorder = new Recorder();
     const written: MicroOperation[] = [];
     const step = (): MicroOperation => {
-      if (dice.chance(0.45)) return ['r', dice.pick(keys), null];
-      written.push(['w', dice.pick(keys), written.length + 1]);
+      if (prng.chance(0.45)) return ['r', prng.pick(keys), null];
+      written.push(['w', prng.pick(keys), written.length + 1]);
       return written.at(-1) as MicroOperation;
     };
     const answer = ([f, key, value]: MicroOperation): MicroOperation => {
       const values = written.flatMap((one) => (one[1] === key ? [one[2]] : []));
-      return [f, key, f === 'r' ? (values.at(-1 - dice.pick([0, 0, 0, 1, 1, 2])) ?? null) : value];
+      return [f, key, f === 'r' ? (values.at(-1 - prng.pick([0, 0, 0, 1, 1, 2])) ?? null) : value];
     };
     const clients = [0, 1, 2].map((process) => ({ process, steps: null as Steps | null }));
     for (let left = 6; left > 0 || clients.some(({ steps }) => steps !== null); ) {
-      const client = dice.pick(clients);
+      const client = prng.pick(clients);
       if (client.steps !== null) {
-        const type = dice.chance(0.1) ? 'info' : 'ok';
+        const type = prng.chance(0.1) ? 'info' : 'ok';
         recorder.end(client.process, type, { value: client.steps.map(answer) });
         client.steps = null;
         if (type === 'info') client.process += clients.length;
       } else if (left > 0) {
         left -= 1;
-        client.steps = Array.from({ length: 1 + dice.below(mostSteps) }, step);
+        client.steps = Array.from({ length: 1 + prng.below(mostSteps) }, step);
         recorder.begin(client.process, 'txn', null, { value: client.steps });
       }
     }

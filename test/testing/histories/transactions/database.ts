@@ -1,6 +1,6 @@
 import type { HistoryEvent, Json, MicroOperation } from '../../../../src/testing/histories/index.ts';
 import { KeyPool } from '../../../../src/testing/workloads/key-pool.ts';
-import { Dice } from '../../../../src/util/prng.ts';
+import { Prng } from '../../../../src/util/prng.ts';
 
 export type Steps = readonly MicroOperation[];
 export type State = Map<Json, Json>;
@@ -41,9 +41,9 @@ export function* streamTransactions({
   isolation,
   clients = 10,
 }: DatabaseOptions): Generator<HistoryEvent> {
-  const dice = new Dice(seed);
-  const keys = new KeyPool({ dice, count: clients, nodes: () => [] });
-  const step = (): MicroOperation => (dice.chance(0.5) ? ['r', keys.read(), null] : [write, ...keys.write()]);
+  const prng = new Prng(seed);
+  const keys = new KeyPool({ prng, count: clients, nodes: () => [] });
+  const step = (): MicroOperation => (prng.chance(0.5) ? ['r', keys.read(), null] : [write, ...keys.write()]);
   const state: State = new Map();
   let index = -1;
   let begun = 0;
@@ -54,23 +54,23 @@ export function* streamTransactions({
       return { index, timeMs: index, process, type, f: 'txn', value };
     };
     for (;;) {
-      const steps = Array.from({ length: 1 + dice.below(4) }, step);
+      const steps = Array.from({ length: 1 + prng.below(4) }, step);
       begun += 1;
       yield record('invoke', steps);
       const snapshot: State = new Map(steps.map(([, key]) => [key, state.get(key) ?? null]));
       if (isolation === 'snapshot') yield;
       const conflicts = steps.some(([f, key]) => f !== 'r' && snapshot.get(key) !== (state.get(key) ?? null));
-      const aborts = conflicts || dice.chance(ABORT_SHARE);
+      const aborts = conflicts || prng.chance(ABORT_SHARE);
       if (!aborts) perform(state, steps);
       yield;
-      const type = dice.chance(UNKNOWN_SHARE) ? 'info' : aborts ? 'fail' : 'ok';
+      const type = prng.chance(UNKNOWN_SHARE) ? 'info' : aborts ? 'fail' : 'ok';
       yield record(type, type === 'ok' ? perform(snapshot, steps) : steps);
       if (type === 'info') process += clients;
     }
   }
   const running = Array.from({ length: clients }, (_, number) => client(number));
   while (begun < count) {
-    const { value: event } = dice.pick(running).next();
+    const { value: event } = prng.pick(running).next();
     if (event !== undefined) yield event;
   }
 }

@@ -47,7 +47,7 @@ function stamp(value) {
   return { ts: lastTs, value };
 }
 
-/** Later, or at the same time and spelled later. */
+/** Later, or at the same time and formatted later. */
 const isStronger = (a, b) =>
   a.ts === b.ts ? JSON.stringify(a.value) > JSON.stringify(b.value) : a.ts > b.ts;
 

@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { hasLog, WORKLOADS, type Workload } from '../../../machines/workloads.ts';
-import { SOLUTIONS } from '../../../src/maelstrom/handlers/index.ts';
+import { HANDLERS } from '../../../src/maelstrom/handlers/index.ts';
 import { Gossip } from '../../../src/replica/gossip/gossip.ts';
-import { StoreJournal } from '../../../src/replica/gossip/store-journal.ts';
-import type { LeaderlessSolution, LogSolution } from '../../../src/replica/handler.ts';
+import { StoreJournal } from '../../../src/replica/gossip/item-journal.ts';
+import type { LeaderlessHandler, LogHandler } from '../../../src/replica/handler.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import {
@@ -24,18 +24,18 @@ function run(workload: Workload, seed: number, more: Partial<SimulationOptions> 
 
 afterEach(() => vi.restoreAllMocks());
 
-it.each(WORKLOADS.filter((name) => name in SOLUTIONS))(
+it.each(WORKLOADS.filter((name) => name in HANDLERS))(
   '%s is valid under random faults',
   (workload) => {
-    expect(SOLUTIONS[workload]?.replication === 'log').toBe(hasLog(workload));
-    let [judged, restores] = [0, 0];
+    expect(HANDLERS[workload]?.replication === 'log').toBe(hasLog(workload));
+    let [checked, restores] = [0, 0];
     for (const seed of SEEDS) {
-      const { failure, options, judgement, stats } = run(workload, seed);
+      const { failure, options, verdict, stats } = run(workload, seed);
       expect(failure, replayCommand(options)).toBeNull();
-      if (judgement.valid === true) judged += 1;
+      if (verdict.valid === true) checked += 1;
       restores += (stats as Partial<SimulationStats>).restores ?? 0;
     }
-    expect(judged).toBeGreaterThan(SEEDS.length / 2);
+    expect(checked).toBeGreaterThan(SEEDS.length / 2);
     expect(restores > 0).toBe(hasLog(workload));
   },
   120_000 * MORE,
@@ -71,12 +71,12 @@ describe('broadcast on 25 nodes with a latency of 100 ms', () => {
   const setting = { ...CALM, ...load, minDelayMs: 100, maxDelayMs: 100, clientDelayMs: 0 };
 
   it('meets both targets of Gossip Glomers at once', () => {
-    const { judgement } = run('broadcast', 1, setting);
-    const { stableLatencyMs } = judgement.details.checker as {
+    const { verdict } = run('broadcast', 1, setting);
+    const { stableLatencyMs } = verdict.details.checker as {
       stableLatencyMs: { p50: number; max: number };
     };
-    expect(judgement.valid).toBe(true);
-    expect(judgement.messagesPerOperation).toBeLessThan(20);
+    expect(verdict.valid).toBe(true);
+    expect(verdict.messagesPerOperation).toBeLessThan(20);
     expect(stableLatencyMs.p50).toBeLessThan(400);
     expect(stableLatencyMs.max).toBeLessThan(600);
   });
@@ -105,9 +105,9 @@ describe('the simulator finds', () => {
   }
 
   it('ids that repeat after a restart', () => {
-    const solution = SOLUTIONS['unique-ids'] as LeaderlessSolution;
-    const { start } = solution;
-    vi.spyOn(solution, 'start').mockImplementation((node) => start({ ...node, incarnation: node.id }));
+    const handler = HANDLERS['unique-ids'] as LeaderlessHandler;
+    const { start } = handler;
+    vi.spyOn(handler, 'start').mockImplementation((node) => start({ ...node, incarnation: node.id }));
     expect(firstFailure('unique-ids')).toMatch(/^NOT VALID/);
   });
 
@@ -133,18 +133,18 @@ describe('the simulator finds', () => {
   });
 
   it('read-committed transactions whose registers do not converge', () => {
-    const solution = SOLUTIONS['txn-read-committed'] as LeaderlessSolution;
-    const { start } = solution;
-    vi.spyOn(solution, 'start').mockImplementation((node) =>
+    const handler = HANDLERS['txn-read-committed'] as LeaderlessHandler;
+    const { start } = handler;
+    vi.spyOn(handler, 'start').mockImplementation((node) =>
       start({ ...node, incarnation: 'the same at all nodes' }),
     );
     expect(firstFailure('txn-read-committed')).toContain('all nodes hold the same');
   });
 
   it('transactions whose writes are lost', () => {
-    const solution = SOLUTIONS['txn-list-append'] as LogSolution;
-    const { apply } = solution;
-    vi.spyOn(solution, 'apply').mockImplementation((request, state, charts) =>
+    const handler = HANDLERS['txn-list-append'] as LogHandler;
+    const { apply } = handler;
+    vi.spyOn(handler, 'apply').mockImplementation((request, state, charts) =>
       apply(request, { ...state, set() {} }, charts),
     );
     expect(firstFailure('txn-list-append')).toMatch(/^NOT VALID/);

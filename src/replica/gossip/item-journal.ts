@@ -6,7 +6,7 @@ import type { DiskWrite, Restored } from '../../runtime/ports.ts';
 
 /** The counters of the conflict store that must survive a restart, beside its items. */
 export type StoreCounters = {
-  /** The name of this node in version vectors. It stays the same as long as the node has its disk (owner.ts). */
+  /** `Owner.incarnationId`, under its name on disk. It stays the same as long as the node has its disk. */
   readonly life: string;
   /** New events have higher numbers than this (owner.ts). */
   readonly floor: number;
@@ -74,17 +74,17 @@ export class StoreJournal {
  * The counters with which a node starts.
  *
  * @param restored what the node has found on its disk; null for nothing
- * @param life a new name for version vectors, if the disk has none
+ * @param incarnationId a new name for version vectors, if the disk has none
  * @param incarnation the number of this incarnation, higher than all earlier ones that the node knows of
  */
 export function resumeCounting(
   restored: Restored['store'],
-  life: string,
+  incarnationId: string,
   incarnation: number,
 ): StoreCounters {
   const counters = (restored?.counters ?? {}) as Partial<StoreCounters>;
   return {
-    life: counters.life ?? life,
+    life: counters.life ?? incarnationId,
     floor: counters.floor ?? 0,
     lastTs: counters.lastTs ?? null,
     removedTs: counters.removedTs ?? null,

@@ -1,10 +1,10 @@
 import { invariant } from '../../../machines/assert.ts';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import { canonical, type Json, sameJson } from '../../../machines/json.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { read, type Slot, type Versions } from '../../../machines/register/versions.ts';
-import type { Item } from '../../../machines/store/items.ts';
+import type { StoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../replica/gossip/items.ts';
-import type { StoreReplica } from '../../replica/gossip/store-replica.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/html/numbers.ts';
@@ -99,7 +99,7 @@ export class StoreRun extends LeaderlessRun<StoreStats> implements ClusterWatche
     const { call, outcome, reply } = ended;
     const { operation, node } = call;
     if (outcome.type !== 'ok' || operation.saw === undefined || typeof reply === 'string') return;
-    const vc = new Map(Object.entries((reply.vc ?? {}) as { readonly [actor: string]: number }));
+    const vc = new Map(Object.entries((reply.vc ?? {}) as { readonly [writer: string]: number }));
     const { key, value } = operation;
     const write = { id: value as number, key: key as number, node, ts: outcome.ts ?? null, vc };
     this.#acknowledged.push(write);
@@ -164,17 +164,17 @@ export class StoreInvariants {
   }
 
   /** @throws InvariantViolation that names the property that does not hold */
-  check(node: string, { cell, event, snapshot }: ActorStep): void {
+  check(node: string, { actor, event, snapshot }: ActorStep): void {
     const { versions } = (snapshot as { readonly context: Context }).context;
     if (versions === undefined || event.type === 'versions.read') return;
     this.checks += 1;
     const alive = read(versions);
     this.mostSiblings = Math.max(this.mostSiblings, alive.length);
-    this.#meet(node, cell, versions);
+    this.#meet(node, actor, versions);
     const values = alive.map(({ value }) => canonical(value));
     invariant(new Set(values).size === values.length, 'a node holds each write once', () => ({
       node,
-      cell,
+      actor,
       values,
     }));
   }
@@ -197,17 +197,17 @@ export class StoreInvariants {
     }
   }
 
-  #meet(node: string, cell: string, versions: Versions): void {
-    for (const { actor, count, version } of versions) {
+  #meet(node: string, actor: string, versions: Versions): void {
+    for (const { actor: writer, count, version } of versions) {
       if (version === null) continue;
-      const name = `${cell}\n${actor}\n${count}`;
+      const name = `${actor}\n${writer}\n${count}`;
       const wrote = [version.value, version.vc];
       const known = this.#events.get(name);
       if (known === undefined) this.#events.set(name, { wrote, nodes: new Set([node]) });
       else known.nodes.add(node);
       invariant(known === undefined || sameJson(known.wrote, wrote), 'no two writes share an event', () => ({
         node,
-        event: [actor, count],
+        event: [writer, count],
         writes: [known?.wrote, wrote],
       }));
     }
@@ -222,10 +222,12 @@ export class StoreInvariants {
     const name = canonical(key);
     if (ts !== null) return (replica.entry(name)?.ts ?? -1) >= ts;
     const versions = replica.versions(name);
-    const known = new Map(versions.map(({ actor, count }) => [actor, count]));
+    const known = new Map(versions.map(({ actor: writer, count }) => [writer, count]));
     const seen = new Map(vc);
-    const isReplaced = ({ actor, count, version }: Slot) =>
-      version === null || count > (seen.get(actor) ?? 0) || canonical(version.vc) === canonical([...vc]);
-    return [...vc].every(([actor, count]) => (known.get(actor) ?? 0) >= count) && versions.every(isReplaced);
+    const isReplaced = ({ actor: writer, count, version }: Slot) =>
+      version === null || count > (seen.get(writer) ?? 0) || canonical(version.vc) === canonical([...vc]);
+    return (
+      [...vc].every(([writer, count]) => (known.get(writer) ?? 0) >= count) && versions.every(isReplaced)
+    );
   }
 }

@@ -7,7 +7,7 @@ import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import type { Step } from '../../../src/runtime/step.ts';
-import { type Look, type Reference, stageOf } from '../../../src/testing/paths/index.ts';
+import { type ObservedStep, type Reference, stageOf } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
@@ -18,23 +18,23 @@ import { requestReference } from './request.model.ts';
 const NODES = ['n1', 'n2', 'n3'];
 const IO_INPUT = { workload: 'ryw-kv' } as const;
 
-type Judge = (step: ActorStep) => void;
+type Check = (step: ActorStep) => void;
 
 /**
- * Compares each step of a real cell with the reference of its chart. An `ActorStep` is untyped, so the caller
+ * Compares each step of a real actor with the reference of its chart. An `ActorStep` is untyped, so the caller
  * has to pass the matching reference.
  */
 function watch<M extends AnyStateMachine>(
   reference: Reference<M>,
   input: InputFrom<M>,
   first: Pick<ActorStep, 'snapshot' | 'effects'>,
-): Judge {
-  const judge = reference(input, first as Step<M>);
+): Check {
+  const check = reference(input, first as Step<M>);
   let before = first.snapshot;
   return ({ event, snapshot, effects }) => {
-    const look = { before, event, after: snapshot, effects };
+    const observed = { before, event, after: snapshot, effects };
     before = snapshot;
-    judge(look as Look<M>);
+    check(observed as ObservedStep<M>);
   };
 }
 
@@ -48,38 +48,38 @@ const WATCHED: readonly string[] = [raftMachine, requestMachine, maelstromIoMach
 class Witness {
   /** How often each chart was seen in each state. */
   readonly visited = new Map<string, number>();
-  #judges = new Map<string, Judge>();
+  #checks = new Map<string, Check>();
 
   see(node: string, step: ActorStep, restored: RestoredState | undefined): void {
-    const { cell, chart, snapshot, event } = step;
+    const { actor, chart, snapshot, event } = step;
     if (!WATCHED.includes(chart)) return;
     const { value } = snapshot as { readonly value: string | object };
     const state = `${chart} ${typeof value === 'string' ? value : Object.entries(value).flat().join('.')}`;
     this.visited.set(state, (this.visited.get(state) ?? 0) + 1);
-    const name = `${node} ${cell}`;
-    const judge = this.#judges.get(name);
-    if (event.type === 'started') this.#judges.set(name, this.#begin(node, step, restored));
-    else if (judge !== undefined) judge(step);
+    const name = `${node} ${actor}`;
+    const check = this.#checks.get(name);
+    if (event.type === 'started') this.#checks.set(name, this.#begin(node, step, restored));
+    else if (check !== undefined) check(step);
     else {
-      // The node creates this cell before it can be watched, so the reference starts from the initial state.
+      // The node creates this actor before it can be watched, so the reference starts from the initial state.
       const io = watch(maelstromIoReference, IO_INPUT, stageOf(maelstromIoMachine).start(IO_INPUT).first);
-      this.#judges.set(name, io);
+      this.#checks.set(name, io);
       io(step);
     }
   }
 
   /** Forgets the references of a node, which start again after its restart. */
   forget(node: string): void {
-    for (const name of [...this.#judges.keys()]) if (name.startsWith(`${node} `)) this.#judges.delete(name);
+    for (const name of [...this.#checks.keys()]) if (name.startsWith(`${node} `)) this.#checks.delete(name);
   }
 
-  #begin(id: string, step: ActorStep, restored: RestoredState | undefined): Judge {
+  #begin(id: string, step: ActorStep, restored: RestoredState | undefined): Check {
     if (step.chart === requestMachine.id) {
       const { context } = step.snapshot as SnapshotFrom<typeof requestMachine>;
       return watch(requestReference, { first: context.first, requests: [] }, step);
     }
     const memory = restored === undefined ? {} : { restored };
-    const judge = watch(raftReference, { id, voters: NODES, seed: 0, ...memory }, step);
+    const check = watch(raftReference, { id, voters: NODES, seed: 0, ...memory }, step);
     let part = partOf(step.snapshot as SnapshotFrom<typeof raftMachine>);
     return (next) => {
       // The chart accepts any timer event in any state. A real timer fires only if the chart has started it.
@@ -87,7 +87,7 @@ class Witness {
       const running: string[] = [...timersOf(part), ...(part.startsWith('leader') ? ['batch'] : [])];
       if (timer !== next.event.type) expect(running).toContain(timer);
       part = partOf(next.snapshot as SnapshotFrom<typeof raftMachine>);
-      judge(next);
+      check(next);
     };
   }
 }
@@ -186,7 +186,7 @@ function play(happenings: readonly Happening[], witness: Witness): void {
   cluster.advance(1000);
 }
 
-describe('the cells of a cluster', () => {
+describe('the actors of a cluster', () => {
   it('follow the references of their charts in every step, whatever faults occur', () => {
     const visited = new Map<string, number>();
     fc.assert(

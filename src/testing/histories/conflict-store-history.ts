@@ -1,5 +1,5 @@
 import { HistoryError, type HistoryEvent, type Json } from './history.ts';
-import { show, spelling } from './json.ts';
+import { canonicalJson, show } from './json.ts';
 import { operations, placeOf } from './operations.ts';
 
 /**
@@ -64,7 +64,7 @@ export function storeHistory(events: readonly HistoryEvent[]): StoreHistory {
   for (const { f, key, outcome, invocation, completion } of operations(events)) {
     if (f === 'write' || f === 'delete') {
       if (outcome === 'fail') continue;
-      const id = spelling(invocation.value ?? null);
+      const id = canonicalJson(invocation.value ?? null);
       if (writes.has(id)) {
         throw new HistoryError(
           placeOf(invocation),
@@ -74,13 +74,13 @@ export function storeHistory(events: readonly HistoryEvent[]): StoreHistory {
       }
       const acknowledged = outcome === 'ok';
       const { ts } = completion ?? {};
-      const saw = (invocation.saw ?? []).map(spelling);
-      const about = { id, key: spelling(key), f, acknowledged, happened: acknowledged } as const;
+      const saw = (invocation.saw ?? []).map(canonicalJson);
+      const about = { id, key: canonicalJson(key), f, acknowledged, happened: acknowledged } as const;
       writes.set(id, { ...about, forgotten: forgotten.has(id), ts, saw, invocation, completion });
     } else if (outcome === 'ok' && completion !== undefined) {
       const node = invocation.node ?? 'some node';
       const values = valuesOf(completion);
-      const read = { node, key: spelling(key), values, invocation };
+      const read = { node, key: canonicalJson(key), values, invocation };
       reads.push(read);
       if (f === 'final_read') finals.push({ ...read, values: new Set(values) });
     }
@@ -105,7 +105,7 @@ function mark(write: StoreWrite | undefined): boolean {
 }
 
 function valuesOf({ value }: HistoryEvent): string[] {
-  return Array.isArray(value) ? (value as readonly Json[]).map(spelling) : [];
+  return Array.isArray(value) ? (value as readonly Json[]).map(canonicalJson) : [];
 }
 
 /** Describes a write for people: its value, its key, its node and its time. */

@@ -10,7 +10,7 @@ import { sleep } from '../src/testing/processes/sleep.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
 import type { Call, Clients, Outcome, Workload } from '../src/testing/workloads/workload.ts';
 import { percentilesOf } from '../src/util/percentiles.ts';
-import { Dice } from '../src/util/prng.ts';
+import { Prng } from '../src/util/prng.ts';
 import { cpuMsOf } from './cpu.ts';
 import { createWorkload, type WorkloadName } from './workloads.ts';
 
@@ -116,7 +116,7 @@ export class Subject {
     const leaders = new LeaderWatch(monotonicMs, () => {});
     const network = new Network({
       latency: { kind: 'constant', meanMs: 0 },
-      dice: new Dice(seed),
+      prng: new Prng(seed),
       nowMs: monotonicMs,
       onViolation,
       onPeerMessage: (message) => leaders.watch(message),
@@ -182,7 +182,7 @@ export class Subject {
     const { clients, concurrency, forMs, perSecond = 0 } = load;
     const meter = new Meter();
     const runner = this.#runner(clients, meter);
-    const pace = new Pace(perSecond, new Dice(this.#seed), monotonicMs);
+    const pace = new Pace(perSecond, new Prng(this.#seed), monotonicMs);
     const working = runner.run(concurrency, pace);
     await sleep(warmUpMs);
     const measured: Figures[] = [];

@@ -9,5 +9,5 @@ import type { Versions } from '../register/versions.ts';
 export type Item =
   | { readonly kind: 'lww'; readonly name: string; readonly entry: LwwEntry }
   | { readonly kind: 'vv'; readonly name: string; readonly versions: Versions }
-  /** A part of a set or a counter instead. The solution of the workload names it and merges it. */
+  /** A part of a set or a counter instead. The handler of the workload names it and merges it. */
   | { readonly kind: 'crdt'; readonly name: string; readonly value: Json };

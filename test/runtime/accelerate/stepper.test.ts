@@ -3,10 +3,10 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { linearRegisterMachine } from '../../../machines/index.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { readOptions } from '../../../src/cli/test-options.ts';
-import { createGate, stepWithStockXState } from '../../../src/runtime/step.ts';
+import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts';
+import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { simulate } from '../../../src/testing/simulator/simulation.ts';
-import { simulateStore } from '../../../src/testing/simulator/store-simulation.ts';
 
 afterEach(() => {
   stepWithStockXState(false);
@@ -33,15 +33,15 @@ describe('a simulation has the same trace whether its charts are accelerated or 
 });
 
 describe('--no-accelerate', () => {
-  it("makes the gate call the chart's own transition, which it does not call otherwise", () => {
+  it("makes the stepper call the chart's own transition, which it does not call otherwise", () => {
     const chart = linearRegisterMachine.provide({});
     const own = vi.spyOn(chart, 'transition');
-    const gate = createGate(chart);
-    const first = gate.start(undefined).snapshot;
-    gate.step(first, { type: 'read', key: 'x' });
+    const stepper = createStepper(chart);
+    const first = stepper.start(undefined).snapshot;
+    stepper.step(first, { type: 'read', key: 'x' });
     expect(own).not.toHaveBeenCalled();
     stepWithStockXState(true);
-    const { effects } = gate.step(first, { type: 'read', key: 'x' });
+    const { effects } = stepper.step(first, { type: 'read', key: 'x' });
     expect(own).toHaveBeenCalledTimes(1);
     expect(effects).toEqual([{ type: 'answer', outcome: { type: 'read_ok', value: null } }]);
   });

@@ -2,6 +2,7 @@ import type { Subject } from 'rxjs';
 import type { EventFromLogic, SnapshotFrom } from 'xstate';
 import { invariant } from '../../../machines/assert.ts';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
+import type { Item } from '../../../machines/conflict-store/items.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
   type LwwEffect,
@@ -12,25 +13,24 @@ import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { isAlone, type Owner, raisedFloor } from '../../../machines/register/owner.ts';
 import { type SiblingsEffect, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import { NO_VERSIONS, read, type Version, type Versions } from '../../../machines/register/versions.ts';
-import type { Item } from '../../../machines/store/items.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
-import { createGate, type Gate } from '../../runtime/step.ts';
+import { createStepper, type Stepper } from '../../runtime/step.ts';
 import type { Gossip } from './gossip.ts';
 
 type Lww = typeof lwwRegisterMachine;
 type Siblings = typeof siblingsRegisterMachine;
 
-const lwwGate = createGate(lwwRegisterMachine);
-const siblingsGate = createGate(siblingsRegisterMachine);
+const lwwStepper = createStepper(lwwRegisterMachine);
+const siblingsStepper = createStepper(siblingsRegisterMachine);
 
-const noEntry = lwwGate.start(undefined).snapshot;
+const noEntry = lwwStepper.start(undefined).snapshot;
 const [liveEntry, deletedEntry] = (['live', 'deleted'] as const).map((value) =>
-  lwwGate.machine.resolveState({ value, context: noEntry.context }),
+  lwwStepper.machine.resolveState({ value, context: noEntry.context }),
 ) as [SnapshotFrom<Lww>, SnapshotFrom<Lww>];
-const noVersions = siblingsGate.start(undefined).snapshot;
+const noVersions = siblingsStepper.start(undefined).snapshot;
 const [deletedVersions, settledVersions, conflictedVersions] = (
   ['deleted', 'settled', 'conflicted'] as const
-).map((value) => siblingsGate.machine.resolveState({ value, context: noVersions.context })) as [
+).map((value) => siblingsStepper.machine.resolveState({ value, context: noVersions.context })) as [
   SnapshotFrom<Siblings>,
   SnapshotFrom<Siblings>,
   SnapshotFrom<Siblings>,
@@ -130,7 +130,7 @@ export class StoreRegisters {
   }
 
   #stepEntry(name: string, event: EventFromLogic<Lww>) {
-    const { effects } = this.#step(`lww ${name}`, lwwGate, this.#activateEntry(name), event);
+    const { effects } = this.#step(`lww ${name}`, lwwStepper, this.#activateEntry(name), event);
     for (const effect of effects) {
       if (effect.type === 'entry.changed') this.#gossip.keep({ kind: 'lww', name, entry: effect.entry });
     }
@@ -138,7 +138,7 @@ export class StoreRegisters {
   }
 
   #stepVersions(name: string, event: EventFromLogic<Siblings>) {
-    const { effects } = this.#step(`siblings ${name}`, siblingsGate, this.#activateVersions(name), event);
+    const { effects } = this.#step(`siblings ${name}`, siblingsStepper, this.#activateVersions(name), event);
     for (const effect of effects) {
       if (effect.type === 'versions.changed')
         this.#gossip.keep({ kind: 'vv', name, versions: effect.versions });
@@ -148,14 +148,14 @@ export class StoreRegisters {
   }
 
   #step<M extends Lww | Siblings>(
-    cell: string,
-    gate: Gate<M>,
+    actor: string,
+    stepper: Stepper<M>,
     before: SnapshotFrom<M>,
     event: EventFromLogic<M>,
   ) {
-    const step = gate.step(before, event);
+    const step = stepper.step(before, event);
     if (this.#steps.observed) {
-      emit(this.#steps, { cell, chart: gate.machine.id, event, before: null, ...step });
+      emit(this.#steps, { actor, chart: stepper.machine.id, event, before: null, ...step });
     }
     return step;
   }
@@ -177,7 +177,7 @@ export class StoreRegisters {
   #activateEntry(name: string): SnapshotFrom<Lww> {
     const entry = this.#gossip.items.entry(name);
     if (entry === null) return noEntry;
-    return lwwGate.at(entry.deleted ? deletedEntry : liveEntry, { entry });
+    return lwwStepper.at(entry.deleted ? deletedEntry : liveEntry, { entry });
   }
 
   #activateVersions(name: string): SnapshotFrom<Siblings> {
@@ -185,7 +185,7 @@ export class StoreRegisters {
     if (versions === NO_VERSIONS) return noVersions;
     const alive = read(versions).length;
     const state = alive === 0 ? deletedVersions : alive === 1 ? settledVersions : conflictedVersions;
-    return siblingsGate.at(state, { versions, vc: null });
+    return siblingsStepper.at(state, { versions, vc: null });
   }
 }
 

@@ -1,10 +1,10 @@
 import { config, filter, of, Subject } from 'rxjs';
 import { describe, expect, it } from 'vitest';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { Cell, emit, listen } from '../../src/runtime/chart-actor.ts';
-import { createGate } from '../../src/runtime/step.ts';
+import { ChartActor, emit, listen } from '../../src/runtime/chart-actor.ts';
+import { createStepper } from '../../src/runtime/step.ts';
 
-describe('Listening to a cell', () => {
+describe('Listening to an actor', () => {
   it('passes on every value, in order', () => {
     const source = new Subject<number>();
     const heard: number[] = [];
@@ -43,28 +43,28 @@ describe('Listening to a cell', () => {
     config.onUnhandledError = null;
   });
 
-  it('after an error, the cell emits no other effects of that step, and ignores later events', () => {
-    const cell = new Cell('raft', createGate(raftMachine));
+  it('after an error, the actor emits no other effects of that step, and ignores later events', () => {
+    const actor = new ChartActor('raft', createStepper(raftMachine));
     const heard: string[] = [];
     let isBroken = false;
-    listen(cell.outlet, ({ type }) => {
+    listen(actor.outlet, ({ type }) => {
       heard.push(type);
       if (isBroken) throw new Error('the disk is gone');
     });
-    cell.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
+    actor.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
     heard.length = 0;
     isBroken = true;
-    expect(() => cell.inbox.next({ type: 'election.timeout' })).toThrow('the disk is gone');
+    expect(() => actor.inbox.next({ type: 'election.timeout' })).toThrow('the disk is gone');
     expect(heard).toHaveLength(1);
     isBroken = false;
-    cell.inbox.next({ type: 'election.timeout' });
+    actor.inbox.next({ type: 'election.timeout' });
     expect(heard).toHaveLength(1);
   });
 
   it('an event that the chart does not declare causes an error', () => {
-    const cell = new Cell('raft', createGate(raftMachine));
-    cell.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
+    const actor = new ChartActor('raft', createStepper(raftMachine));
+    actor.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
     const event = { type: 'election.tiemout' } as unknown as { type: 'election.timeout' };
-    expect(() => cell.inbox.next(event)).toThrow('declares no event "election.tiemout"');
+    expect(() => actor.inbox.next(event)).toThrow('declares no event "election.tiemout"');
   });
 });

@@ -1,16 +1,16 @@
+import type { Item } from '../../../machines/conflict-store/items.ts';
+import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { ClientRequest } from '../../../machines/maelstrom/events.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../machines/register/versions.ts';
-import type { Item } from '../../../machines/store/items.ts';
-import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/store/operations.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
+import { StoreRegisters } from './conflict-registers.ts';
+import { Timestamps } from './item-journal.ts';
 import { LeaderlessReplica } from './leaderless-replica.ts';
 import { contextRefusalOf, refusalOf } from './siblings-limit.ts';
-import { Timestamps } from './store-journal.ts';
-import { StoreRegisters } from './store-registers.ts';
 
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
 type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
@@ -38,7 +38,7 @@ export class StoreReplica extends LeaderlessReplica {
     this.#mode = options.store.mode;
     this.#nodes = cluster.length;
     this.#timestamps = new Timestamps(counters);
-    const owner = { node: id, cluster, life: counters.life, floor: counters.floor };
+    const owner = { node: id, cluster, incarnationId: counters.life, floor: counters.floor };
     const keepFloor = (floor: number) => this.journal?.count('floor', floor);
     this.#registers = new StoreRegisters(this.gossip, owner, keepFloor, options.seed, streams.steps);
     this.journal?.count('life', counters.life);

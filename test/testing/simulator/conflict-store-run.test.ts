@@ -2,13 +2,13 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import type { SurvivalResult } from '../../../src/testing/histories/index.ts';
+import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import {
   drawOptions,
   faultsFor,
   replayCommand,
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
-import { simulateStore } from '../../../src/testing/simulator/store-simulation.ts';
 
 // `npx tsx src/cli/main.ts sim --workload lww-kv --runs 2000` does the same with any number of seeds.
 const FIRST_SEED = 24;
@@ -24,10 +24,10 @@ describe('the conflict store under every fault', () => {
     const met = new Set<string>();
     const lost = { lww: 0, vv: 0 };
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
-      const { failure, options, stats, judgement } = simulateStore(drawn(seed));
+      const { failure, options, stats, verdict } = simulateStore(drawn(seed));
       expect(failure, replayCommand(options)).toBeNull();
       const { mode } = options;
-      const survival = judgement.details.survival as SurvivalResult;
+      const survival = verdict.details.survival as SurvivalResult;
       lost[mode] += survival.lost;
       for (const fault of Object.keys(stats.faults)) met.add(fault);
       if (stats.mostSiblings > 2) met.add('conflicts');
