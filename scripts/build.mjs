@@ -1,8 +1,8 @@
-// Builds dist/: the executable bundle, one bundle for each public entry point, and the type declarations. A
-// bundle starts five times faster than the sources with a loader.
+// Builds dist/: the executable, the modules of the libraries and commands, the pages, and the type declarations.
+// See docs/decisions/0002-dependencies.md.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, sep } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import * as esbuild from 'esbuild';
 import { buildPages } from './pages.mjs';
 
@@ -11,39 +11,30 @@ const { npm_command: npm, npm_lifecycle_event: step } = process.env;
 if (npm === 'exec' && step === 'prepare' && existsSync('dist/actorum.js')) process.exit();
 
 const withTypes = !process.argv.includes('--no-types');
+const { engines, exports } = JSON.parse(readFileSync('package.json', 'utf8'));
+const oldestNode = /^>=(\d+)$/.exec(engines.node)[1];
 const common = {
   bundle: true,
   platform: 'node',
-  target: 'node20',
+  target: `node${oldestNode}`,
   format: 'esm',
+  outdir: 'dist',
   sourcemap: true,
   legalComments: 'none',
   logLevel: 'warning',
-  // Installed beside this package, and loaded on first use.
-  external: ['@resvg/resvg-js', 'elkjs', 'jiti', 'lmdb'],
 };
 
-/** The packages that are included in the bundles. */
+/** The packages whose code is in the executable or in a page. */
 const bundled = new Set();
-
-/** edn-data is CommonJS, so every bundle with a checker would contain it, also those that read no history. */
-const readerOnDemand = {
-  name: 'reader-on-demand',
-  setup: ({ onResolve }) =>
-    onResolve({ filter: /^\.\/parse\.ts$/ }, ({ path, resolveDir }) =>
-      resolveDir.endsWith(`${sep}histories`)
-        ? { path: join(resolveDir, path), sideEffects: false }
-        : undefined,
-    ),
-};
+const written = new Set();
 
 async function build(options) {
-  const plugins = [...(options.plugins ?? []), readerOnDemand];
-  const built = await esbuild.build({ ...options, plugins, metafile: true });
-  const names = Object.keys(built.metafile.inputs).flatMap(
-    (file) => /node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? [],
-  );
+  const built = await esbuild.build({ ...options, metafile: true });
+  const names = Object.values(built.metafile.outputs)
+    .flatMap(({ inputs }) => Object.keys(inputs))
+    .flatMap((file) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? []);
   for (const name of names) bundled.add(name);
+  for (const file of Object.keys(built.metafile.outputs)) written.add(basename(file));
   return { ...built, licences: () => licences(new Set(names)) };
 }
 
@@ -60,6 +51,29 @@ function licences(names) {
 
 if (withTypes) rmSync('dist', { recursive: true, force: true });
 
+/** The sources of the modules in dist/, by their names. Each export of package.json is one. */
+const modules = { 'check-worker': 'src/testing/model-check/worker.ts' };
+for (const { types, default: file } of Object.values(exports)) {
+  if (types !== undefined)
+    modules[basename(file, '.js')] = types.replace(/^.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts');
+}
+
+/** The executable does not contain what it loads with `import()`. That is a package, or it becomes a module. */
+const onDemand = {
+  name: 'on-demand',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /./ }, ({ kind, path, resolveDir }) => {
+      if (kind !== 'dynamic-import') return undefined;
+      if (!path.startsWith('.')) return { path, external: true };
+      const source = join(resolveDir, path);
+      const name = relative('src', source)
+        .replace(/([/\\]index)?\.ts$/, '')
+        .replace(/[/\\]/g, '-');
+      modules[name] = source;
+      return { path: `./${name}.js`, external: true };
+    }),
+};
+
 // Log entries survive many collections of young objects. With a larger young generation, a node under load
 // needs a fifth less time (measured with npm run bench:node). V8 accepts this size only on its command line.
 const shebang = '#!/usr/bin/env -S node --max-semi-space-size=64';
@@ -68,10 +82,7 @@ const shebang = '#!/usr/bin/env -S node --max-semi-space-size=64';
 // The check of the Node version runs first, in any version that can parse the file. The function is in
 // parentheses so that V8 compiles it at once. Without them, V8 parses the text twice, and a node starts a
 // fifth slower.
-const { engines } = JSON.parse(readFileSync('package.json', 'utf8'));
-const oldestNode = /^>=(\d+)$/.exec(engines.node)[1];
-const banner = {
-  js: `${shebang}
+const banner = `${shebang}
 if (parseInt(process.versions.node) < ${oldestNode}) {
   console.error('actorum needs Node.js ${oldestNode} or later, and this is ' + process.version + ': install a later one from https://nodejs.org');
   process.exit(2);
@@ -81,129 +92,44 @@ Promise.all([import('node:module'), import('node:fs'), import('node:url')]).then
 const [{ createRequire }, { realpathSync }, { pathToFileURL }] = loaded;
 const __url = pathToFileURL(realpathSync(process.argv[1])).href;
 const require = createRequire(__url);
-const module = { exports: {} };`,
-};
-const footer = { js: '}));' };
-// These modules are separate bundles, which the executable loads when they are used.
-const BUNDLES = {
-  'cli/backup.ts': 'backup',
-  'cli/charts.ts': 'charts-command',
-  'cli/check.ts': 'check-command',
-  'cli/test.ts': 'harness',
-  'cli/play.ts': 'play',
-  'scenario/index.ts': 'actors-under-test',
-  'cli/sim.ts': 'sim',
-  'inspect/index.ts': 'inspect',
-  'cli/lab.ts': 'lab',
-  'cli/new.ts': 'new',
-  'report/index.ts': 'report',
-  'cli/worker.ts': 'workers',
-  'cli/serve.ts': 'serve',
-  'cli/verify.ts': 'verify-command',
-};
-const besides = {
-  name: 'besides',
-  setup: ({ onResolve }) =>
-    onResolve({ filter: /\.ts$/ }, ({ kind, path, resolveDir }) => {
-      const [folder, file] = join(resolveDir, path).split(sep).slice(-2);
-      const bundle = BUNDLES[`${folder}/${file}`];
-      if (kind !== 'dynamic-import' || bundle === undefined) return undefined;
-      return { path: `./${bundle}.js`, external: true };
-    }),
-};
-// For Node, rxjs selects its ES5 build, which is twice as large, and slower for every event.
-const alias = { rxjs: './node_modules/rxjs/dist/esm/index.js' };
+const module = { exports: {} };`;
+
+// The executable contains the Maelstrom node with its packages, so that it starts fast and runs when it is copied.
 await build({
   ...common,
-  alias,
   entryPoints: { actorum: 'src/cli/main.ts' },
-  outdir: 'dist',
-  plugins: [besides],
+  plugins: [onDemand],
   format: 'cjs',
+  // For Node, rxjs selects its ES5 build, which is twice as large, and slower for every event.
+  alias: { rxjs: './node_modules/rxjs/dist/esm/index.js' },
   define: { 'import.meta.url': '__url' },
-  banner,
-  footer,
+  banner: { js: banner },
+  footer: { js: '}));' },
 });
-await build({
-  ...common,
-  alias,
-  splitting: true,
-  chunkNames: 'commands-[hash]',
-  entryPoints: {
-    'actors-under-test': 'src/testing/scenario/index.ts',
-    'check-command': 'src/cli/check.ts',
-    'check-worker': 'src/testing/model-check/worker.ts',
-    harness: 'src/cli/test.ts',
-    play: 'src/cli/play.ts',
-    sim: 'src/cli/sim.ts',
-    'verify-command': 'src/cli/verify.ts',
-  },
-  outdir: 'dist',
-  plugins: [besides],
-});
-await build({
-  ...common,
-  entryPoints: {
-    backup: 'src/cli/backup.ts',
-    'charts-command': 'src/cli/charts.ts',
-    inspect: 'src/ui/inspect/index.ts',
-    lab: 'src/cli/lab.ts',
-    new: 'src/cli/new.ts',
-    report: 'src/testing/report/index.ts',
-    workers: 'src/cli/worker.ts',
-    serve: 'src/cli/serve.ts',
-  },
-  alias,
-  outdir: 'dist',
-  // The libraries for HTTP and WebSockets are CommonJS.
-  banner: {
-    js: "import { createRequire as __createRequire } from 'node:module';\nconst require = __createRequire(import.meta.url);",
-  },
-});
-// A node inside other programs runs their machines, so it uses their xstate.
-await build({
-  ...common,
-  entryPoints: { node: 'src/server/index.ts' },
-  external: [...common.external, 'xstate'],
-  alias,
-  outdir: 'dist',
-  banner: {
-    js: "import { createRequire as __createRequire } from 'node:module';\nconst require = __createRequire(import.meta.url);",
-  },
-});
-await buildPages(build);
+chmodSync('dist/actorum.js', 0o755);
+
+// The libraries and the other commands import the packages of the user's project, and share their own code.
+await build({ ...common, entryPoints: modules, packages: 'external', splitting: true });
+
 // The inspector in browsers. It loads the page only when it is shown.
 await build({
   ...common,
   platform: 'browser',
   target: 'es2022',
   entryPoints: { 'inspector-browser': 'src/ui/inspect/browser.ts' },
-  outdir: 'dist',
   external: ['./inspect-page.js'],
 });
-chmodSync('dist/actorum.js', 0o755);
 
-// Libraries do not include their dependencies, so that their charts use the importer's xstate.
-await build({
-  ...common,
-  packages: 'external',
-  splitting: true,
-  entryPoints: {
-    machines: 'machines/index.ts',
-    accelerate: 'src/runtime/accelerate/index.ts',
-    charts: 'src/ui/charts/index.ts',
-    check: 'src/testing/model-check/index.ts',
-    client: 'src/client/index.ts',
-    inspector: 'src/ui/inspect/inspector.ts',
-    verify: 'src/testing/histories/index.ts',
-    testing: 'src/testing/paths/index.ts',
-  },
-  outdir: 'dist',
-});
+// Chunks are named by their contents, so those of earlier builds remain.
+for (const name of readdirSync('dist')) {
+  if (/\.js(\.map)?$/.test(name) && !written.has(name) && !name.endsWith('-page.js')) rmSync(`dist/${name}`);
+}
+
+await buildPages(build);
 
 writeFileSync(
   'dist/LICENSES.txt',
-  `The files in this folder contain code of these packages.\n\n${licences(bundled).join('\n')}`,
+  `actorum.js and the pages contain code of these packages.\n\n${licences(bundled).join('\n')}`,
 );
 
 if (withTypes) {

@@ -13,6 +13,13 @@ export type NatsHandlers = {
   readonly onRefusal: (reason: string) => void;
 };
 
+/** The public `setServers` came with version 3.4 of the client, which needs Node 22. */
+type Internals = {
+  readonly protocol: {
+    readonly servers: { getServers(): { readonly listen: string }[]; addServer(server: string): void };
+  };
+};
+
 type Item = { readonly subject: string; readonly payload: Uint8Array };
 
 /**
@@ -119,8 +126,9 @@ export class NatsLane {
       if (this.#isClosed) return await connection.close();
       this.#connection = connection;
       // The client has forgotten the servers that did not answer at first.
-      const known = connection.getServers().map(({ listen }) => listen);
-      connection.setServers([...new Set([...known, ...this.#servers])]);
+      const pool = (connection as NatsConnection & Internals).protocol.servers;
+      const known = pool.getServers().map(({ listen }) => listen);
+      for (const server of this.#servers) if (!known.includes(server)) pool.addServer(server);
       for (const subject of this.#handlers.subjects) {
         connection.subscribe(subject, {
           callback: (error, message) => {

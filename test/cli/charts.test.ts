@@ -1,5 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -135,20 +135,6 @@ describe('actorum charts', () => {
     const error = await chartsCommand(args).catch((thrown: unknown) => thrown);
     expect(error).toBeInstanceOf(UsageError);
     expect(error).toMatchObject({ message, hint });
-  });
-
-  it.each([
-    [['actorum.js'], ['charts'], 'charts-command.js'],
-    [['actorum.js', 'charts-command.js'], ['charts', 'session', '--format', 'svg'], 'elkjs'],
-  ])('says what is missing if only %s was copied', (copied, args, missing) => {
-    for (const name of copied) copyFileSync(join(DIST, name), join(folder, name));
-    writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
-    const ran = spawnSync(process.execPath, [join(folder, 'actorum.js'), ...args], { encoding: 'utf8' });
-    expect([ran.status, ran.stdout]).toEqual([2, '']);
-    expect(ran.stderr).toMatch(
-      /^actorum: .* is not installed, and this command needs it; run actorum from its whole package .*\n$/,
-    );
-    expect(ran.stderr).toContain(missing);
   });
 
   it('explains a usage error when it runs from the built package, too', () => {

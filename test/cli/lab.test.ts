@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -148,20 +148,6 @@ describe('actorum lab', () => {
 });
 
 describe('the bundle of the lab', () => {
-  it('says what is missing if only the executable was copied', () => {
-    copyFileSync(join(DIST, 'actorum.js'), join(folder, 'actorum.js'));
-    writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
-    const ran = spawnSync(process.execPath, [join(folder, 'actorum.js'), 'lab', 'skew-loss'], {
-      encoding: 'utf8',
-      cwd: folder,
-    });
-    expect(ran.status).toBe(2);
-    expect(ran.stderr).toMatch(
-      /^actorum: .* is not installed, and this command needs it; run actorum from its whole package .*\n$/,
-    );
-    expect(ran.stderr).toContain('lab.js');
-  });
-
   it('is a separate file beside the executable', () => {
     expect(readFileSync(join(DIST, 'actorum.js'), 'utf8')).not.toContain(EXPERIMENTS[0]?.title);
   });

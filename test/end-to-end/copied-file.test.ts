@@ -36,10 +36,10 @@ describe('actorum.js, copied to an empty folder,', () => {
 
   it.each([
     ['node --data-dir', ['node', '--data-dir', 'data'], 'lmdb'],
-    ['sim', ['sim'], 'sim.js'],
-    ['test', ['test'], 'harness.js'],
-    ['charts', ['charts', 'raft'], 'charts-command.js'],
-    ['lab', ['lab'], 'lab.js'],
+    ['sim', ['sim'], 'cli-sim.js'],
+    ['test', ['test'], 'cli-test.js'],
+    ['charts', ['charts', 'raft'], 'cli-charts.js'],
+    ['lab', ['lab'], 'cli-lab.js'],
     ['inspect', ['inspect', 'run.jsonl'], 'inspect.js'],
   ])('fails with one line that says what %s needs, and what to do', (_, args, missing) => {
     mkdirSync(join(folder, 'data'));

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be installed';
@@ -50,6 +50,7 @@ process.exitCode = accelerate(machine) === machine ? 1 : 0;
 
 describe('the package, installed into an empty project with the newest xstate 5,', () => {
   const folder = mkdtempSync(join(tmpdir(), 'installed-'));
+  const own = join(folder, 'node_modules/actorum');
   let isOffline = false;
 
   function run(command: string, ...args: readonly string[]) {
@@ -77,6 +78,8 @@ describe('the package, installed into an empty project with the newest xstate 5,
       'install',
       '--no-audit',
       '--no-fund',
+      // Every dependency must support this version of Node.
+      '--engine-strict',
       `./${packed.stdout.trim()}`,
       'xstate@5',
     );
@@ -91,6 +94,39 @@ describe('the package, installed into an empty project with the newest xstate 5,
       test();
     }, 120_000);
   }
+
+  const filesIn = (path: string, ending: RegExp) =>
+    readdirSync(join(own, path), { recursive: true, encoding: 'utf8' }).filter((name) => ending.test(name));
+
+  installed('shows its HTTP server and its other packages to npm, and so to audits and overrides', () => {
+    const { status, stdout } = run('npm', 'ls', 'fastify', 'ws');
+    expect(status).toBe(0);
+    expect(stdout).toMatch(/ fastify@\d[\s\S]* ws@\d/);
+  });
+
+  installed('has copies of packages only in the executable, and lists those as dependencies, too', () => {
+    // esbuild names the source of each part in a comment. Pages are minified, and have no such comments.
+    const copiesIn = (name: string) =>
+      readFileSync(join(own, 'dist', name), 'utf8').match(
+        /(?<=^\/\/ .*node_modules\/)(?:@[^/]+\/)?[^/]+/gm,
+      ) ?? [];
+    expect(filesIn('dist', /\.js$/).filter((name) => copiesIn(name).length > 0)).toEqual(['actorum.js']);
+    const copies = copiesIn('actorum.js');
+    expect(copies).toContain('xstate');
+    expect(copies).not.toContain('fastify');
+    expect(copies.filter((name) => !existsSync(join(folder, 'node_modules', name)))).toEqual([]);
+  });
+
+  installed('has every file that its README and its documents link to', () => {
+    const pages = filesIn('.', /\.md$/);
+    expect(pages).toEqual(expect.arrayContaining(['README.md', 'docs/actors.md']));
+    const broken = pages.flatMap((page) =>
+      [...readFileSync(join(own, page), 'utf8').matchAll(/(?:\]\(|(?:src|srcset|href)=")([^)\s"#:]+)[)"#]/g)]
+        .filter(([, link = '']) => !existsSync(join(own, dirname(page), link)))
+        .map(([, link]) => `${page}: ${link}`),
+    );
+    expect(broken).toEqual([]);
+  });
 
   installed('accelerates machines, without a warning', () => {
     writeFileSync(join(folder, 'accelerated.js'), ACCELERATED);

@@ -39,7 +39,7 @@ export const WORKING_MS = 1000;
  * @returns such as `0.1.0-3f2a90c1`
  */
 export function ownBuild(): string {
-  const bundle = new URL('./sim.js', import.meta.url);
+  const bundle = new URL('./cli-sim.js', import.meta.url);
   // The bundle names its chunks by their contents.
   const text = existsSync(bundle) ? readFileSync(bundle) : 'sources';
   return `${packageVersion()}-${createHash('sha256').update(text).digest('hex').slice(0, 8)}`;
