@@ -1,39 +1,28 @@
 import { configDefaults, defineConfig } from 'vitest/config';
+import { MORE } from './test/support/more.ts';
 
-/** Tests that start processes or browsers, or simulate many runs. They take nine tenths of the time. */
-const SLOW = [
-  'test/{cli,end-to-end,machines/models,regressions,runtime/accelerate,testing/processes,testing/simulator,transport}/**/*.test.ts',
-  'examples/**/*.test.ts',
-  'test/**/*.property.test.ts',
-  'test/{ui/play/{explain,page},ui/inspect/{page,panel},project/readme,server/{serve,namespaces,orders},testing/{report/browser,scenario/commands,workloads/nodes}}.test.ts',
-];
-
-/** These slow tests run first, each in a process of its own. */
-const ISOLATED = [
-  // They replace modules.
-  'test/{runtime/accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts',
-  // They take longest. At the end of a run, they would leave the other core idle.
-  'test/{runtime/accelerate/properties,machines/models/models,ui/play/explain,server/namespaces,project/readme}.test.ts',
-];
-
-// `npm test` alone leaves them out. `npm cit`, `npm run check` and `npx vitest run` run everything.
-const isQuick = process.env.npm_command === 'test' && process.argv.slice(2).join(' ') === 'run';
+/** These tests replace modules, so each needs a process of its own. */
+const ISOLATED = ['test/{runtime/accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts'];
 
 const COMMON = {
-  // For machines that are slow or busy: the slowest test takes 10 s on two idle cores.
-  testTimeout: 120_000,
+  // For machines that are slow or busy.
+  testTimeout: 120_000 * MORE,
   hookTimeout: 120_000,
   pool: 'forks',
-  maxWorkers: 2,
-  // Tests of clusters start several processes each, and two cores are all there may be.
+  // One more than two cores, because many tests wait for timers, disks and other processes.
+  maxWorkers: 3,
+  // Tests of clusters start several processes each.
   maxConcurrency: 3,
+  // Node parses these certificates at every start, which triples its cost. The tests start it thousands of
+  // times. Only the test that reaches a registry needs them.
+  env: { NODE_EXTRA_CA_CERTS: '', REGISTRY_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' },
 };
 
 const shared = {
   ...COMMON,
   name: 'shared',
   include: ['{test,examples}/**/*.test.ts'],
-  exclude: [...configDefaults.exclude, ...(isQuick ? SLOW : ISOLATED)],
+  exclude: [...configDefaults.exclude, ...ISOLATED],
   // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
 };
@@ -41,7 +30,7 @@ const isolated = { ...COMMON, name: 'isolated', include: ISOLATED };
 
 export default defineConfig({
   test: {
-    projects: (isQuick ? [shared] : [shared, isolated]).map((test) => ({ test })),
+    projects: [shared, isolated].map((test) => ({ test })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/support/build-once.ts'],
     reporters: ['default', './test/support/closing-line.ts'],

@@ -51,10 +51,12 @@ process.exitCode = accelerate(machine) === machine ? 1 : 0;
 describe('the package, installed into an empty project with the newest xstate 5,', () => {
   const folder = mkdtempSync(join(tmpdir(), 'installed-'));
   const own = join(folder, 'node_modules/actorum');
+  // vitest.config.ts hides the certificates from all other processes.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env.REGISTRY_CA_CERTS };
   let isOffline = false;
 
   function run(command: string, ...args: readonly string[]) {
-    const { status, stdout, stderr } = spawnSync(command, args, { cwd: folder, encoding: 'utf8' });
+    const { status, stdout, stderr } = spawnSync(command, args, { cwd: folder, encoding: 'utf8', env });
     return { status, stdout, stderr };
   }
 

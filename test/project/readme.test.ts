@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { SOAK } from '../support/more.ts';
 
-/** Runs all commands and programs of the README unchanged. */
+/** Runs all commands and programs of the README. Only `npm run soak` runs the long ones at full length. */
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
@@ -38,6 +39,15 @@ function type(command: string, cwd: string): Promise<{ code: number | null; outp
   });
 }
 
+/** The command with a shorter time and fewer runs. */
+function shortened(command: string): string {
+  return command
+    .replace('npm start', 'npm start -- --time-limit 3')
+    .replace(/--time-limit \d\d+/, '--time-limit 2')
+    .replace(/--runs \d+/, '--runs 2 --jobs 1')
+    .replace(/^npx actorum lab/, '$& skew-loss');
+}
+
 describe.concurrent('the README', () => {
   // A copy of the repository made of links, so that the commands write nothing into the real one.
   let clone = '';
@@ -56,7 +66,8 @@ describe.concurrent('the README', () => {
     async (block) => {
       for (const line of block.trim().split('\n')) {
         // The packages are installed already, and these tests are part of `npm cit`.
-        const { code, output } = await type(line.replace(/^npm ci && /, ''), clone);
+        const command = line.replace(/^npm ci && /, '');
+        const { code, output } = await type(SOAK ? command : shortened(command), clone);
         // The naive node has a bug that the test must find. An invalid history has the exit code 1.
         const expected = line.includes('naive-node') ? 1 : 0;
         expect([code, output], line).toEqual([expected, expect.any(String)]);

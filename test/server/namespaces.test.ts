@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { freshSeed } from '../../src/host/entropy.ts';
 import { Prng } from '../../src/util/prng.ts';
+import { SOAK } from '../support/more.ts';
 import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
 import { hasNats, type NatsServer, startNatsOn } from '../support/nats-server.ts';
 import { HttpLoad, pause } from './http-load.ts';
@@ -29,8 +30,10 @@ afterEach(async () => {
 
 type Fault = (leader: string, other: string) => unknown;
 
-const LINKS: { readonly [name: string]: Fault } = {
+const SILENCE: { readonly [name: string]: Fault } = {
   'the leader is cut off': (leader) => network?.cut(leader),
+};
+const LINKS: { readonly [name: string]: Fault } = {
   'a follower is cut off': (_, other) => network?.cut(other),
   'the leader and a follower do not reach each other': (leader, other) => network?.separate(leader, other),
   'the leader has a slow link': (leader) => network?.slow(leader, '1mbit'),
@@ -73,7 +76,7 @@ describe.runIf(reason === null)(
   () => {
     it('over TCP', async () => {
       network = new Namespaces(IDS);
-      await survive({ ...LINKS, ...PROCESSES });
+      await survive({ ...SILENCE, ...(SOAK && { ...LINKS, ...PROCESSES }) });
     });
 
     it.runIf(hasNats)('over NATS, and when one of three servers is killed', async () => {
@@ -81,7 +84,11 @@ describe.runIf(reason === null)(
       servers = await startNatsOn(network, IDS);
       const url = `nats://${IDS.map((id) => `${network?.peerAddress(id)}:4222`).join()}`;
       const killServer = { 'a NATS server is killed': () => servers[0]?.kill() };
-      await survive({ ...LINKS, ...killServer, ...PROCESSES }, '--transport', url);
+      await survive(
+        { ...killServer, ...(SOAK && { ...SILENCE, ...LINKS, ...PROCESSES }) },
+        '--transport',
+        url,
+      );
     });
   },
 );

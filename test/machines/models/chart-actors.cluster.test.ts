@@ -10,6 +10,7 @@ import type { Step } from '../../../src/runtime/step.ts';
 import { type ObservedStep, type Reference, stageOf } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+import { MORE } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
 import { partOf } from './raft.parts.ts';
 import { raftReference, timersOf } from './raft.reference.ts';
@@ -195,7 +196,7 @@ describe('the actors of a cluster', () => {
         play(happenings, witness);
         for (const [state, count] of witness.visited) visited.set(state, (visited.get(state) ?? 0) + count);
       }),
-      { seed: 17, numRuns: 60 },
+      { seed: 17, numRuns: 30 * MORE },
     );
     const steps = [...visited.values()].reduce((sum, count) => sum + count, 0);
     expect(steps).toBeGreaterThan(10_000);
@@ -206,7 +207,7 @@ describe('the actors of a cluster', () => {
     );
     const others = ['maelstrom-io awaitingInit', 'raft leader.resigning'];
     expect([...visited.keys(), ...others].sort()).toEqual(expected.sort());
-  }, 180_000);
+  });
 });
 
 /** The leaf states of a chart. */

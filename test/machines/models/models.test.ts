@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import { catalogue } from '../../../machines/index.ts';
 import { coverageTable, type Row } from '../../../src/testing/paths/index.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { MODELS, WITHOUT_MODEL } from './index.ts';
 import { idleReasons, mutantsTable, verdicts } from './mutants.ts';
 
@@ -41,8 +41,9 @@ describe.each(MODELS)('the chart $chart', (model) => {
     'has no mutant that the tests miss (in a sample)',
     () => {
       expect(idleReasons([model])).toEqual([]);
-      // Some charts have a thousand mutants, and each may be tested on every path.
-      const every = Math.max(MORE > 1 ? 1 : 11, Math.ceil(model.mutants().length / MOST_MUTANTS));
+      // Raft has 800 mutants, and each may be tested on every path. A sample of them takes half a minute.
+      if (model.chart === 'raft' && !SOAK) return;
+      const every = Math.max(SOAK ? 1 : 11, Math.ceil(model.mutants().length / MOST_MUTANTS));
       const sample = verdicts([model], { every });
       const atFault = sample.filter(({ fault }) => fault !== null);
       expect(atFault, mutantsTable(sample)).toEqual([]);

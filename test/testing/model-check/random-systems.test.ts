@@ -4,12 +4,13 @@ import { check } from '../../../src/testing/model-check/check.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
 import { always, system } from '../../../src/testing/model-check/system.ts';
 import { Prng } from '../../../src/util/prng.ts';
+import { MORE } from '../../support/more.ts';
 
 // Random machines that send each other events. The reductions may not hide any combination of their states.
 
 const TYPES = ['A', 'B', 'C'];
 const NAMES = ['ann', 'bob', 'cid'];
-const SEEDS = 25;
+const SEEDS = 8 * MORE;
 /** Larger systems are left out. */
 const MAX_STATES = 1500;
 

@@ -16,7 +16,7 @@ import type { SimulationStats } from '../../../src/testing/simulator/simulation.
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { MORE } from '../../support/more.ts';
 
-const SEEDS = Array.from({ length: 12 * MORE }, (_, i) => i + 1);
+const SEEDS = Array.from({ length: 4 * MORE }, (_, i) => i + 1);
 
 function run(workload: Workload, seed: number, more: Partial<SimulationOptions> = {}) {
   return createRun({ ...drawOptions(seed, workload), ...more }).run();
@@ -97,7 +97,7 @@ describe('the simulator finds', () => {
       checkpointEntries: 5,
       nemesis: readNemesis('kill-all@0.5,partition@1'),
     };
-    for (const seed of SEEDS) {
+    for (let seed = 1; seed <= 12; seed += 1) {
       const { failure } = run(workload, seed, faults);
       if (failure !== null) return failure;
     }

@@ -6,6 +6,7 @@ import { processStarter, type StartWorker, simCommand } from '../../../src/cli/s
 import { UsageError } from '../../../src/host/command-line.ts';
 import { type Outcome, type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 
 /** Runs in processes of the bundle: nothing of what is printed may tell how many there were. */
 
@@ -42,10 +43,12 @@ function answering(answer: (task: Task) => Reply): StartWorker {
 
 describe('actorum sim --jobs', () => {
   it.each([
-    [['--workload', 'lin-kv', '--json']],
     [['--workload', 'lin-kv', '--verbose', '--tail', '--no-accelerate']],
-    [['--workload', 'ryw-kv', '--verbose']],
-    [['--workload', 'lww-kv']],
+    ...soakOnly(
+      [['--workload', 'lin-kv', '--json']],
+      [['--workload', 'ryw-kv', '--verbose']],
+      [['--workload', 'lww-kv']],
+    ),
     [['--workload', 'lww-kv', '--json', '--verbose']],
   ])('prints the same for any number of processes: %j', async (args) => {
     const all = [...args, '--seed', '3', '--runs', '6', '--seconds', '1'];
@@ -53,10 +56,10 @@ describe('actorum sim --jobs', () => {
     expect(alone.code).toBe(0);
     expect(alone.printed).toContain(args.includes('--json') ? '"seed":8' : '6 runs (seeds 3 to 8)');
     expect(await run([...all, '--jobs', '2'])).toEqual(alone);
-    expect(await run([...all, '--jobs', '3'])).toEqual(alone);
+    if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
   });
 
-  it.each([[[]], [['--json']], [['--verbose', '--tail']]])(
+  it.each([[[]], ...soakOnly([['--json']]), [['--verbose', '--tail']]])(
     'tells of the lowest seed that fails, and of none behind it: %j',
     async (args) => {
       const all = [...FAILING, '--runs', '6', ...args];
@@ -66,7 +69,7 @@ describe('actorum sim --jobs', () => {
       expect(alone.printed).toContain(args.includes('--json') ? '"seed":28' : '--seed 28 ');
       expect(alone.printed).not.toMatch(/seed"?[: ]29/);
       expect(await run([...all, '--jobs', '2'])).toEqual(alone);
-      expect(await run([...all, '--jobs', '3'])).toEqual(alone);
+      if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
     },
   );
 

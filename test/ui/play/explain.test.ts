@@ -4,6 +4,7 @@ import { linkOf } from '../../../src/testing/simulator/given.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { type Explanation, explain, FUTURES } from '../../../src/ui/play/explain.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
+import { soakOnly } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
 const failureOf = (link: string) => createRun(readLink(link).options).run().failure;
@@ -13,10 +14,14 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-it.each(PLANTED)(
+it.each(PLANTED)('the run fails with $bug, and only with it', ({ bug, link, property }) => {
+  expect(failureOf(link)).toBeNull();
+  expect(failureOf(`${link}&bug=${bug}`)).toContain(property);
+});
+
+it.each([...soakOnly(PLANTED[0], PLANTED[1]), PLANTED[2]])(
   'points at the step of $bug, and keeps only faults that it needs',
   ({ bug, link, property, step }) => {
-    expect(failureOf(link)).toBeNull();
     const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(
       -1,
     ) as Explanation;

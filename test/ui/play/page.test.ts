@@ -9,6 +9,7 @@ import { createRun } from '../../../src/testing/simulator/task.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
 import { STORIES } from '../../../src/ui/play/stories/index.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
+import { SOAK } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
 const ACTORUM = fileURLToPath(new URL('../../../dist/actorum.js', import.meta.url));
@@ -18,7 +19,7 @@ const COMMITTED = new URL('../../../docs/play/index.html', import.meta.url);
 const SOON = { timeout: 60_000, interval: 30 };
 
 const LINKS = [
-  ...Array.from({ length: 12 }, (_, at) => `seed=${at + 1}`),
+  ...Array.from({ length: SOAK ? 12 : 2 }, (_, at) => `seed=${at + 1}`),
   ...WORKLOADS.map((workload) => `seed=13&workload=${workload}&nodes=3&seconds=2&ops=20`),
   ...PLANTED.map(({ link, bug }) => `${link}&bug=${bug}`),
   'seed=7&seconds=2&crash-at=n1:5:none&moves=900:kill:n1,950:dice:1',

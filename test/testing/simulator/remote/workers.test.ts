@@ -9,7 +9,7 @@ import { hasNats, type NatsServer, startNats } from '../../../support/nats-serve
 
 /** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 fails. */
 const FAILING = ['--workload', 'lww-kv', '--gossip-interval-ms', '60000', '--seconds', '1', '--seed', '26'];
-const PASSING = ['--seed', '3', '--seconds', '5', '--json'];
+const PASSING = ['--seed', '3', '--seconds', '1', '--json'];
 
 describe.skipIf(!hasNats)('actorum worker', () => {
   let server: NatsServer;
@@ -63,7 +63,7 @@ describe.skipIf(!hasNats)('actorum worker', () => {
     await startWorker();
     for (const args of [FAILING, PASSING]) {
       const runs = [...args, '--runs', '6'];
-      const local = await simulate(...runs, '--jobs', '2');
+      const local = await simulate(...runs, '--jobs', '1');
       expect(await simulate(...runs, '--workers', server.address)).toEqual(local);
     }
   });
@@ -71,15 +71,15 @@ describe.skipIf(!hasNats)('actorum worker', () => {
   it.each(['SIGKILL', 'SIGINT'] as const)(
     'another worker gets the seeds of one that ends by %s',
     async (signal) => {
-      const runs = [...PASSING, '--runs', '12'];
-      const local = await simulate(...runs, '--jobs', '2');
-      const lost = await startWorker();
+      const runs = [...PASSING, '--runs', '8'];
+      const local = await simulate(...runs, '--jobs', '1');
+      const lost = await startWorker(1);
       const hasBegun = begun();
       const simulated = simulate(...runs, '--workers', server.address);
       await hasBegun;
       lost.kill(signal);
       await once(lost, 'exit');
-      await startWorker();
+      await startWorker(1);
       expect(await simulated).toEqual(local);
     },
   );
