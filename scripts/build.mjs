@@ -133,6 +133,6 @@ writeFileSync(
 );
 
 if (withTypes) {
-  const { status } = spawnSync('npx', ['tsc', '-p', 'tsconfig.build.json'], { stdio: 'inherit' });
+  const { status } = spawnSync('npx', ['tsc', '-p', 'scripts/tsconfig.types.json'], { stdio: 'inherit' });
   if (status !== 0) process.exit(status ?? 1);
 }

@@ -34,7 +34,11 @@ async function buildPlayPage(build) {
   // The page is also published without the package.
   const script = await bundleOf(build, `${PLAY}/main.tsx`, define, true);
   mkdirSync('dist/play', { recursive: true });
-  writeFileSync('dist/play/index.html', pageOf(PLAY, script));
+  const page = pageOf(PLAY, script).replace(
+    '>',
+    '><!-- Generated from src/ui/play/page by `npm run play`. -->',
+  );
+  writeFileSync('dist/play/index.html', page);
 }
 
 /** Fills the template of a folder with its style and its script. */

@@ -68,7 +68,7 @@ describe('the package, installed into an empty project with the newest xstate 5,
       return;
     }
     const [types, packed] = [
-      spawnSync(process.execPath, [TSC, '-p', 'tsconfig.build.json'], { encoding: 'utf8' }),
+      spawnSync(process.execPath, [TSC, '-p', 'scripts/tsconfig.types.json'], { encoding: 'utf8' }),
       spawnSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], {
         encoding: 'utf8',
       }),

@@ -6,6 +6,8 @@ import { assign, createMachine, emit, setup } from 'xstate';
 import { catalogue } from '../../../machines/index.ts';
 import { documentedCharts, pagesOf } from '../../../scripts/chart-pages.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
+import { pageOf } from '../../../src/ui/charts/formats/html.ts';
+import { json } from '../../../src/ui/charts/formats/json.ts';
 
 const FOLDER = fileURLToPath(new URL('../../../docs/charts', import.meta.url));
 const REMEDY =
@@ -109,8 +111,8 @@ describe('a page', () => {
   });
 });
 
-describe('the page of all charts', () => {
-  const page = textOf('index.html');
+describe('the page of all charts', async () => {
+  const page = await pageOf(charts);
 
   it('has a table of contents, and every chart with its drawing and its tables', () => {
     for (const { name, title, states, guards } of charts) {
@@ -133,9 +135,9 @@ describe('the page of all charts', () => {
 describe('a definition', () => {
   it.each(catalogue.map((entry) => [entry.name, entry.machine] as const))(
     'creates the same chart again: %s',
-    (name, machine) => {
-      const text = files.find((file) => file.name === `${name}.json`)?.text ?? '';
-      const again = createMachine(JSON.parse(text));
+    async (name, machine) => {
+      const [file] = await json.files(charts.filter((chart) => chart.name === name));
+      const again = createMachine(JSON.parse(String(file?.content)));
       expect(again.id).toBe(machine.id);
       expect([...again.events].sort()).toEqual([...machine.events].sort());
       expect(JSON.stringify(again.definition)).toBe(JSON.stringify(machine.definition));
