@@ -5,12 +5,12 @@ import { closeSync, fdatasyncSync, mkdirSync, mkdtempSync, openSync, rmSync, wri
 import { join, resolve } from 'node:path';
 import { createActor } from 'xstate';
 import { monotonicMs } from '../src/host/clock.ts';
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
 import { formatNumber } from '../src/util/html/numbers.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { freePorts } from '../test/support/served-cluster.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './actors/task.ts';
 import { bundleOf, NODE_FLAGS } from './bundle.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { measureLoad, type Speed, speedOf } from './serve/load.ts';
 
 const HELP = `Usage: npm run bench:actors -- [options]

@@ -1,8 +1,8 @@
 // npm run bench:charts: what a step of a chart costs in XState, and accelerated.
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import type { ChartsTask } from './charts-child.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:charts -- [options]
 

@@ -1,8 +1,8 @@
 // npm run bench:check: how fast `actorum check` explores Raft, and what each reduction saves.
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import type { CheckFigures, CheckTask } from './check-child.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:check -- [options]
 

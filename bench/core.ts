@@ -1,10 +1,10 @@
 // npm run bench:core: how many entries a second three Raft cores commit in one process, ours and a peer's.
 
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import { CONTENDERS, type Contender, type CoreFigures, type CoreTask } from './core/task.ts';
 import { ensurePeers, PEERS_DIR } from './peers.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:core -- [options]
 

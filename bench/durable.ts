@@ -1,16 +1,16 @@
 // npm run bench:durable: what durability costs, beside what the drive gives; and how long a long log takes to recover.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram } from '../src/testing/processes/program.ts';
 import { formatNumber, formatShare } from '../src/testing/processes/text.ts';
 import { median } from '../src/util/percentiles.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import type { FsyncRate, FsyncTask } from './durable/fsync.ts';
 import { measureRecovery, type RecoveryRow } from './durable/recovery.ts';
 import { measureSlowDisks, type SlowDiskRow } from './durable/slow-disks.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { Subject } from './subject.ts';
 
 const HELP = `Usage: npm run bench:durable -- [options]

@@ -1,14 +1,14 @@
 // npm run bench:large: whether a cluster serves everybody while clients write or read large values.
 import { join } from 'node:path';
 import { monotonicMs } from '../src/host/clock.ts';
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
 import { ownProgram, type Program, programOf } from '../src/testing/processes/program.ts';
 import { sleep } from '../src/testing/processes/sleep.ts';
 import { formatNumber, formatShare } from '../src/testing/processes/text.ts';
 import { percentilesOf } from '../src/util/percentiles.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { ByteCluster } from './byte-cluster.ts';
 import { cpuMsOf } from './cpu.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:large -- [options]
 

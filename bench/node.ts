@@ -1,13 +1,13 @@
 // npm run bench:node: what a cluster of real processes reaches, by kind of operation and concurrency.
 import { fileURLToPath } from 'node:url';
-import { numberOption, parseOptions, UsageError } from '../src/host/command-line.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram, programOf } from '../src/testing/processes/program.ts';
 import { formatShare } from '../src/testing/processes/text.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
 import { rywKv } from '../src/testing/workloads/ryw-kv.ts';
 import type { Workload } from '../src/testing/workloads/workload.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { numberOption, UsageError } from '../src/util/usage.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { type Figures, Subject } from './subject.ts';
 import { createMixedWorkload, WORKLOADS, type WorkloadName } from './workloads.ts';
 

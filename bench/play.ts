@@ -6,8 +6,8 @@ import { findBrowser, NO_BROWSER, startBrowser } from '../test/support/browser.t
 const PAGE = new URL('../dist/play/index.html', import.meta.url);
 const CASES = [
   ['playground, real time', '', '1'],
-  ['100 operations a second and faults, real time', 'seed=7&nodes=5&ops=100&seconds=100', '1'],
-  ['playground, 100 times as fast', 'seconds=3000', '100'],
+  ['100 operations a second and faults, real time', 'seed=7&node-count=5&rate=100&time-limit=100', '1'],
+  ['playground, 100 times as fast', 'time-limit=3000', '100'],
 ] as const;
 const SECONDS = 5;
 const COUNT_FRAMES = `new Promise((done) => {

@@ -1,9 +1,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { UsageError } from '../src/host/command-line.ts';
+import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { formatNumber } from '../src/testing/processes/text.ts';
 import { median } from '../src/util/percentiles.ts';
+import { UsageError } from '../src/util/usage.ts';
 
 type Options = { readonly repetitions: number; readonly seed?: number; readonly json: boolean };
 type Row = object;
@@ -22,6 +23,19 @@ export type Script<O extends Options, R extends Row> = {
   /** What was measured, in a few words that stand before the number of repetitions. */
   readonly subject: (options: O) => string;
 };
+
+/** @throws UsageError on an unknown option, a missing value or an unexpected argument */
+export function parseOptions<const T extends ParseArgsConfig['options']>(
+  script: string,
+  args: readonly string[],
+  options: T,
+) {
+  try {
+    return parseArgs({ args: [...args], options, strict: true }).values;
+  } catch (error) {
+    throw new UsageError((error as Error).message, `try: npm run ${script} -- --help`);
+  }
+}
 
 /** Runs a script on this process's arguments: the medians as a Markdown table, or all of it as JSON. */
 export function runScript<O extends Options, R extends Row>(script: Script<O, R>): void {

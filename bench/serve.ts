@@ -2,13 +2,13 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { monotonicMs } from '../src/host/clock.ts';
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
 import { sleep } from '../src/testing/processes/sleep.ts';
 import { formatNumber } from '../src/testing/processes/text.ts';
 import { median } from '../src/util/percentiles.ts';
 import { Prng } from '../src/util/prng.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { cpuMsOf } from './cpu.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { Connection, type Load, measureLoad } from './serve/load.ts';
 import { NODES, type System, startActorum, startEtcd } from './serve/systems.ts';
 

@@ -2,11 +2,11 @@
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { readArguments } from '../src/cli/sim-options.ts';
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
+import { readArguments, type SimArguments } from '../src/cli/sim-options.ts';
 import { optionsFor } from '../src/testing/simulator/given.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 import type { SimFigures, SimTask } from './sim-child.ts';
 
 const HELP = `Usage: npm run bench:sim -- [options]
@@ -15,7 +15,7 @@ Measures the simulator with five nodes, twenty operations a second and now and t
 after every step, and the history is checked at the end. Measured in turns:
 
   - one run in a process that has warmed up, accelerated and with stock XState, which must leave the same trace
-  - "actorum sim --runs N" from its start to its end, with one process and with one for each core
+  - "actorum sim --test-count N" from its start to its end, with one process and with one for each core
 
   --seconds N           virtual seconds of a run (default 60)
   --warm-up N           virtual seconds before a run in a warm process: V8 takes some 400 to reach its speed (default 600)
@@ -29,7 +29,7 @@ after every step, and the history is checked at the end. Measured in turns:
 const BUNDLE = fileURLToPath(new URL('../dist/actorum.js', import.meta.url));
 /** The cluster, its load and its faults, as options of `actorum sim`. */
 const CLUSTER = [
-  ...['--workload', 'lin-kv', '--nodes', '5', '--ops', '20', '--concurrency', '5', '--keys', '5'],
+  ...['--workload', 'lin-kv', '--node-count', '5', '--rate', '20', '--concurrency', '5', '--key-count', '5'],
   ...['--value-bytes', '0', '--min-delay-ms', '1', '--max-delay-ms', '30', '--sync-ms', '2', '--nemesis'],
   'kill@0.1,pause@0.1,partition@0.1,partition:one-way@0.1,loss:0.02,duplicate:0.02,transfer@0.1',
 ];
@@ -68,8 +68,8 @@ function readOptions(argv: readonly string[]): Options | 'help' {
 
 async function repeat({ seconds, warmUpSeconds, runs }: Options, dir: string, seed: number): Promise<Row[]> {
   const bundle = await bundleOf('sim-child.ts', dir);
-  const args = [...CLUSTER, '--seed', `${seed}`, '--seconds', `${seconds}`];
-  const options = optionsFor(readArguments(args), seed);
+  const args = [...CLUSTER, '--seed', `${seed}`, '--time-limit', `${seconds}`];
+  const options = optionsFor(readArguments(args) as SimArguments, seed);
   const run = async (isStock: boolean) => {
     const what = isStock ? 'one run, stock XState' : 'one run';
     progress(`${what}, seed ${seed}`);
@@ -79,14 +79,14 @@ async function repeat({ seconds, warmUpSeconds, runs }: Options, dir: string, se
   const [ours, stock] = [await run(false), await run(true)];
   if (ours.traceHash !== stock.traceHash) throw new Error(`seed ${seed}: stock XState leaves another trace`);
   const command = (jobs: number): Row => {
-    const line = ['sim', ...args, '--runs', `${runs}`, '--jobs', `${jobs}`];
+    const line = ['sim', ...args, '--test-count', `${runs}`, '--jobs', `${jobs}`];
     progress(`actorum ${line.join(' ')}`);
     const startMs = performance.now();
     const { status, stdout } = spawnSync(BUNDLE, line, { encoding: 'utf8' });
     if (status !== 0) throw new Error(`actorum ${line.join(' ')} ended with status ${status}: ${stdout}`);
     const virtual = Number(/, ([\d,]+) virtual seconds\./.exec(stdout)?.[1]?.replaceAll(',', ''));
     const perSecond = virtual / ((performance.now() - startMs) / 1000);
-    return { what: `actorum sim --runs ${runs} --jobs ${jobs}`, perSecond, perCpuSecond: null };
+    return { what: `actorum sim --test-count ${runs} --jobs ${jobs}`, perSecond, perCpuSecond: null };
   };
   return [ours, stock, ...[...new Set([1, availableParallelism()])].map(command)];
 }

@@ -1,10 +1,10 @@
 // npm run bench:store: what a key of the conflict store takes, what an operation costs, and what a repair sends.
 import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
-import { numberOption, oneOf, parseOptions } from '../src/host/command-line.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram } from '../src/testing/processes/program.ts';
 import { formatNumber } from '../src/testing/processes/text.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { numberOption, oneOf } from '../src/util/usage.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { FilledNode, type NodeRow } from './store/filled-node.ts';
 import { Repair, type RepairRow } from './store/repair.ts';
 

@@ -1,11 +1,11 @@
 // npm run bench:transport: what the ways between the nodes of `actorum serve` cost, beside a bare socket.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { createAuthority } from '../test/support/certificates.ts';
 import { hasNats, startNats } from '../test/support/nats-server.ts';
 import { bundleOf, runBundle } from './bundle.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 import type { TransportFigures, TransportTask } from './transport-child.ts';
 
 const HELP = `Usage: npm run bench:transport -- [options]

@@ -4,11 +4,12 @@ import { existsSync, readFileSync } from 'node:fs';
 import { order } from '../../examples/order/order.ts';
 import type { ClientOperation, JsonEvent } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { readServeOptions } from '../../src/cli/serve.ts';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
 import { tuneHeapForActors } from '../../src/host/heap.ts';
 import { createLogger } from '../../src/host/log.ts';
 import { callActor } from '../../src/server/actor-routes.ts';
-import { readServeOptions, type ServeOptions } from '../../src/server/options.ts';
+import type { ServeOptions } from '../../src/server/options.ts';
 import { type Serving, serve } from '../../src/server/serving.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
 

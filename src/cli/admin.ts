@@ -1,4 +1,3 @@
-import { numberOption, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
 import { isHttpUrl, readHttpAddress } from '../host/http-address.ts';
 import {
   AdminError,
@@ -12,15 +11,53 @@ import {
   transferLeadership,
 } from '../maelstrom/admin/changes.ts';
 import { connectHttp } from '../maelstrom/admin/http-transport.ts';
-import { addressOption, TOKEN_OPTION } from '../maelstrom/admin/operators.ts';
+import { addressOption } from '../maelstrom/admin/operators.ts';
 import { openTransport } from '../maelstrom/admin/socket-transport.ts';
+import { UsageError } from '../util/usage.ts';
+import { command, type Given, helpList, parse, seconds, tlsCaOption } from './command.ts';
 import { type RecoverOptions, recoverCluster } from './recover.ts';
 
-export const ADMIN_HELP = `Usage: actorum admin <action> [nodes] --via ADDRESS [options]
-
-Shows or changes the members of a running cluster, which keeps serving clients. "recover" brings back a cluster that has
-lost its majority for good: it takes the data directories of stopped nodes instead of --via.
-
+const ADMIN = command(
+  'admin',
+  'Shows or changes the members of a running cluster, which keeps serving clients. "recover" brings back a cluster that has lost its majority for good: it takes the data directories of stopped nodes instead of --via.',
+)
+  .usage('<action> [nodes] --via <address> [options]')
+  .argument('[words...]')
+  .option(
+    '--via <address>',
+    'the HTTP address of a node of "actorum serve"; or where "actorum node --listen" or "actorum test --listen" listens: a socket path, or 127.0.0.1:PORT',
+  )
+  .option(
+    '--token-file <file>',
+    "with a URL or a port: the file with the node's token (default: $ACTORUM_TOKEN; for a port also the file ~/.actorum/token, which nodes of the same user share)",
+  )
+  .addOption(tlsCaOption())
+  .option('--node <name>', 'the node to ask, if several are behind the address')
+  .option('--learner', 'with add: leave the nodes as learners, which receive the log but do not vote')
+  .option('--local', 'with members: show what the asked node itself knows, even without a leader')
+  .option('--timeout-s <n>', 'give up after so many seconds; the change may still happen later', seconds, 60)
+  .option('--accept-data-loss', 'with recover: change the directory. Acknowledged writes may be lost')
+  .option('--json', 'print the final members as JSON, or {"error": {"code", "text"}}')
+  .addHelpText(
+    'after',
+    helpList('Actions:', [
+      ['members', "show voters, learners, the leader, and how far each node's log reaches"],
+      [
+        'add NODE...',
+        'add nodes as learners, wait until they have caught up, then make them voters. Start each one first, with "npx actorum node --join". Nodes of "actorum serve --join" add themselves',
+      ],
+      ['remove NODE...', 'remove nodes; the leader may be one of them. Stop their processes afterwards'],
+      ['replace OLD,… NEW,…', 'add new nodes, wait until they have caught up, then swap all in one change'],
+      ['transfer NODE', 'make this voter the leader'],
+      [
+        'recover DIR...',
+        'compare the data directories of stopped nodes, and say which log is the longest and what may be lost. With --accept-data-loss, that node becomes the only member of a new cluster',
+      ],
+    ]),
+  )
+  .addHelpText(
+    'after',
+    `
 Examples:
   npx actorum admin members --via http://127.0.0.1:7070        (a node of "actorum serve")
   npx actorum test --listen /tmp/test.sock --time-limit 120    (a cluster to try it on, in another terminal)
@@ -29,34 +66,8 @@ Examples:
   npx actorum admin remove n3 --via /tmp/test.sock
   npx actorum admin recover data/n1 data/n2                    (all nodes stopped; the others are lost)
 
-Actions:
-  members                     show voters, learners, the leader, and how far each node's log reaches
-  add NODE...                 add nodes as learners, wait until they have caught up, then make them voters.
-                              Start each one first, with "npx actorum node --join". Nodes of "actorum serve --join"
-                              add themselves
-  remove NODE...              remove nodes; the leader may be one of them. Stop their processes afterwards
-  replace OLD[,OLD...] NEW[,NEW...]
-                              add new nodes, wait until they have caught up, then swap all in one change
-  transfer NODE               make this voter the leader
-  recover DIR...              compare the data directories of stopped nodes, and say which log is the longest and what may
-                              be lost. With --accept-data-loss, that node becomes the only member of a new cluster
-
-Options:
-  --via ADDRESS               the HTTP address of a node of "actorum serve"; or where "actorum node --listen" or
-                              "actorum test --listen" listens: a socket path, or 127.0.0.1:PORT
-  --token-file FILE           with a URL or a port: the file with the node's token (default: $ACTORUM_TOKEN; for a port
-                              also the file ~/.actorum/token, which nodes of the same user share)
-  --tls-ca FILE               with https: the certificate of the CA that has signed the node's
-  --node NAME                 the node to ask, if several are behind the address
-  --learner                   with add: leave the nodes as learners, which receive the log but do not vote
-  --local                     with members: show what the asked node itself knows, even without a leader
-  --timeout-s N               give up after N seconds (default 60); the change may still happen later
-  --accept-data-loss          with recover: change the directory. Acknowledged writes may be lost
-  --json                      print the final members as JSON, or {"error": {"code", "text"}}
-  -h, --help                  print this text
-
-Exit status: 0 done, 1 not done, 2 wrong usage. Every command is safe to repeat.
-`;
+Exit status: 0 done, 1 not done, 2 wrong usage. Every command is safe to repeat.`,
+  );
 
 const ACTIONS = ['members', 'add', 'remove', 'replace', 'transfer', 'recover'] as const;
 type Action = Exclude<(typeof ACTIONS)[number], 'recover'>;
@@ -64,70 +75,59 @@ type Action = Exclude<(typeof ACTIONS)[number], 'recover'>;
 const HINT = 'try: npx actorum admin --help';
 
 function readOptions(args: readonly string[]) {
-  const { values, names } = parseOptionsAndNames('admin', args, {
-    via: { type: 'string' },
-    ...TOKEN_OPTION,
-    'tls-ca': { type: 'string' },
-    node: { type: 'string', default: '' },
-    learner: { type: 'boolean', default: false },
-    local: { type: 'boolean', default: false },
-    'timeout-s': { type: 'string', default: '60' },
-    'accept-data-loss': { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) return null;
-  const [first, ...rest] = names;
+  const given = parse(ADMIN, args);
+  if (given === null) return null;
+  const [[first, ...rest]] = given.operands;
   const action = ACTIONS.find((one) => one === first);
   if (action === undefined) {
     const problem = first === undefined ? 'no action is given' : `there is no action "${first}"`;
     throw new UsageError(problem, `the actions are ${ACTIONS.join(', ')}`);
   }
-  const acceptsLoss = values['accept-data-loss'];
-  if (action === 'recover') return recoverOptions(rest, acceptsLoss, values);
+  const acceptsLoss = given.acceptDataLoss === true;
+  if (action === 'recover') return recoverOptions(rest, acceptsLoss, given);
   if (acceptsLoss) {
     throw new UsageError(`--accept-data-loss does not work with ${action}`, 'it works with recover only');
   }
-  if (values.via === undefined) {
+  if (given.via === undefined) {
     throw new UsageError('--via is missing', 'name the address of a node, such as http://127.0.0.1:7070');
   }
-  if (values.learner && action !== 'add') {
+  if (given.learner && action !== 'add') {
     throw new UsageError(`--learner does not work with ${action}`, 'it works with add only');
   }
-  if (values.local && action !== 'members') {
+  if (given.local && action !== 'members') {
     throw new UsageError(`--local does not work with ${action}`, 'it works with members only');
   }
   return {
     action,
-    change: changeOf(action, rest, values.learner),
+    change: changeOf(action, rest, given.learner === true),
     to: action === 'transfer' ? (rest[0] as string) : null,
-    connect: connectorTo(values.via, values),
-    via: values.via,
-    isLocal: values.local,
-    timeoutMs: 1000 * numberOption('--timeout-s', values['timeout-s'], { min: 0.1, max: 86_400 }),
-    isJson: values.json,
+    connect: connectorTo(given.via, given),
+    via: given.via,
+    isLocal: given.local === true,
+    timeoutMs: 1000 * given.timeoutS,
+    isJson: given.json,
   };
 }
 
 /** @throws UsageError when the address or its options cannot be used */
 function connectorTo(
   via: string,
-  { node, ...files }: { readonly node: string } & Parameters<typeof readHttpAddress>[2],
+  { node = '', ...files }: Given<typeof ADMIN>,
 ): () => Promise<Transport & { close?(): void }> {
   if (isHttpUrl(via)) {
     const address = readHttpAddress('--via', via, files);
     if (node === '') return () => connectHttp(address);
     throw new UsageError(`--node does not work with --via ${via}`, 'name the address of that node');
   }
-  const address = addressOption('--via', via, files['token-file']);
-  if (files['tls-ca'] === undefined) return () => openTransport(address, node);
+  const address = addressOption('--via', via, files.tokenFile);
+  if (files.tlsCa === undefined) return () => openTransport(address, node);
   throw new UsageError(`--tls-ca does not work with --via ${via}`, 'leave it out');
 }
 
 function recoverOptions(
   directories: readonly string[],
   acceptsLoss: boolean,
-  { via, json }: { readonly via?: string | undefined; readonly json: boolean },
+  { via, json }: Given<typeof ADMIN>,
 ): RecoverOptions {
   if (via !== undefined || json) {
     const option = json ? '--json' : '--via';
@@ -188,10 +188,7 @@ type AdminOptions = Exclude<NonNullable<ReturnType<typeof readOptions>>, Recover
  */
 export async function adminCommand(args: readonly string[]): Promise<number> {
   const options = readOptions(args);
-  if (options === null) {
-    process.stdout.write(ADMIN_HELP);
-    return 0;
-  }
+  if (options === null) return 0;
   if ('directories' in options) return recoverCluster(options);
   let transport: Transport & { close?(): void };
   try {

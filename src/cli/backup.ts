@@ -1,54 +1,46 @@
 import { createReadStream, createWriteStream, renameSync, rmSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
-import { parseOptionsAndNames, UsageError, unwritable } from '../host/command-line.ts';
-import {
-  HTTP_ADDRESS_HELP,
-  HTTP_ADDRESS_OPTIONS,
-  type HttpAddress,
-  readHttpAddress,
-} from '../host/http-address.ts';
+import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { openRequest, requestJson } from '../host/request-json.ts';
 import { isFields } from '../protocol/values.ts';
 import { itemsIn, OMITS_HEADER } from '../server/backup-format.ts';
 import { replaceKeys, send } from '../server/restore.ts';
+import { UsageError, unwritable } from '../util/usage.ts';
+import { command, parse, tlsCaOption, tokenFileOption } from './command.ts';
 
-export const BACKUP_HELP = `Usage: actorum backup URL FILE [options]
-
-Copies all keys of a running cluster into a file, as they are at one moment. The cluster keeps serving clients. Each line
-of the file is JSON. "actorum restore" reads it.
-
+/** What both commands have. */
+const withFile = (name: string, description: string) =>
+  command(name, description)
+    .argument('<url>')
+    .argument('<file>')
+    .addOption(tokenFileOption())
+    .addOption(tlsCaOption())
+    .addHelpText(
+      'after',
+      `
 Example:
-  npx actorum backup http://127.0.0.1:7070 backup.jsonl
+  npx actorum ${name} http://127.0.0.1:7070 backup.jsonl
 
-Options:
-${HTTP_ADDRESS_HELP}
-  -h, --help                  print this text
+Exit status: 0 done, 1 not done, 2 wrong usage.`,
+    );
 
-Exit status: 0 done, 1 not done, 2 wrong usage.
-`;
+const BACKUP = withFile(
+  'backup',
+  'Copies all keys of a running cluster into a file, as they are at one moment. The cluster keeps serving clients. Each line of the file is JSON. "actorum restore" reads it.',
+);
 
-export const RESTORE_HELP = `Usage: actorum restore URL FILE [options]
-
-Writes the keys of a backup into a running cluster. The cluster must be empty, unless --replace is given. Clients can use
-it meanwhile, and may see a part of the backup. If the command is interrupted, repeat it.
-
-Example:
-  npx actorum restore http://127.0.0.1:7070 backup.jsonl
-
-Options:
-  --replace                   overwrite existing keys, and delete those that are not in the backup
-${HTTP_ADDRESS_HELP}
-  -h, --help                  print this text
-
-Exit status: 0 done, 1 not done, 2 wrong usage.
-`;
+const RESTORE = withFile(
+  'restore',
+  'Writes the keys of a backup into a running cluster. The cluster must be empty, unless --replace is given. Clients can use it meanwhile, and may see a part of the backup. If the command is interrupted, repeat it.',
+).option('--replace', 'overwrite existing keys, and delete those that are not in the backup');
 
 /** Resolves with the exit code. @throws UsageError */
 export async function backupCommand(args: readonly string[]): Promise<number> {
-  const options = readOptions('backup', args, BACKUP_HELP);
-  if (options === null) return 0;
-  const { address, file } = options;
+  const given = parse(BACKUP, args);
+  if (given === null) return 0;
+  const [url, file] = given.operands;
+  const address = readHttpAddress('URL', url, given);
   const unfinished = `${file}.unfinished`;
   try {
     const answer = await openRequest(`${address.url}/backup`, address);
@@ -72,9 +64,10 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
 
 /** Resolves with the exit code. @throws UsageError */
 export async function restoreCommand(args: readonly string[]): Promise<number> {
-  const options = readOptions('restore', args, RESTORE_HELP);
-  if (options === null) return 0;
-  const { address, file, replaces } = options;
+  const given = parse(RESTORE, args);
+  if (given === null) return 0;
+  const [url, file] = given.operands;
+  const address = readHttpAddress('URL', url, given);
   try {
     // Reads the whole file first, so that a damaged backup changes nothing.
     const keys = new Set<string>();
@@ -82,7 +75,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     const { body: node } = await requestJson(`${address.url}/health`, address);
     if (!isFields(node)) throw new Error('no node answers there');
     const { body } = await send(address, '/kv?limit=1', 'GET');
-    if (isFields(body) && Array.isArray(body.items) && body.items.length > 0 && !replaces) {
+    if (isFields(body) && Array.isArray(body.items) && body.items.length > 0 && !given.replace) {
       throw new Error(
         'the cluster has keys; --replace overwrites them, and deletes those that are not in the backup',
       );
@@ -93,24 +86,6 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   } catch (error) {
     return fail('restore', address, error);
   }
-}
-
-function readOptions(command: 'backup' | 'restore', args: readonly string[], help: string) {
-  const { values, names } = parseOptionsAndNames(command, args, {
-    ...HTTP_ADDRESS_OPTIONS,
-    ...(command === 'restore' ? { replace: { type: 'boolean', default: false } as const } : {}),
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) {
-    process.stdout.write(help);
-    return null;
-  }
-  const [url, file, ...others] = names;
-  if (url === undefined || file === undefined || others.length > 0) {
-    const example = `write for example: npx actorum ${command} http://127.0.0.1:7070 backup.jsonl`;
-    throw new UsageError(`${command} takes the address of a node and a file`, example);
-  }
-  return { address: readHttpAddress('URL', url, values), file, replaces: values.replace === true };
 }
 
 /** Opens the file with the first `next`. An interface loses the lines that it reads before that. */

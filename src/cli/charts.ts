@@ -1,7 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, extname, join } from 'node:path';
 import { catalogue } from '../../machines/index.ts';
-import { oneOf, parseOptionsAndNames, partOfPackage, UsageError } from '../host/command-line.ts';
 import { isPath, loadModule } from '../host/load-module.ts';
 import { runAfterChanges } from '../host/run-after-changes.ts';
 import { machinesIn } from '../runtime/introspection/machines.ts';
@@ -9,73 +8,73 @@ import { modelOf, type Subject } from '../runtime/introspection/model.ts';
 import type { OutputFile } from '../ui/charts/formats/format.ts';
 import { FORMATS } from '../ui/charts/formats/index.ts';
 import { overviewOf } from '../ui/charts/overview.ts';
+import { UsageError } from '../util/usage.ts';
+import { choice, command, helpList, parse } from './command.ts';
 
 const FORMAT_NAMES = FORMATS.map(({ name }) => name);
-const FORMAT_LINES = FORMATS.map(({ name, purpose }) => `                  ${name.padEnd(9)} ${purpose}`);
 const OVERVIEW_FORMATS = FORMATS.filter(({ showsOverviews }) => showsOverviews).map(({ name }) => name);
-const NAME_WIDTH = Math.max(...catalogue.map(({ name }) => name.length)) + 2;
 
-export const CHARTS_HELP = `Usage: actorum charts [FILE... | NAME...] [options]
-
-Draws the XState machines that a module exports. It may be TypeScript or JavaScript. Nothing is sent anywhere.
-
-Options:
-  --out DIR       write a file for each machine into DIR, named by its id, instead of everything to stdout
-  --format FORMAT (default svg with --out, and mermaid without)
-${FORMAT_LINES.join('\n')}
-  --overview      only the transitions that change the state (for ${OVERVIEW_FORMATS.join(', ')})
-  --watch         draw again whenever a module in the folder of FILE changes
-  -h, --help      this text
-
+const CHARTS = command(
+  'charts',
+  "Draws the XState machines that a module exports. It may be TypeScript or JavaScript. Nothing is sent anywhere. Without a file, it draws the charts that Actorum's own protocols are made of.",
+)
+  .usage('[options] [file... | name...]')
+  .argument('[source...]')
+  .option('--out <dir>', 'write a file for each machine, named by its id, instead of everything to stdout')
+  .option('--format <format>', '(default: svg with --out, and mermaid without)', choice(FORMAT_NAMES))
+  .option('--overview', `only the transitions that change the state (for ${OVERVIEW_FORMATS.join(', ')})`)
+  .option('--watch', 'draw again whenever a module in the folder of the file changes')
+  .addHelpText(
+    'after',
+    helpList(
+      'Formats:',
+      FORMATS.map(({ name, purpose }) => [name, purpose]),
+    ),
+  )
+  .addHelpText(
+    'after',
+    helpList(
+      "Actorum's charts:",
+      catalogue.map(({ name, purpose }) => [name, purpose]),
+    ),
+  )
+  .addHelpText(
+    'after',
+    `
 Examples:
   npx actorum charts ./src/checkout.ts --out docs
   npx actorum charts ./src/checkout.ts --out docs --format png --watch
-  npx actorum charts raft --format svg --overview --out .
-
-Without a FILE, it draws the charts that Actorum's own protocols are made of:
-${catalogue.map(({ name, purpose }) => `  ${name.padEnd(NAME_WIDTH)}${purpose}`).join('\n')}
-`;
+  npx actorum charts raft --format svg --overview --out .`,
+  );
 
 /**
  * Draws machines, on stdout or as files.
  * @returns the exit code
  */
 export async function chartsCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = parseOptionsAndNames('charts', args, {
-    format: { type: 'string' },
-    overview: { type: 'boolean', default: false },
-    out: { type: 'string' },
-    watch: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) {
-    process.stdout.write(CHARTS_HELP);
-    return 0;
-  }
-  const name = oneOf(
-    '--format',
-    values.format ?? (values.out === undefined ? 'mermaid' : 'svg'),
-    FORMAT_NAMES,
-  );
+  const given = parse(CHARTS, args);
+  if (given === null) return 0;
+  const [names] = given.operands;
+  const name = given.format ?? (given.out === undefined ? 'mermaid' : 'svg');
   const format = FORMATS.find((one) => one.name === name);
-  if (values.overview && format?.showsOverviews === false) {
+  if (given.overview && format?.showsOverviews === false) {
     throw new UsageError(
       `--overview does not go with --format ${name}`,
       `it takes --format ${OVERVIEW_FORMATS.join(', ')}`,
     );
   }
-  if (values.watch) {
+  if (given.watch) {
     const files = names.filter(isPath);
-    if (files.length === 0 || values.out === undefined) {
+    if (files.length === 0 || given.out === undefined) {
       throw new UsageError('--watch needs a FILE and --out DIR', 'try: npx actorum charts --help');
     }
     return runAfterChanges(files, ['charts', ...args.filter((arg) => arg !== '--watch')]);
   }
   const models = (await subjectsOf(names)).map(modelOf);
-  const charts = values.overview ? models.map(overviewOf) : models;
-  const files = (await partOfPackage(async () => format?.files(charts))) ?? [];
-  if (values.out === undefined) for (const { content } of files) process.stdout.write(content);
-  else write(values.out, files);
+  const charts = given.overview ? models.map(overviewOf) : models;
+  const files = (await format?.files(charts)) ?? [];
+  if (given.out === undefined) for (const { content } of files) process.stdout.write(content);
+  else write(given.out, files);
   return 0;
 }
 

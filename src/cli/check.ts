@@ -1,64 +1,56 @@
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, relative, resolve, sep } from 'node:path';
+import { Option } from 'commander';
 import { monotonicMs } from '../host/clock.ts';
-import { inWords, numberOption, parseOptionsAndNames, UsageError, unwritable } from '../host/command-line.ts';
 import { isPath } from '../host/load-module.ts';
 import { type CheckResult, check } from '../testing/model-check/check.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
-import { PROTOCOLS, type Protocol } from '../testing/model-check/protocols/index.ts';
+import { PROTOCOLS } from '../testing/model-check/protocols/index.ts';
 import type { Progress } from '../testing/model-check/result.ts';
 import { modelOf } from '../testing/model-check/scenario.ts';
 import { inParts, recordTrace, tellTrace, testOf } from '../testing/model-check/story.ts';
 import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
 import { guessNote, loadUnderTest, scenarioIn } from '../testing/scenario/load.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
-import {
-  OBSERVER_OPTIONS,
-  observerHelp,
-  openObservers,
-  readObservers,
-  withInspectValue,
-} from './observers.ts';
+import { inWords, numberOption, UsageError, unwritable } from '../util/usage.ts';
+import { command, helpList, integer, parse } from './command.ts';
+import { inspectOption, openObservers, readObservers, traceOption } from './observers.ts';
 
-const COLUMN = 24;
-const line = (option: string, help: string) => `  ${option}`.padEnd(COLUMN) + help;
+const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)))];
 
-const limitLines = ({ name, purpose, limits }: Protocol) => [
-  `  ${name}: ${purpose}`,
-  ...Object.entries(limits).map(([limit, { help, usual }]) =>
-    line(`  --${limit} N`, `${help} (default ${usual})`),
-  ),
-];
+const CHECK = command(
+  'check',
+  `Tries everything that can happen in a small system of statecharts: its messages, delays and crashes in every order, with messages that are lost, late or repeated. If a property can break, it prints the fewest steps that lead there.
 
-export const CHECK_HELP = `Usage: actorum check FILE|PROTOCOL [options]
-
-Tries everything that can happen in a small system of statecharts: its messages, delays and crashes in every order, with
-messages that are lost, late or repeated. If a property can break, it prints the fewest steps that lead there.
-
+The file is a module that exports a system of XState machines with their properties; docs/check.md shows how to write one. It may also be a module for "actorum serve --actors" (docs/test-your-actors.md). The protocols are listed below, with limits for what happens in one run.`,
+)
+  .usage('<file | protocol> [options]')
+  .argument('[subject...]')
+  .option('--actors <file>', 'the same as the file alone')
+  .option('--max-states <n>', 'stop after so many states', integer(0, Number.MAX_SAFE_INTEGER))
+  .option('--seconds <n>', 'stop after so many seconds', integer(0, Number.MAX_SAFE_INTEGER))
+  .option('--jobs <n>', 'threads that search (default: one for each core)', integer(1, 1024))
+  .option('--test <file>', 'write a test for vitest that fails until the system is mended')
+  .addOption(traceOption())
+  .addOption(inspectOption())
+  .option('--json', 'print the result as JSON only');
+for (const limit of LIMITS) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
+for (const { name, purpose, limits } of PROTOCOLS) {
+  const entries = Object.entries(limits).map(
+    ([limit, { help, usual }]) => [`--${limit} <n>`, `${help} (default: ${usual})`] as const,
+  );
+  CHECK.addHelpText('after', helpList(`${name}: ${purpose}`, entries));
+}
+CHECK.addHelpText(
+  'after',
+  `
 Examples:
   npx actorum check examples/two-phase-commit.ts
   npx actorum check raft --timeouts 2 --writes 1
 
-FILE is a module that exports a system of XState machines with their properties. docs/check.md shows how to write one.
-It may also be a module for "actorum serve --actors" (docs/test-your-actors.md); "--actors FILE" means the same.
-
-PROTOCOL is one of these, with limits for what happens in one run:
-${PROTOCOLS.flatMap(limitLines).join('\n')}
-
-Options:
-${line('--max-states N', 'stop after N states')}
-${line('--seconds N', 'stop after N seconds')}
-${line('--jobs N', 'search with N threads (default: one for each core)')}
-${line('--test FILE', 'write a test for vitest that fails until the system is mended')}
-${observerHelp(COLUMN)}
-${line('--json', 'print the result as JSON only')}
-${line('-h, --help', 'this text')}
-
-Exit status: 0 all properties hold, 1 one does not, 2 the search was cut off, or wrong usage.
-`;
-
-const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)))];
+Exit status: 0 all properties hold, 1 one does not, 2 the search was cut off, or wrong usage.`,
+);
 
 /** More threads would mostly repeat each other's work. */
 const MOST_JOBS = 8;
@@ -76,31 +68,15 @@ type Subject = {
   readonly bounds: string;
 };
 
-/** Reads a number from the command line; undefined if the option was not given. */
-type ReadNumber = (option: string, min?: number, max?: number) => number | undefined;
-
 /**
  * Checks a protocol or the systems of a module.
  * @returns the exit code
  */
 export async function checkCommand(args: readonly string[]): Promise<number> {
-  const limits = Object.fromEntries(LIMITS.map((name) => [name, { type: 'string' } as const]));
-  const { values, names } = parseOptionsAndNames('check', withInspectValue(args), {
-    ...limits,
-    ...OBSERVER_OPTIONS,
-    'max-states': { type: 'string' },
-    seconds: { type: 'string' },
-    jobs: { type: 'string' },
-    actors: { type: 'string' },
-    test: { type: 'string' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) {
-    process.stdout.write(CHECK_HELP);
-    return 0;
-  }
-  const [name, ...others] = values.actors === undefined ? names : [values.actors, ...names];
+  const given = parse(CHECK, args);
+  if (given === null) return 0;
+  const [names] = given.operands;
+  const [name, ...others] = given.actors === undefined ? names : [given.actors, ...names];
   const known = PROTOCOLS.map((protocol) => protocol.name);
   if (name === undefined || others.length > 0) {
     throw new UsageError(
@@ -108,24 +84,22 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       `the names are ${inWords(known, 'and')}`,
     );
   }
-  const given = values as unknown as { readonly [option: string]: string | undefined };
-  const number: ReadNumber = (option, min = 0, max = Number.MAX_SAFE_INTEGER) => {
-    const text = given[option];
-    return text === undefined ? undefined : numberOption(`--${option}`, text, { min, max, whole: true });
-  };
-  const bounds = LIMITS.filter((limit) => given[limit] !== undefined);
+  const bounds = new Map(
+    CHECK.options
+      .filter((option) => LIMITS.includes(option.name()) && option.attributeName() in given)
+      .map((option) => [option.name(), String(Reflect.get(given, option.attributeName()))]),
+  );
   const subjects = isPath(name)
-    ? await systemsIn(name, bounds)
-    : [protocolNamed(name, known, bounds, number)];
-  const watched = readObservers(values);
-  const seconds = number('seconds') ?? Number.POSITIVE_INFINITY;
-  const maxStates = number('max-states') ?? MOST_STATES;
+    ? await systemsIn(name, [...bounds.keys()])
+    : [protocolNamed(name, known, bounds)];
+  const watched = readObservers(given);
+  const { seconds = Number.POSITIVE_INFINITY, maxStates = MOST_STATES } = given;
   let worst = 0;
   for (const subject of subjects) {
     const began = monotonicMs();
     const passed = () => (monotonicMs() - began) / 1000;
-    const show = values.json ? () => {} : progressLine(subject.name, passed);
-    const jobs = number('jobs', 1) ?? Math.min(availableParallelism(), MOST_JOBS);
+    const show = given.json ? () => {} : progressLine(subject.name, passed);
+    const jobs = given.jobs ?? Math.min(availableParallelism(), MOST_JOBS);
     const threads = threadsFor(subject.recipe, jobs, maxStates);
     let result: CheckResult;
     try {
@@ -144,11 +118,11 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     show(null);
     const [model, shown] = inParts(subject.model, result);
     process.stdout.write(
-      values.json ? `${jsonText(toJson(shown))}\n` : tell({ ...subject, model }, shown, passed()),
+      given.json ? `${jsonText(toJson(shown))}\n` : tell({ ...subject, model }, shown, passed()),
     );
     worst = Math.max(worst, { holds: 0, violated: 1, unknown: 2 }[result.verdict]);
     if (result.verdict !== 'violated') continue;
-    if (values.test !== undefined) write(values.test, testOf(result, subject.code(values.test)));
+    if (given.test !== undefined) write(given.test, testOf(result, subject.code(given.test)));
     if (watched !== null && result.violation !== null) {
       const run = {
         ran: 'actors',
@@ -169,12 +143,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   return worst;
 }
 
-function protocolNamed(
-  name: string,
-  known: readonly string[],
-  given: readonly string[],
-  number: ReadNumber,
-): Subject {
+function protocolNamed(name: string, known: readonly string[], given: ReadonlyMap<string, string>): Subject {
   const protocol = PROTOCOLS.find((one) => one.name === name);
   if (protocol === undefined) {
     throw new UsageError(
@@ -182,15 +151,15 @@ function protocolNamed(
       `it takes ${inWords(known)}, or a file such as ./${name}.ts`,
     );
   }
-  const wrong = given.find((limit) => !Object.hasOwn(protocol.limits, limit));
+  const wrong = [...given.keys()].find((limit) => !Object.hasOwn(protocol.limits, limit));
   if (wrong !== undefined) {
     const possible = Object.keys(protocol.limits).map((limit) => `--${limit}`);
     throw new UsageError(`${name} has no --${wrong}`, `it takes ${inWords(possible)}`);
   }
   const limits = Object.fromEntries(
-    Object.entries(protocol.limits).map(([limit, { least, usual, most }]) => [
+    Object.entries(protocol.limits).map(([limit, { least, usual, most = Number.MAX_SAFE_INTEGER }]) => [
       limit,
-      number(limit, least, most) ?? usual,
+      numberOption(`--${limit}`, given.get(limit) ?? String(usual), { min: least, max: most, whole: true }),
     ]),
   );
   return {

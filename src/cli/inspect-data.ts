@@ -1,6 +1,5 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseOptionsAndNames, partOfPackage, UsageError } from '../host/command-line.ts';
 import { holderOf } from '../storage/files/data-directory.ts';
 import { viewJournal } from '../storage/files/journal-file.ts';
 import { LmdbEngine } from '../storage/files/lmdb-engine.ts';
@@ -9,45 +8,33 @@ import { MemoryEngine } from '../storage/memory-engine.ts';
 import { CheckedRecords } from '../storage/records.ts';
 import { RESTORE, StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
+import { UsageError } from '../util/usage.ts';
+import { command, parse } from './command.ts';
 
-export const INSPECT_DATA_HELP = `Usage: actorum inspect-data DIR [options]
-
-Shows what the data directory of a node holds, and verifies the checksum of every record: the node's identity, term and
-vote, log, checkpoint, a partly received snapshot, and the items of the conflict store. It changes nothing. Stop the
-node first, or inspect a copy.
-
-Examples:
+const INSPECT_DATA = command(
+  'inspect-data',
+  "Shows what the data directory of a node holds, and verifies the checksum of every record: the node's identity, term and vote, log, checkpoint, a partly received snapshot, and the items of the conflict store. It changes nothing. Stop the node first, or inspect a copy.",
+)
+  .argument('<directory>')
+  .option('--json', 'print one JSON object')
+  .addHelpText(
+    'after',
+    `
+Example:
   npx actorum inspect-data data/n1
-  npx actorum inspect-data data/n1 --json
 
-Options:
-  --json          print one JSON object
-  -h, --help      print this text
-
-Exit status: 0 no damage, 1 damaged records (each is listed), 2 nothing to inspect.
-`;
+Exit status: 0 no damage, 1 damaged records (each is listed), 2 nothing to inspect.`,
+  );
 
 /** Prints what the directory of a node contains. Resolves with the exit code. */
 export async function inspectDataCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = parseOptionsAndNames('inspect-data', args, {
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) {
-    process.stdout.write(INSPECT_DATA_HELP);
-    return 0;
-  }
-  const [directory, ...others] = names;
-  if (directory === undefined || directory === '' || others.length > 0) {
-    throw new UsageError(
-      directory === ''
-        ? 'the path of the directory is empty'
-        : `inspect-data takes one directory, not ${names.length}`,
-      'try: npx actorum inspect-data --help',
-    );
-  }
+  const given = parse(INSPECT_DATA, args);
+  if (given === null) return 0;
+  const [directory] = given.operands;
+  if (directory === '')
+    throw new UsageError('the path of the directory is empty', 'name the --data-dir of a node');
   const inspection = await inspectDirectory(directory);
-  process.stdout.write(values.json ? `${JSON.stringify(inspection)}\n` : textOf(directory, inspection));
+  process.stdout.write(given.json ? `${JSON.stringify(inspection)}\n` : textOf(directory, inspection));
   return inspection.damage.length === 0 ? 0 : 1;
 }
 
@@ -75,7 +62,7 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     if ((statSync(files[0] as string, { throwIfNoEntry: false })?.size ?? 0) === 0) {
       return inspect(viewJournal(directory, new MemoryEngine()), new CheckedRecords());
     }
-    const engine = await partOfPackage(() => LmdbEngine.open(directory, { isReadOnly: true }));
+    const engine = await LmdbEngine.open(directory, { isReadOnly: true });
     try {
       return inspect(viewJournal(directory, engine), new CheckedRecords());
     } finally {

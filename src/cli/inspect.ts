@@ -1,82 +1,69 @@
 import { createReadStream, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import {
-  numberOption,
-  parseOptionsAndNames,
-  partOfPackage,
-  UsageError,
-  unwritable,
-} from '../host/command-line.ts';
-import { HTTP_ADDRESS_OPTIONS, type HttpAddress, isHttpUrl, readHttpAddress } from '../host/http-address.ts';
-import type { Feed } from '../trace/feed.ts';
+import { type HttpAddress, isHttpUrl, readHttpAddress } from '../host/http-address.ts';
+import { Feed } from '../trace/feed.ts';
 import { parseHeader, parseRecord } from '../trace/reader.ts';
 import { ActorRecorder, actorsHeader } from '../trace/xstate-actors.ts';
-import type { LiveView } from '../ui/inspect/index.ts';
+import { findNodes, type LiveView, pageWith, takeMessages } from '../ui/inspect/index.ts';
+import { UsageError, unwritable } from '../util/usage.ts';
+import { command, parse, port, tlsCaOption, tokenFileOption } from './command.ts';
 import { openView, untilInterrupted } from './observers.ts';
 
-export const INSPECT_HELP = `Usage: actorum inspect [FILE | URL...] [options]
+const INSPECT = command(
+  'inspect',
+  `Plays a recorded run in the browser, like a video: who leads, which nodes are down or cut off, and the messages on their way; below, each actor's chart, context and events. node, sim and test record a run with --trace FILE, and show it live with --inspect.
 
-Plays a recorded run in the browser, like a video: who leads, which nodes are down or cut off, and the messages on
-their way; below, each actor's chart, context and events. node, sim and test record a run with --trace FILE, and show
-it live with --inspect.
+With the HTTP addresses of nodes of "actorum serve", it shows the running cluster live. Each node sends everything that it does, which costs it some time; all of them together also show the messages between them.
 
-With the HTTP addresses of nodes of "actorum serve", it shows the running cluster live. Each node sends everything that
-it does, which costs it some time; all of them together also show the messages between them.
-
-Without a file, it shows the XState actors of programs that use @statelyai/inspect, live. They need only another
-address: createWebSocketInspector({ url: 'ws://localhost:8080' }).
-
-Options:
-  --port N        serve the page on this port of 127.0.0.1 (default: any that is free, and 8080 without a file)
-  --out FILE      write one HTML file that shows the run anywhere, without a server
-  --token-file FILE, --tls-ca FILE
-                  with URLs: the file with the nodes' token (default: $ACTORUM_TOKEN), and the certificate of their CA
-  -h, --help      this text
-
+Without a file, it shows the XState actors of programs that use @statelyai/inspect, live. They need only another address: createWebSocketInspector({ url: 'ws://localhost:8080' }).`,
+)
+  .usage('[options] [file | url...]')
+  .argument('[source...]')
+  .option(
+    '--port <n>',
+    'serve the page on this port of 127.0.0.1 (default: any that is free, and 8080 without a file)',
+    port,
+  )
+  .option('--out <file>', 'write one HTML file that shows the run anywhere, without a server')
+  .addOption(tokenFileOption())
+  .addOption(tlsCaOption())
+  .addHelpText(
+    'after',
+    `
 Examples:
   npx actorum sim --seed 250 --trace run.jsonl && npx actorum inspect run.jsonl
   npx actorum inspect run.jsonl --out run.html
   npx actorum inspect http://127.0.0.1:7070 http://127.0.0.1:7072
-  npx actorum inspect
-`;
+  npx actorum inspect`,
+  );
 
 /** The port that `@statelyai/inspect` uses without a setting. */
-const STATELY_PORT = '8080';
+const STATELY_PORT = 8080;
 
 /**
  * Shows a trace file, or the actors of other programs.
  * @returns the exit code, when the page was written or the server was interrupted
  */
 export async function inspectCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = parseOptionsAndNames('inspect', args, {
-    port: { type: 'string' },
-    out: { type: 'string' },
-    ...HTTP_ADDRESS_OPTIONS,
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) {
-    process.stdout.write(INSPECT_HELP);
-    return 0;
-  }
+  const given = parse(INSPECT, args);
+  if (given === null) return 0;
+  const [names] = given.operands;
   const [file, ...others] = names;
   if (file !== undefined && isHttpUrl(file)) {
-    if (values.out !== undefined)
+    if (given.out !== undefined)
       throw new UsageError('--out does not work with a running cluster', 'leave it out');
-    const port = numberOption('--port', values.port ?? '0', { min: 0, max: 65_535, whole: true });
     return watchCluster(
-      names.map((url) => readHttpAddress('URL', url, values)),
-      port,
+      names.map((url) => readHttpAddress('URL', url, given)),
+      given.port ?? 0,
     );
   }
-  if (others.length > 0 || (file === undefined && values.out !== undefined)) {
+  if (others.length > 0 || (file === undefined && given.out !== undefined)) {
     throw new UsageError(
       `inspect takes one trace, not ${names.length}`,
       'try: npx actorum inspect run.jsonl',
     );
   }
-  const given = values.port ?? (file === undefined ? STATELY_PORT : '0');
-  const port = numberOption('--port', given, { min: 0, max: 65_535, whole: true });
-  const { Feed, pageWith, takeMessages } = await partOfPackage(() => import('../ui/inspect/index.ts'));
+  const port = given.port ?? (file === undefined ? STATELY_PORT : 0);
   const warn = (text: string) => process.stderr.write(`actorum inspect: ${text}\n`);
   let view: LiveView;
   if (file === undefined) {
@@ -88,15 +75,15 @@ export async function inspectCommand(args: readonly string[]): Promise<number> {
     warn(`${view.url} shows the actors of programs that connect to ${socket}; Ctrl-C ends`);
   } else {
     const read = await readTraceFile(file, warn);
-    if (values.out !== undefined) {
+    if (given.out !== undefined) {
       const feed = new Feed(read.header);
       await read.into(feed);
       try {
-        writeFileSync(values.out, pageWith(feed));
+        writeFileSync(given.out, pageWith(feed));
       } catch (error) {
-        throw unwritable('--out', values.out, error);
+        throw unwritable('--out', given.out, error);
       }
-      process.stdout.write(`${values.out}\n`);
+      process.stdout.write(`${given.out}\n`);
       return 0;
     }
     view = await openView('--port', port, read.header);
@@ -111,7 +98,6 @@ export async function inspectCommand(args: readonly string[]): Promise<number> {
 
 /** Shows a running cluster until the user interrupts the command. */
 async function watchCluster(addresses: readonly HttpAddress[], port: number): Promise<number> {
-  const { findNodes } = await partOfPackage(() => import('../ui/inspect/index.ts'));
   const tell = (text: string) => process.stderr.write(`actorum inspect: ${text}\n`);
   let found: Awaited<ReturnType<typeof findNodes>>;
   try {

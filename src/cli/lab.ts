@@ -1,6 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { numberOption, oneOf, parseOptionsAndNames, UsageError, unwritable } from '../host/command-line.ts';
 import type { Experiment } from '../ui/lab/experiments/experiment.ts';
 import { EXPERIMENTS } from '../ui/lab/experiments/index.ts';
 import { dataOf, runLab, surprises } from '../ui/lab/lab.ts';
@@ -8,38 +7,53 @@ import { figuresOf, tablesOf } from '../ui/lab/report/figures.ts';
 import { page } from '../ui/lab/report/page.ts';
 import { STRATEGIES } from '../ui/lab/strategies/index.ts';
 import { printed } from '../ui/lab/terminal.ts';
+import { UsageError, unwritable } from '../util/usage.ts';
+import { choices, command, helpList, integer, parse, seed } from './command.ts';
 
 const NAMES = EXPERIMENTS.map(({ name }) => name);
 const STRATEGY_NAMES = STRATEGIES.map(({ name }) => name);
 
-export const LAB_HELP = `Usage: actorum lab [experiment...] [options]
-
-The clocks lab: see how clock skew loses a write that was acknowledged, and which strategies prevent it. Every
-strategy runs the same schedules, on the store's own clocks and registers, in virtual time.
-
-Experiments (all when none is named):
-${EXPERIMENTS.map(({ name, title }) => `  ${name.padEnd(15)}${title}`).join('\n')}
-
-Options:
-  --strategy A,B,…      only these strategies (default: all)
-${STRATEGIES.map(({ name, title }) => `                          ${name.padEnd(16)}${title}`).join('\n')}
-  --skew-ms N           how far the fast clock is ahead, in milliseconds (default 500)
-  --nodes N             nodes in the schedules, 2 to 20 (default 3)
-  --seed N              chooses which clock is wrong, and the times (default 1)
-  --out FILE            write the report: one HTML file that needs nothing else
-  --figures DIR         write the figures and tables of docs/clocks.md
-  --details             print lost writes, acknowledgements and siblings for every experiment, not only skew-loss
-  --json                print the raw data as JSON, and nothing else
-  -h, --help            this text
-
+const LAB = command(
+  'lab',
+  "The clocks lab: see how clock skew loses a write that was acknowledged, and which strategies prevent it. Every strategy runs the same schedules, on the store's own clocks and registers, in virtual time.",
+)
+  .argument('[experiment...]')
+  .option('--strategy <a,b,…>', 'only these strategies (default: all)', choices(STRATEGY_NAMES))
+  .option('--skew-ms <n>', 'how far the fast clock is ahead, in milliseconds', integer(0, 3_600_000), 500)
+  .option('--nodes <n>', 'nodes in the schedules, 2 to 20', integer(2, 20), 3)
+  .option('--seed <n>', 'chooses which clock is wrong, and the times', seed, 1)
+  .option('--out <file>', 'write the report: one HTML file that needs nothing else')
+  .option('--figures <dir>', 'write the figures and tables of docs/clocks.md')
+  .option(
+    '--details',
+    'print lost writes, acknowledgements and siblings for every experiment, not only skew-loss',
+  )
+  .option('--json', 'print the raw data as JSON, and nothing else')
+  .addHelpText(
+    'after',
+    helpList(
+      'Experiments (all when none is named):',
+      EXPERIMENTS.map(({ name, title }) => [name, title]),
+    ),
+  )
+  .addHelpText(
+    'after',
+    helpList(
+      'Strategies:',
+      STRATEGIES.map(({ name, title }) => [name, title]),
+    ),
+  )
+  .addHelpText(
+    'after',
+    `
 The same options give the same bytes. Exit code: 0 every verdict is what theory says, 1 one is not, 2 wrong usage.
 
 Examples:
   npx actorum lab
   npx actorum lab skew-loss
   npx actorum lab skew-loss causal-skew --strategy wall,dotted --skew-ms 50
-  npx actorum lab --out report.html
-`;
+  npx actorum lab --out report.html`,
+  );
 
 /**
  * Runs the lab.
@@ -47,35 +61,17 @@ Examples:
  * @throws UsageError if the command line is wrong, or a file cannot be written
  */
 export async function labCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = parseOptionsAndNames('lab', args, {
-    strategy: { type: 'string', default: STRATEGY_NAMES.join(',') },
-    'skew-ms': { type: 'string', default: '500' },
-    nodes: { type: 'string', default: '3' },
-    seed: { type: 'string', default: '1' },
-    out: { type: 'string' },
-    figures: { type: 'string' },
-    details: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) {
-    process.stdout.write(LAB_HELP);
-    return 0;
-  }
+  const given = parse(LAB, args);
+  if (given === null) return 0;
+  const [names] = given.operands;
   const stranger = names.find((name) => !NAMES.includes(name));
   if (stranger !== undefined) {
     throw new UsageError(`there is no experiment "${stranger}"`, `the experiments are ${NAMES.join(', ')}`);
   }
-  const chosen = values.strategy.split(',').map((name) => oneOf('--strategy', name, STRATEGY_NAMES));
-  const options = {
-    strategies: STRATEGIES.filter(({ name }) => chosen.includes(name)),
-    skewMs: numberOption('--skew-ms', values['skew-ms'], { min: 0, max: 3_600_000, whole: true }),
-    nodes: numberOption('--nodes', values.nodes, { min: 2, max: 20, whole: true }),
-    seed: numberOption('--seed', values.seed, { min: 0, max: 2 ** 32 - 1, whole: true }),
-  };
-  const results = runLab(options, names, showProgress);
+  const { strategy = STRATEGY_NAMES, skewMs, nodes, seed, out, figures, details = false, json } = given;
+  const strategies = STRATEGIES.filter(({ name }) => strategy.includes(name));
+  const results = runLab({ strategies, skewMs, nodes, seed }, names, showProgress);
   showProgress(null);
-  const { out, figures, details, json } = values;
   const lines = [json ? JSON.stringify(dataOf(results)) : printed(results, details)];
   if (out !== undefined) {
     write('--out', dirname(out), [{ file: basename(out), text: page(results) }]);

@@ -1,120 +1,146 @@
-import { isUsageError, partOfPackage, UsageError } from '../host/command-line.ts';
-import { packageVersion } from '../host/package.ts';
-import { ADMIN_HELP, adminCommand } from './admin.ts';
-import { INSPECT_HELP, inspectCommand } from './inspect.ts';
-import { INSPECT_DATA_HELP, inspectDataCommand } from './inspect-data.ts';
-import { NODE_HELP, nodeCommand } from './node.ts';
+import { packageVersion, partOfPackage } from '../host/package.ts';
+import { isUsageError, UsageError } from '../util/usage.ts';
+import { command, helpList } from './command.ts';
+import { nodeCommand } from './node.ts';
 
-const HELP = `actorum: run statecharts as a distributed system, break it, and see why a write was lost
+type Entry = {
+  readonly summary: string;
+  /** Loads the function that runs the command. A node starts faster without the code of the other commands. */
+  readonly load: () => Promise<(args: readonly string[]) => Promise<number>>;
+  /** It loads modules of the user, or has connections. Their timers must not keep the process alive. */
+  readonly exits?: true;
+};
 
-Usage: actorum <command> [options]
+/** All commands, under the headings of the help. command.ts shows how to write one. */
+const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } } = {
+  'Run actors:': {
+    serve: {
+      summary: 'run your statecharts as durable actors, and a key-value store, on one or several machines',
+      load: async () => (await import('./serve.ts')).serveCommand,
+      exits: true,
+    },
+    admin: {
+      summary: 'show or change the members of a running cluster',
+      load: async () => (await import('./admin.ts')).adminCommand,
+    },
+    backup: {
+      summary: 'copy the data of a running cluster into a file',
+      load: async () => (await import('./backup.ts')).backupCommand,
+    },
+    restore: {
+      summary: 'write a backup into a running cluster',
+      load: async () => (await import('./backup.ts')).restoreCommand,
+    },
+    'inspect-data': {
+      summary: 'show and verify the data directory of a node',
+      load: async () => (await import('./inspect-data.ts')).inspectDataCommand,
+    },
+  },
+  'Test:': {
+    sim: {
+      summary: 'simulate a whole cluster in one process, in virtual time; a seed repeats a run exactly',
+      load: async () => (await import('./sim.ts')).simCommand,
+    },
+    check: {
+      summary: 'explore every state of your machines, or of a protocol',
+      load: async () => (await import('./check.ts')).checkCommand,
+      exits: true,
+    },
+    test: {
+      summary:
+        'test a cluster of processes, also of your own program: clients, faults, a verdict and a report',
+      load: async () => (await import('./test.ts')).testCommand,
+    },
+    verify: {
+      summary: 'check a history from a file, also one of Jepsen or Maelstrom',
+      load: async () => (await import('./verify.ts')).verifyCommand,
+    },
+    worker: {
+      summary: 'simulate seeds for "actorum sim" on another machine',
+      load: async () => (await import('./worker.ts')).workerCommand,
+      exits: true,
+    },
+  },
+  'See:': {
+    charts: {
+      summary: 'draw statecharts',
+      load: async () => (await import('./charts.ts')).chartsCommand,
+      exits: true,
+    },
+    inspect: {
+      summary: 'watch a running cluster, a recorded run or XState actors in the browser',
+      load: async () => (await import('./inspect.ts')).inspectCommand,
+    },
+    play: {
+      summary: 'play with a simulated cluster in the browser, follow six stories, or replay a seed',
+      load: async () => (await import('./play.ts')).playCommand,
+    },
+    lab: {
+      summary: 'compare eight ways to order writes when clocks are wrong',
+      load: async () => (await import('./lab.ts')).labCommand,
+    },
+  },
+  'Maelstrom:': {
+    node: {
+      summary: 'run one Maelstrom node on stdin and stdout (the default when stdin is not a terminal)',
+      load: async () => nodeCommand,
+    },
+    new: {
+      summary: 'write a minimal Maelstrom node in TypeScript, JavaScript, Python or Go',
+      load: async () => (await import('./new.ts')).newCommand,
+    },
+  },
+};
 
+const COMMANDS = new Map(Object.values(GROUPS).flatMap((group) => Object.entries(group)));
+
+function printHelp(): void {
+  const program = command(
+    '',
+    'Runs XState statecharts as durable actors on a cluster. Simulates, tests and draws them, and replays every failure.',
+  )
+    .usage('<command> [options]')
+    .option('--version', 'print the version');
+  for (const [heading, group] of Object.entries(GROUPS)) {
+    const entries = Object.entries(group).map(([name, { summary }]) => [name.padEnd(12), summary] as const);
+    program.addHelpText('after', helpList(heading, entries));
+  }
+  program
+    .addHelpText(
+      'after',
+      `
 Try:
-  npx actorum play                               break a Raft cluster by hand, in your browser
-  npx actorum test --nemesis kill,partition      break a cluster of five processes, then check it
-  npx actorum test --bin ./my-node.py            check your own Maelstrom node
-  npx actorum sim --runs 1000                    run 1,000 random fault schedules in one process
-  npx actorum check raft                         explore every order of messages, timeouts and crashes
-  npx actorum serve                              start a replicated store that curl can talk to
-  npx actorum lab skew-loss                      see how a fast clock loses a write
+  npx actorum serve --actors order.ts                  run the machines of a module as durable actors, over HTTP
+  npx actorum sim --actors order.ts --test-count 1000  test them under 1,000 random fault schedules
+  npx actorum charts order.ts --out .                  draw them
+  npx actorum play                                     break a Raft cluster by hand, in your browser
+  npx actorum test --bin ./my-node.py                  check your own Maelstrom node
 
-Commands:
-  test          test a cluster of processes, also of your own program: clients, faults, a verdict and a report
-  verify        check a history from a file, also one of Jepsen or Maelstrom
-  new           write a minimal Maelstrom node in TypeScript, JavaScript, Python or Go
-  sim           simulate a whole cluster in one process, in virtual time; a seed repeats a run exactly
-  play          play with a simulated cluster in the browser, follow six stories, or replay a seed
-  worker        simulate seeds for "actorum sim" on another machine
-  check         explore every state of a protocol, or of your own machines
-  lab           compare eight ways to order writes when clocks are wrong
-  inspect       watch a recorded run in the browser
-  charts        draw the statecharts
-  serve         run a replicated key-value store on one or several machines, with an HTTP interface
-  node          run one Maelstrom node on stdin and stdout (the default when stdin is not a terminal)
-  admin         show or change the members of a running cluster
-  backup        copy all keys of a running cluster into a file
-  restore       write the keys of a backup into a running cluster
-  inspect-data  show and verify the data directory of a node
-  version       print the version
-
-"actorum <command> --help" explains a command.
-`;
-
-type Command = {
-  readonly run: (args: readonly string[]) => Promise<number>;
-  readonly help: () => string | Promise<string>;
-};
-
-/** Bundles of their own: a node starts faster without their code. */
-const backup = () => partOfPackage(() => import('./backup.ts'));
-const test = () => partOfPackage(() => import('./test.ts'));
-const verify = () => partOfPackage(() => import('./verify.ts'));
-const sim = () => partOfPackage(() => import('./sim.ts'));
-const play = () => partOfPackage(() => import('./play.ts'));
-const check = () => partOfPackage(() => import('./check.ts'));
-const charts = () => partOfPackage(() => import('./charts.ts'));
-const workers = () => partOfPackage(() => import('./worker.ts'));
-const serve = () => partOfPackage(() => import('./serve.ts'));
-const create = () => partOfPackage(() => import('./new.ts'));
-const lab = () => partOfPackage(() => import('./lab.ts'));
-
-const COMMANDS: { readonly [name: string]: Command } = {
-  node: { run: nodeCommand, help: () => NODE_HELP },
-  sim: { run: async (args) => (await sim()).simCommand(args), help: async () => (await sim()).SIM_HELP },
-  test: { run: async (args) => (await test()).testCommand(args), help: async () => (await test()).TEST_HELP },
-  verify: {
-    run: async (args) => (await verify()).verifyCommand(args),
-    help: async () => (await verify()).VERIFY_HELP,
-  },
-  play: { run: async (args) => (await play()).playCommand(args), help: async () => (await play()).PLAY_HELP },
-  check: {
-    run: async (args) => exit(await (await check()).checkCommand(args)),
-    help: async () => (await check()).CHECK_HELP,
-  },
-  worker: {
-    run: async (args) => exit(await (await workers()).workerCommand(args)),
-    help: async () => (await workers()).WORKER_HELP,
-  },
-  lab: { run: async (args) => (await lab()).labCommand(args), help: async () => (await lab()).LAB_HELP },
-  serve: {
-    run: async (args) => exit(await (await serve()).serveCommand(args)),
-    help: async () => (await serve()).SERVE_HELP,
-  },
-  new: {
-    run: async (args) => (await create()).newCommand(args),
-    help: async () => (await create()).NEW_HELP,
-  },
-  admin: { run: adminCommand, help: () => ADMIN_HELP },
-  backup: {
-    run: async (args) => (await backup()).backupCommand(args),
-    help: async () => (await backup()).BACKUP_HELP,
-  },
-  restore: {
-    run: async (args) => (await backup()).restoreCommand(args),
-    help: async () => (await backup()).RESTORE_HELP,
-  },
-  inspect: { run: inspectCommand, help: () => INSPECT_HELP },
-  'inspect-data': { run: inspectDataCommand, help: () => INSPECT_DATA_HELP },
-  charts: {
-    run: async (args) => exit(await (await charts()).chartsCommand(args)),
-    help: async () => (await charts()).CHARTS_HELP,
-  },
-};
-
-/** Ends the process when its output is written. The modules that a command has loaded may have started timers. */
-function exit(code: number): Promise<never> {
-  return new Promise(() => process.stdout.write('', () => process.exit(code)));
+"actorum <command> --help" explains a command.`,
+    )
+    .outputHelp();
 }
 
 async function main(args: readonly string[]): Promise<number> {
   const [first, ...rest] = args;
   if (first === undefined && !process.stdin.isTTY) return nodeCommand([]);
-  if (first === 'version' || first === '--version') return print(`${packageVersion()}\n`);
-  if (first === undefined || first === 'help' || first === '--help' || first === '-h') {
-    return print(rest[0] === undefined ? HELP : await commandNamed(rest[0]).help());
+  if (first === 'version' || first === '--version') process.stdout.write(`${packageVersion()}\n`);
+  else if (first === undefined || first === 'help' || first === '--help' || first === '-h') {
+    if (rest[0] !== undefined) return run(rest[0], [...rest.slice(1), '--help']);
+    printHelp();
+  } else return first.startsWith('-') ? commandless(args) : run(first, rest);
+  return 0;
+}
+
+async function run(name: string, args: readonly string[]): Promise<number> {
+  const entry = COMMANDS.get(name);
+  if (entry === undefined) {
+    const names = [...COMMANDS.keys()].join(', ');
+    throw new UsageError(`there is no command "${name}"`, `the commands are ${names}`);
   }
-  if (first.startsWith('-')) return commandless(args);
-  return commandNamed(first).run(rest);
+  const code = await (await partOfPackage(entry.load))(args);
+  // Ends the process when its output is written.
+  return entry.exits ? new Promise(() => process.stdout.write('', () => process.exit(code))) : code;
 }
 
 /** Runs a node: Maelstrom passes options without a command. An option of `actorum test` without the command gets a hint. */
@@ -128,20 +154,6 @@ async function commandless(args: readonly string[]): Promise<number> {
       'without a command this starts a node (actorum node --help); to test a cluster, write: actorum test …';
     throw new UsageError(error.message, hint);
   }
-}
-
-function commandNamed(name: string): Command {
-  const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
-  if (command !== undefined) return command;
-  throw new UsageError(
-    `there is no command "${name}"`,
-    `the commands are ${Object.keys(COMMANDS).join(', ')}`,
-  );
-}
-
-function print(text: string): number {
-  process.stdout.write(text);
-  return 0;
 }
 
 /** The text for stderr: one line for a usage error, and the stack for a bug. */

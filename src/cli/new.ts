@@ -1,23 +1,10 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isUsageError, oneOf, parseOptionsAndNames, UsageError, unwritable } from '../host/command-line.ts';
 import { makeDirectory } from '../host/make-directory.ts';
 import { packageRoot } from '../host/package.ts';
-
-export const NEW_HELP = `Usage: actorum new DIRECTORY [--lang LANGUAGE]
-
-Writes a minimal Maelstrom node, and prints the command that checks it. The node passes the workload echo and needs no
-libraries. It has the functions send, reply and rpc for the other workloads.
-
-Examples:
-  npx actorum new my-node --lang python
-  npx actorum test -w echo --bin my-node/node.py --time-limit 5
-
-Options:
-  --lang LANGUAGE  ts (default), js, python (3.9 or later) or go (1.19 or later)
-  -h, --help       print this text
-`;
+import { isUsageError, UsageError, unwritable } from '../util/usage.ts';
+import { choice, command, parse } from './command.ts';
 
 type Files = { readonly [name: string]: string };
 
@@ -52,23 +39,36 @@ const LANGUAGES: { readonly [name: string]: Language } = {
   },
 };
 
+const NEW = command(
+  'new',
+  'Writes a minimal Maelstrom node, and prints the command that checks it. The node passes the workload echo and needs no libraries. It has the functions send, reply and rpc for the other workloads.',
+)
+  .argument('<directory>')
+  .option(
+    '--lang <language>',
+    'ts, js, python (3.9 or later) or go (1.19 or later)',
+    choice(Object.keys(LANGUAGES)),
+    'ts',
+  )
+  .addHelpText(
+    'after',
+    `
+Examples:
+  npx actorum new my-node --lang python
+  npx actorum test -w echo --bin my-node/node.py --time-limit 5`,
+  );
+
 /** Writes a new node into a directory. Resolves with the exit code. */
 export async function newCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = parseOptionsAndNames('new', args, {
-    lang: { type: 'string', default: 'ts' },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  process.stdout.write(values.help ? NEW_HELP : create(names, values.lang));
+  const given = parse(NEW, args);
+  if (given !== null) process.stdout.write(create(given.operands[0], LANGUAGES[given.lang] as Language));
   return 0;
 }
 
 /** @returns the text to print */
-function create([directory, extra]: readonly string[], lang: string): string {
-  if (!directory || extra !== undefined) {
-    const problem = directory ? `unexpected argument "${extra}"` : 'the name of a directory is missing';
-    throw new UsageError(problem, 'try: npx actorum new my-node --lang python');
-  }
-  const language = LANGUAGES[oneOf('--lang', lang, Object.keys(LANGUAGES))] as Language;
+function create(directory: string, language: Language): string {
+  if (directory === '')
+    throw new UsageError('the name of the directory is empty', 'try: npx actorum new my-node');
   const { source, files } = language;
   const root = packageRoot(fileURLToPath(import.meta.url));
   const readme = `# ${basename(resolve(directory))}

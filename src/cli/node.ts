@@ -4,12 +4,11 @@ import type { Json } from '../../machines/json.ts';
 import { hasLog, WORKLOADS } from '../../machines/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { monotonicMs, monotonicOriginMs, NamedTimers, wallMs } from '../host/clock.ts';
-import { numberOption, oneOf, parseOptions, UsageError } from '../host/command-line.ts';
 import { freshSeed, randomId } from '../host/entropy.ts';
 import type { Address } from '../host/line-server.ts';
 import { createLogger, LOG_LEVELS, type Logger } from '../host/log.ts';
 import { serveStdio } from '../host/stdio.ts';
-import { addressOption, Operators, TOKEN_OPTION } from '../maelstrom/admin/operators.ts';
+import { addressOption, Operators } from '../maelstrom/admin/operators.ts';
 import { FaultHandler, slowed } from '../maelstrom/fault-handler.ts';
 import { HANDLERS } from '../maelstrom/handlers/index.ts';
 import { Node } from '../maelstrom/node.ts';
@@ -21,173 +20,168 @@ import type { LeaderChange } from '../replica/replica.ts';
 import { type Disk, FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
 import { stepWithStockXState } from '../runtime/step.ts';
 import { Tracer } from '../trace/tracer.ts';
-import {
-  OBSERVER_OPTIONS,
-  observerHelp,
-  openObservers,
-  readObservers,
-  type Watched,
-  withInspectValue,
-} from './observers.ts';
-
-export const NODE_HELP = `Usage: actorum node [options]
-
-Runs one node of a cluster. It reads and writes Maelstrom messages on stdin and stdout, one JSON object per line, and
-logs to stderr.
-
-Examples:
-  maelstrom test -w lin-kv --bin dist/actorum.js --time-limit 30 --concurrency 2n --nemesis partition
-  ACTORUM_WORKLOAD=broadcast maelstrom test -w broadcast --bin dist/actorum.js
-  npx actorum node --data-dir data/n1
-  npx actorum node --workload lww-kv --mode vv
-  echo '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}' | npx actorum node
-
-Options:
-  --workload NAME             lin-kv: linearizable reads, writes and compare-and-sets through Raft (default)
-                              ryw-kv: the same, and followers serve reads that see the client's own writes
-                              lww-kv: every node accepts every write at once and replicates in the background
-                              kafka, txn-list-append, txn-rw-register: Maelstrom's workloads, through Raft
-                              broadcast, g-set, g-counter, pn-counter: Maelstrom's workloads, by gossip
-                              txn-read-committed: txn-rw-register by gossip, for --availability total
-                              echo, unique-ids: Maelstrom's workloads, without messages between nodes
-                              The variable ACTORUM_WORKLOAD changes the default
-  --data-dir DIR              keep state in DIR, so that the node survives a crash (default: in memory)
-  --listen ADDRESS            also accept requests on a local socket, for "actorum admin": a path, or
-                              127.0.0.1:PORT
-  --token-file FILE           with a port: the token that clients must send; FILE is created if it is missing
-                              (default: $ACTORUM_TOKEN, or the file ~/.actorum/token)
-  --seed N                    seed of the random timeouts (default: random; logged at level info)
-  --log-level LEVEL           ${LOG_LEVELS.join(', ')} (default warn)
-${observerHelp(30)}
-  --no-accelerate             let XState execute the charts: the same answers, more slowly
-  --sync-delay-ms N           delay every disk sync, for experiments (default 0)
-  --allow-faults              accept "inject" messages that change clock and disk, for experiments
-  --test-actors FILE          with ryw-kv: serve the clients of "actorum test --actors FILE"
-  -h, --help                  print this text
-
-Workloads through Raft:
-  --join                      start outside any cluster and wait until "actorum admin add" adds this node; also needed
-                              at each later start
-  --election-timeout-ms N     shortest time without a leader before an election; the longest is twice that (default 400)
-  --heartbeat-ms N            interval between heartbeats of the leader (default 80)
-  --ryw-wait-ms N             how long a ryw_read waits for a follower that is behind, before the leader serves it
-                              (default 100)
-  --checkpoint-entries N      take a checkpoint and truncate the log after N applied entries (default 10000)
-  --checkpoint-bytes N        the same, by the size of the entries (default 16777216)
-  --trailing-entries N        entries to keep before a checkpoint, for followers that are slightly behind (default 1000)
-
-lww-kv:
-  --mode MODE                 lww: the write with the latest timestamp wins; concurrent writes are lost (default)
-                              vv: version vectors keep concurrent writes side by side
-  --clock-offset-ms N         skew the wall clock of this node, for experiments; may be negative (default 0)
-  --gossip-interval-ms N      interval between comparisons with each other node, also for gossip workloads (default 500)
-  --tombstone-grace-ms N      shortest time to remember a deletion (default 3600000)
-`;
+import { numberOption, oneOf, UsageError } from '../util/usage.ts';
+import { choice, command, integer, number, parse, seed } from './command.ts';
+import { inspectOption, openObservers, readObservers, traceOption, type Watched } from './observers.ts';
 
 /** Well below the time limit of requests, so that the leader has enough time left to serve them. */
 const MAX_RYW_WAIT_MS = 700;
-const MAX_DELAY_MS = 60_000;
 /** A hundred years, either way. */
 const MAX_OFFSET_MS = 100 * 365 * 24 * 60 * 60 * 1000;
 /** No timer waits for longer than 2^31 milliseconds, which is 24 days. */
 const MAX_GRACE_MS = 2 ** 31 - 1;
 
+const delay = integer(1, 60_000);
+const count = integer(1, 2 ** 31 - 1);
+
+const NODE = command(
+  'node',
+  'Runs one node of a cluster. It reads and writes Maelstrom messages on stdin and stdout, one JSON object per line, and logs to stderr.',
+)
+  .option(
+    '--workload <name>',
+    `lin-kv: linearizable reads, writes and compare-and-sets through Raft
+ryw-kv: the same, and followers serve reads that see the client's own writes
+lww-kv: every node accepts every write at once and replicates in the background
+kafka, txn-list-append, txn-rw-register: Maelstrom's workloads, through Raft
+broadcast, g-set, g-counter, pn-counter: Maelstrom's workloads, by gossip
+txn-read-committed: txn-rw-register by gossip, for --availability total
+echo, unique-ids: Maelstrom's workloads, without messages between nodes
+(default: $ACTORUM_WORKLOAD, or lin-kv)`,
+    choice(WORKLOADS),
+  )
+  .option('--data-dir <dir>', 'keep state there, so that the node survives a crash (default: in memory)')
+  .option(
+    '--listen <address>',
+    'also accept requests on a local socket, for "actorum admin": a path, or 127.0.0.1:PORT',
+  )
+  .option(
+    '--token-file <file>',
+    'with a port: the token that clients must send; the file is created if it is missing (default: $ACTORUM_TOKEN, or the file ~/.actorum/token)',
+  )
+  .option('--seed <n>', 'seed of the random timeouts (default: random; logged at level info)', seed)
+  .option('--log-level <level>', LOG_LEVELS.join(', '), choice(LOG_LEVELS), 'warn')
+  .addOption(traceOption())
+  .addOption(inspectOption())
+  .option('--no-accelerate', 'let XState execute the charts: the same answers, more slowly')
+  .option('--sync-delay-ms <n>', 'delay every disk sync, for experiments', integer(0, 60_000), 0)
+  .option('--allow-faults', 'accept "inject" messages that change clock and disk, for experiments')
+  .option('--test-actors <file>', 'with ryw-kv: serve the clients of "actorum test --actors FILE"')
+  .optionsGroup('Workloads through Raft:')
+  .option(
+    '--join',
+    'start outside any cluster and wait until "actorum admin add" adds this node; also needed at each later start',
+  )
+  .option(
+    '--election-timeout-ms <n>',
+    'shortest time without a leader before an election; the longest is twice that',
+    delay,
+    400,
+  )
+  .option('--heartbeat-ms <n>', 'interval between heartbeats of the leader', delay, 80)
+  .option(
+    '--ryw-wait-ms <n>',
+    'how long a ryw_read waits for a follower that is behind, before the leader serves it',
+    number(0, MAX_RYW_WAIT_MS),
+    100,
+  )
+  .option(
+    '--checkpoint-entries <n>',
+    'take a checkpoint and truncate the log after so many applied entries',
+    count,
+    DEFAULT_LIMITS.checkpointEntries,
+  )
+  .option(
+    '--checkpoint-bytes <n>',
+    'the same, by the size of the entries',
+    count,
+    DEFAULT_LIMITS.checkpointBytes,
+  )
+  .option(
+    '--trailing-entries <n>',
+    'entries to keep before a checkpoint, for followers that are slightly behind',
+    integer(0, 2 ** 31 - 1),
+    DEFAULT_LIMITS.trailingEntries,
+  )
+  .optionsGroup('lww-kv:')
+  .option(
+    '--mode <mode>',
+    'lww: the write with the latest timestamp wins; concurrent writes are lost\nvv: version vectors keep concurrent writes side by side',
+    choice(MODES),
+    'lww',
+  )
+  .option(
+    '--clock-offset-ms <n>',
+    'skew the wall clock of this node, for experiments; may be negative',
+    number(-MAX_OFFSET_MS, MAX_OFFSET_MS),
+    0,
+  )
+  .option(
+    '--gossip-interval-ms <n>',
+    'interval between comparisons with each other node, also for gossip workloads',
+    delay,
+    500,
+  )
+  .option(
+    '--tombstone-grace-ms <n>',
+    'shortest time to remember a deletion',
+    integer(0, MAX_GRACE_MS),
+    3_600_000,
+  )
+  .addHelpText(
+    'after',
+    `
+Examples:
+  maelstrom test -w lin-kv --bin dist/actorum.js --time-limit 30 --concurrency 2n --nemesis partition
+  ACTORUM_WORKLOAD=broadcast maelstrom test -w broadcast --bin dist/actorum.js
+  npx actorum node --data-dir data/n1
+  npx actorum node --workload lww-kv --mode vv
+  echo '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}' | npx actorum node`,
+  );
+
 function readOptions(args: readonly string[]) {
-  const given = parseOptions('node', withInspectValue(args), {
-    workload: { type: 'string' },
-    'ryw-wait-ms': { type: 'string', default: '100' },
-    'election-timeout-ms': { type: 'string', default: '400' },
-    'heartbeat-ms': { type: 'string', default: '80' },
-    mode: { type: 'string', default: 'lww' },
-    'clock-offset-ms': { type: 'string', default: '0' },
-    'gossip-interval-ms': { type: 'string', default: '500' },
-    'tombstone-grace-ms': { type: 'string', default: '3600000' },
-    'test-actors': { type: 'string' },
-    'data-dir': { type: 'string' },
-    'sync-delay-ms': { type: 'string', default: '0' },
-    'checkpoint-entries': { type: 'string', default: String(DEFAULT_LIMITS.checkpointEntries) },
-    'checkpoint-bytes': { type: 'string', default: String(DEFAULT_LIMITS.checkpointBytes) },
-    'trailing-entries': { type: 'string', default: String(DEFAULT_LIMITS.trailingEntries) },
-    join: { type: 'boolean', default: false },
-    listen: { type: 'string' },
-    ...TOKEN_OPTION,
-    seed: { type: 'string' },
-    'log-level': { type: 'string', default: 'warn' },
-    ...OBSERVER_OPTIONS,
-    'no-accelerate': { type: 'boolean', default: false },
-    'allow-faults': { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  const logLevel = oneOf('--log-level', given['log-level'], LOG_LEVELS);
-  const delay = { min: 1, max: MAX_DELAY_MS, whole: true };
-  const count = { min: 1, max: 2 ** 31 - 1, whole: true };
+  const given = parse(NODE, args);
+  if (given === null) return null;
   const workload =
-    given.workload === undefined
-      ? oneOf('ACTORUM_WORKLOAD', process.env.ACTORUM_WORKLOAD || 'lin-kv', WORKLOADS)
-      : oneOf('--workload', given.workload, WORKLOADS);
+    given.workload ?? oneOf('ACTORUM_WORKLOAD', process.env.ACTORUM_WORKLOAD || 'lin-kv', WORKLOADS);
   if (given.join && !hasLog(workload)) {
     throw new UsageError(
       `--join does not work with --workload ${workload}`,
       'leave it out: without a log, the nodes are those that init lists',
     );
   }
-  type Name = Extract<keyof typeof given, `${string}-${'ms' | 'entries' | 'bytes'}`>;
-  const number = (name: Name, range: Parameters<typeof numberOption>[2]) =>
-    numberOption(`--${name}`, given[name], range);
-  const electionTimeoutMs = number('election-timeout-ms', delay);
+  if (given.dataDir === '') throw new UsageError('--data-dir is ""', 'it takes the path of a directory');
+  const { electionTimeoutMs, heartbeatMs, checkpointEntries, checkpointBytes, trailingEntries } = given;
+  // A heartbeat interval as long as the election timeout would end every leadership at once.
+  numberOption('--heartbeat-ms', String(heartbeatMs), {
+    min: 1,
+    max: Math.max(1, electionTimeoutMs - 1),
+    whole: true,
+  });
+  const { mode, gossipIntervalMs, tombstoneGraceMs } = given;
   return {
-    help: given.help,
+    ...given,
     workload,
-    rywWaitMs: number('ryw-wait-ms', { min: 0, max: MAX_RYW_WAIT_MS }),
-    settings: {
-      electionTimeoutMs,
-      // A heartbeat interval as long as the election timeout would end every leadership at once.
-      heartbeatMs: number('heartbeat-ms', { ...delay, max: Math.max(1, electionTimeoutMs - 1) }),
-      checkpointEntries: number('checkpoint-entries', count),
-      checkpointBytes: number('checkpoint-bytes', count),
-      trailingEntries: number('trailing-entries', { ...count, min: 0 }),
-    },
-    dataDir: given['data-dir'] === undefined ? null : namedDirectory(given['data-dir']),
-    actors: given['test-actors'],
-    joins: given.join,
-    listen: given.listen === undefined ? null : addressOption('--listen', given.listen, given['token-file']),
-    syncDelayMs: number('sync-delay-ms', { ...delay, min: 0 }),
-    clockOffsetMs: number('clock-offset-ms', { min: -MAX_OFFSET_MS, max: MAX_OFFSET_MS }),
-    store: {
-      mode: oneOf('--mode', given.mode, MODES),
-      gossipIntervalMs: number('gossip-interval-ms', delay),
-      tombstoneGraceMs: number('tombstone-grace-ms', { min: 0, max: MAX_GRACE_MS, whole: true }),
-    },
-    seed:
-      given.seed === undefined
-        ? freshSeed()
-        : numberOption('--seed', given.seed, { min: 0, max: 2 ** 32 - 1, whole: true }),
-    logLevel,
+    settings: { electionTimeoutMs, heartbeatMs, checkpointEntries, checkpointBytes, trailingEntries },
+    store: { mode, gossipIntervalMs, tombstoneGraceMs },
+    joins: given.join === true,
+    listen: given.listen === undefined ? null : addressOption('--listen', given.listen, given.tokenFile),
+    seed: given.seed ?? freshSeed(),
     watched: readObservers(given),
-    isStock: given['no-accelerate'],
-    allowsFaults: given['allow-faults'],
   };
 }
 
 /** Runs a node on this process's stdin and stdout until its input ends. Resolves with the exit code. */
 export function nodeCommand(args: readonly string[]): Promise<number> {
   const options = readOptions(args);
-  if (options.help) {
-    process.stdout.write(NODE_HELP);
-    return Promise.resolve(0);
-  }
+  if (options === null) return Promise.resolve(0);
   const log = createLogger(options.logLevel);
   log.info(`seed ${options.seed}`);
-  stepWithStockXState(options.isStock);
+  stepWithStockXState(!options.accelerate);
   return options.watched === null ? serve(options, log, null) : serveWatched(options, options.watched, log);
 }
 
-function namedDirectory(name: string): string {
-  if (name !== '') return name;
-  throw new UsageError('--data-dir is ""', 'it takes the path of a directory');
-}
-
-type NodeCommandOptions = ReturnType<typeof readOptions>;
+type NodeCommandOptions = NonNullable<ReturnType<typeof readOptions>>;
 
 /** Runs the node, and records everything that happens in a trace or a live page. */
 async function serveWatched(options: NodeCommandOptions, watched: Watched, log: Logger): Promise<number> {
@@ -208,10 +202,12 @@ async function serveWatched(options: NodeCommandOptions, watched: Watched, log: 
 
 async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTracer | null): Promise<number> {
   const storage =
-    options.dataDir === null ? volatileStorage() : await openStorage(options.dataDir, options.workload, log);
+    options.dataDir === undefined
+      ? volatileStorage()
+      : await openStorage(options.dataDir, options.workload, log);
   if (storage === null) return 1;
   const handler = HANDLERS[options.workload];
-  const { actors } = options;
+  const actors = options.testActors;
   const createCore =
     actors === undefined
       ? undefined
@@ -293,7 +289,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     }
 
     function take(arrived: readonly Line[]): void {
-      const lines = options.allowsFaults ? faults.take(arrived) : arrived;
+      const lines = options.allowFaults ? faults.take(arrived) : arrived;
       let from = 0;
       while (node.isAlone && from < lines.length) {
         handle(lines.slice(from, from + 1));

@@ -1,7 +1,7 @@
+import { Option } from 'commander';
 import { catalogue } from '../../machines/index.ts';
-import { numberOption, partOfPackage, UsageError, unwritable } from '../host/command-line.ts';
 import { createLineFile, type LineOutput, openLinePipe } from '../host/line-output.ts';
-import { packageVersion } from '../host/package.ts';
+import { packageVersion, partOfPackage } from '../host/package.ts';
 import {
   TRACE_FORMAT,
   TRACE_VERSION,
@@ -10,22 +10,18 @@ import {
   type TraceSink,
 } from '../trace/format.ts';
 import type { LiveView, ViewOptions } from '../ui/inspect/index.ts';
+import { UsageError, unwritable } from '../util/usage.ts';
+import { port as portNumber } from './command.ts';
 
 /** The outputs for observers of a run by `node`, `sim` or `test`: a trace file, and a live view for browsers. */
 
-/** The options for this, which all three commands have. */
-export const OBSERVER_OPTIONS = { trace: { type: 'string' }, inspect: { type: 'string' } } as const;
-
-/**
- * The lines about these options in a command's help.
- * @param column where the explanations begin
- */
-export function observerHelp(column: number): string {
-  return [
-    `${'  --trace FILE'.padEnd(column)}record every event, message and fault in FILE; "npx actorum inspect FILE" shows it`,
-    `${'  --inspect[=PORT]'.padEnd(column)}show the run live in the browser, on 127.0.0.1 (default: any free port)`,
-  ].join('\n');
-}
+export const traceOption = () =>
+  new Option('--trace <file>', 'record every event, message and fault; "npx actorum inspect FILE" shows it');
+export const inspectOption = () =>
+  new Option(
+    '--inspect [port]',
+    'show the run live in the browser, on 127.0.0.1 (default: any free port)',
+  ).argParser(portNumber);
 
 /** The selected outputs. */
 export type Watched = {
@@ -42,32 +38,14 @@ export type Watched = {
  */
 const DESCRIPTOR = /^fd:(\d+)$/;
 
-const BARE = '--inspect';
+type Given = { readonly trace?: string | undefined; readonly inspect?: number | true | undefined };
 
-/**
- * Adds a value to an `--inspect` without one, which Node's parser of options does not support.
- * @throws UsageError when a port follows without "="
- */
-export function withInspectValue(args: readonly string[]): string[] {
-  const next = args[args.indexOf(BARE) + 1] ?? '';
-  if (args.includes(BARE) && /^\d+$/.test(next)) {
-    throw new UsageError(`"${BARE} ${next}" lacks an "="`, `write ${BARE}=${next}`);
-  }
-  return args.map((arg) => (arg === BARE ? `${BARE}=0` : arg));
-}
-
-type Given = { readonly trace?: string | undefined; readonly inspect?: string | undefined };
-
-/**
- * @returns null when there are no observers
- * @throws UsageError when `--inspect` is not a port
- */
+/** @returns null when there are no observers */
 export function readObservers({ trace, inspect }: Given): Watched | null {
   if (trace === undefined && inspect === undefined) return null;
   return {
     trace: trace ?? null,
-    inspect:
-      inspect === undefined ? null : numberOption('--inspect', inspect, { min: 0, max: 65_535, whole: true }),
+    inspect: inspect === true ? 0 : (inspect ?? null),
     carriesMessages: trace !== undefined && DESCRIPTOR.test(trace),
   };
 }

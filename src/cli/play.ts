@@ -1,54 +1,57 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { openBrowser } from '../host/browser.ts';
-import { numberOption, parseOptions, UsageError, unwritable } from '../host/command-line.ts';
 import { playPageFile } from '../host/package.ts';
-import { RUN_OPTIONS } from '../testing/simulator/given.ts';
 import { startServer } from '../ui/inspect/server.ts';
 import { readLink } from '../ui/play/link.ts';
 import { STORIES, storyNamed } from '../ui/play/stories/index.ts';
+import { UsageError, unwritable } from '../util/usage.ts';
+import { command, helpList, parse, port, seed } from './command.ts';
 import { unservable, untilInterrupted } from './observers.ts';
+import { runOptions, runTexts } from './sim-options.ts';
 
-/** What `actorum play --help` prints. */
-export const PLAY_HELP = `Usage: actorum play [options]
-
-Opens a simulated cluster in your browser. Kill its nodes, cut its links, look inside, and go back in time.
-
+const PLAY = command(
+  'play',
+  'Opens a simulated cluster in your browser. Kill its nodes, cut its links, look inside, and go back in time.',
+)
+  .option('--story <name>', 'begin with a guided story')
+  .option(
+    '--seed <n>',
+    'replay this run of "actorum sim". Its options, such as --node-count and --nemesis, work here, too',
+    seed,
+  )
+  .option('--port <n>', 'the port of the page, on 127.0.0.1 (default: any free one)', port)
+  .option('--no-open', 'only print the address')
+  .option(
+    '--out <file>',
+    'write the page to a file, and exit. It works without a network, and on any static host',
+  )
+  .addHelpText(
+    'after',
+    helpList(
+      'Stories:',
+      STORIES.map(({ id, title }) => [id, title]),
+    ),
+  )
+  .addHelpText(
+    'after',
+    `
 Examples:
   npx actorum play
   npx actorum play --story election
   npx actorum play --seed 129 --bug blind-vote
-  npx actorum play --out play.html
-
-  --story NAME    begin with a guided story:
-${STORIES.map(({ id, title }) => `                    ${id.padEnd(12)}${title}`).join('\n')}
-  --seed N        replay this run of "actorum sim". Its options, such as --nodes and --nemesis, work here, too
-  --port N        the port of the page, on 127.0.0.1 (default: any free one)
-  --no-open       only print the address
-  --out FILE      write the page to a file, and exit. It works without a network, and on any static host
-`;
-
-const TEXT = { type: 'string' } as const;
+  npx actorum play --out play.html`,
+  );
+for (const option of runOptions()) PLAY.addOption(option.hideHelp());
 
 /**
  * Serves the page until the user interrupts the command, or writes it to a file. Resolves with the exit code.
  * @throws UsageError if the command line is wrong, or the port is in use
  */
 export async function playCommand(args: readonly string[]): Promise<number> {
-  const {
-    help,
-    out,
-    port: portText,
-    'no-open': staysClosed,
-    ...linked
-  } = parseOptions('play', args, {
-    ...Object.fromEntries(RUN_OPTIONS.map((name) => [name, TEXT])),
-    story: TEXT,
-    port: { type: 'string', default: '0' },
-    out: TEXT,
-    'no-open': { type: 'boolean' },
-    help: { type: 'boolean', short: 'h' },
-  });
-  if (help) return print(PLAY_HELP.trimEnd());
+  const given = parse(PLAY, args);
+  if (given === null) return 0;
+  const { out, port = 0 } = given;
+  const linked = { ...runTexts(PLAY, given), ...(given.story !== undefined && { story: given.story }) };
   const link = Object.entries(linked)
     .map(([name, text]) => `${name}=${encodeURI(text)}`)
     .join('&');
@@ -68,13 +71,12 @@ export async function playCommand(args: readonly string[]): Promise<number> {
     }
     return print(out + fragment);
   }
-  const port = numberOption('--port', portText, { min: 0, max: 65_535, whole: true });
   const server = await startServer({ page: () => page, port }).catch((error) => {
     throw unservable('--port', port, error);
   });
   const interrupted = untilInterrupted(process);
   print(`${server.url}${fragment} shows the cluster; Ctrl-C ends`);
-  if (!staysClosed && process.stdout.isTTY) openBrowser(server.url + fragment);
+  if (given.open && process.stdout.isTTY) openBrowser(server.url + fragment);
   await interrupted;
   await server.close();
   return 0;

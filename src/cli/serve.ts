@@ -1,19 +1,163 @@
+import { readFileSync } from 'node:fs';
 import { ActorTypes } from '../actors/actor-types.ts';
 import { tuneHeapForActors } from '../host/heap.ts';
-import { createLogger } from '../host/log.ts';
-import { readServeOptions, SERVE_HELP, type ServeOptions } from '../server/options.ts';
+import { createLogger, LOG_FORMATS, LOG_LEVELS } from '../host/log.ts';
+import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
 import { type Serving, serve } from '../server/serving.ts';
 import { loadMachines } from '../testing/scenario/load.ts';
+import { UsageError } from '../util/usage.ts';
+import { choice, command, number, parse, RARE, repeated } from './command.ts';
 
-export { SERVE_HELP };
+/** `checkOptions` knows the ranges. */
+const amount = number(0, 1e9);
+
+/** Each option but --actors and --config is a field of `NodeOptions`, and is checked there. */
+const SERVE = command(
+  'serve',
+  'Runs a node of a cluster with durable actors and a key-value store. Applications use it over HTTP, and nodes find each other over TCP or NATS.',
+)
+  .option(
+    '--actors <file>',
+    'run the XState machines that this module exports; may be repeated (docs/actors.md)',
+    repeated,
+  )
+  .option('--id <name>', 'the name of this node', DEFAULTS.id)
+  .option(
+    '--cluster <name=address,…>',
+    "all first members, and where other nodes reach them (default: this node alone). The node's data directory remembers later members",
+    membersIn,
+  )
+  .option('--join <url>', 'become a member of a running cluster, through the HTTP address of any member')
+  .option('--data-dir <dir>', 'the directory for durable state (default: actorum-data/NAME)')
+  .option('--http <address>', 'the address for applications and operators', DEFAULTS.http)
+  .option('--transport <way>', 'how nodes reach each other: tcp, or nats://HOST:PORT', DEFAULTS.transport)
+  .option('--nats-creds <file>', 'the credentials file for the NATS server')
+  .option(
+    '--listen <address>',
+    'the address for other nodes (default: the one in --cluster, or the port after that of --http)',
+  )
+  .option(
+    '--cluster-name <name>',
+    'only nodes with the same name connect to each other',
+    DEFAULTS.clusterName,
+  )
+  .optionsGroup('Security; without it, only addresses of this machine are allowed:')
+  .option('--tls-cert <file>', 'the certificate of this node')
+  .option('--tls-key <file>', 'its key')
+  .option('--tls-ca <file>', 'the CA that has signed the certificates of all nodes')
+  .option(
+    '--token-file <file>',
+    'tokens for clients, one a line, each followed by read, write or admin. Without TLS, other nodes must have one of the admin tokens, too',
+  )
+  .option('--insecure', 'allow other machines without TLS')
+  .option(
+    '--rate-limit <n>',
+    'requests a second that one address may send; others get 429 (default: no limit)',
+    amount,
+  )
+  .optionsGroup(RARE)
+  .option(
+    '--config <file>',
+    'read options from a JSON file: {"id": "n1", "http": "127.0.0.1:7070"}. Environment variables work, too: ACTORUM_DATA_DIR=/var/lib/actorum',
+  )
+  .option('--log-level <level>', LOG_LEVELS.join(', '), choice(LOG_LEVELS), 'info')
+  .option('--log-format <format>', 'text or json', choice(LOG_FORMATS), DEFAULTS.logFormat)
+  .option(
+    '--election-timeout-ms <n>',
+    'shortest time without a leader before an election; the longest is twice that',
+    amount,
+    DEFAULTS.electionTimeoutMs,
+  )
+  .option('--heartbeat-ms <n>', 'interval between heartbeats of the leader', amount, DEFAULTS.heartbeatMs)
+  .option(
+    '--step-timeout-ms <n>',
+    'deadline for one step of an actor; at most 3/4 of the election timeout (default: 5/8 of it, 250)',
+    amount,
+  )
+  .addHelpText(
+    'after',
+    `
+Examples:
+  npx actorum serve --actors order.ts                                             one node on this machine
+  npx actorum serve --id n2 --join http://127.0.0.1:7070 --http 127.0.0.1:7072    add a second one
+
+  npx actorum serve --id n1 --cluster n1=10.0.0.1:7071,n2=10.0.0.2:7071,n3=10.0.0.3:7071 --http 10.0.0.1:7070 \\
+    --tls-cert n1.pem --tls-key n1-key.pem --tls-ca ca.pem                        one of three machines (docs/deploy.md)`,
+  );
+
+/**
+ * Reads the options: from the command line, else from the environment, else from the configuration file.
+ * @returns null if it has printed the help
+ * @throws UsageError that names the option, its value and what is allowed
+ */
+export function readServeOptions(args: readonly string[], environment: NodeJS.ProcessEnv) {
+  const outer = [...fromEnvironment(environment), ...args];
+  const first = parse(SERVE, outer);
+  const given = first?.config === undefined ? first : parse(SERVE, [...fromFile(first.config), ...outer]);
+  if (given === null) return null;
+  const { operands, config, actors = [], tlsCert: cert, tlsKey: key, tlsCa: ca, ...fields } = given;
+  // `checkOptions` says which of the three is missing.
+  const tls = (cert ?? key ?? ca) === undefined ? undefined : ({ cert, key, ca } as NodeOptions['tls']);
+  const nameOf = (field: string) => `--${field.replace(/\.|(?=[A-Z])/g, '-').toLowerCase()}`;
+  return { ...checkOptions({ ...fields, tls }, nameOf), actors };
+}
+
+/** `n1=10.0.0.1:7071,n2=10.0.0.2:7071`. With NATS, the names are enough. */
+function membersIn(text: string): { readonly [node: string]: string } {
+  const members = new Map<string, string>();
+  for (const part of text.split(',')) {
+    const [, name = '', address = ''] = /^([^=]*)=?(.*)$/s.exec(part.trim()) ?? [];
+    if (members.has(name))
+      throw new UsageError(`--cluster names ${name} twice`, 'give each node its own name');
+    members.set(name, address);
+  }
+  return Object.fromEntries(members);
+}
+
+/** `ACTORUM_DATA_DIR=x` stands for `--data-dir=x`. Commander's own variables would take `false` for true. */
+function fromEnvironment(environment: NodeJS.ProcessEnv): string[] {
+  return SERVE.options.flatMap((option) => {
+    const value = environment[`ACTORUM_${option.name().toUpperCase().replaceAll('-', '_')}`];
+    return value === undefined || value === '' ? [] : argument(option.name(), value);
+  });
+}
+
+/** @throws UsageError when the file cannot be read or is no object */
+function fromFile(file: string): string[] {
+  let content: unknown;
+  try {
+    content = JSON.parse(readFileSync(file, 'utf8'));
+  } catch (error) {
+    throw new UsageError(
+      `--config ${file}: ${(error as Error).message}`,
+      'it takes a JSON file with options',
+    );
+  }
+  if (typeof content !== 'object' || content === null || Array.isArray(content)) {
+    throw new UsageError(`--config ${file} contains no object`, 'write options such as {"id": "n1"}');
+  }
+  return Object.entries(content).flatMap(([name, value]) => {
+    if (name === 'actors' && Array.isArray(value)) return value.flatMap((file) => argument(name, file));
+    const isMembers = name === 'cluster' && typeof value === 'object' && value !== null;
+    const text = isMembers
+      ? Object.entries(value)
+          .map(([id, address]) => `${id}=${address}`)
+          .join()
+      : String(value);
+    return argument(name, text);
+  });
+}
+
+function argument(name: string, value: string): string[] {
+  const isFlag = SERVE.options.some((option) => option.name() === name && option.isBoolean());
+  if (!isFlag) return [`--${name}=${value}`];
+  return value === 'true' || value === '1' ? [`--${name}`] : [];
+}
 
 /** Runs a node until SIGTERM or SIGINT. Resolves with the exit code. */
 export async function serveCommand(args: readonly string[]): Promise<number> {
   const options = readServeOptions(args, process.env);
-  if (options === null) {
-    process.stdout.write(SERVE_HELP);
-    return 0;
-  }
+  if (options === null) return 0;
   if (options.actors.length > 0) tuneHeapForActors();
   const log = createLogger(options.logLevel, undefined, options.logFormat);
   const serving = await serve(options, new ActorTypes(await loadMachines(options.actors)), log);

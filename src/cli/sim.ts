@@ -35,8 +35,6 @@ import { counted, formatNumber } from '../util/html/numbers.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
 
-export { SIM_HELP } from './sim-options.ts';
-
 /** The argument with which this command starts its worker processes. See src/host/child-process.ts. */
 const WORKER = '--worker';
 
@@ -70,10 +68,7 @@ export async function simCommand(args: readonly string[], startWorker?: StartWor
     return 0;
   }
   const given = readArguments(args);
-  if (given.help) {
-    process.stdout.write(given.help);
-    return 0;
-  }
+  if (given === null) return 0;
   const { actors } = given.fixed;
   const scenario = actors === undefined ? null : await loadActors(actors);
   if (scenario?.guess) warn(guessNote(String(actors), scenario));
@@ -81,7 +76,7 @@ export async function simCommand(args: readonly string[], startWorker?: StartWor
   const seed = given.seed ?? freshSeed();
   if (given.runs === 1) return runOne(given, seed);
   if (given.workers === null) return runMany(given, seed, startWorker ?? processStarter(undefined, actors));
-  const { RemoteWorkers } = await import('./worker.ts');
+  const { RemoteWorkers } = await import('../testing/simulator/remote/dispatch.ts');
   const workers = await RemoteWorkers.open<Task, Reply>(given.workers, warn);
   try {
     return await runMany(given, seed, workers.startWorker);

@@ -1,25 +1,47 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { numberOption, oneOf, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
-import { addressOption, TOKEN_OPTION } from '../maelstrom/admin/operators.ts';
+import { Option } from 'commander';
+import { addressOption } from '../maelstrom/admin/operators.ts';
 import type { Fault } from '../testing/faults/fault.ts';
-import { type Injection, readNemesis } from '../testing/faults/grammar.ts';
+import { faultHelp, type Injection, readNemesis } from '../testing/faults/grammar.ts';
 import { FAULTS } from '../testing/faults/index.ts';
+import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
 import { LATENCY_KINDS } from '../testing/processes/network.ts';
-import { NODE_OPTIONS, readNodes } from '../testing/processes/node-names.ts';
 import { TRACE_FD } from '../testing/processes/node-process.ts';
 import { ownProgram, programOf } from '../testing/processes/program.ts';
 import type { RunOptions } from '../testing/processes/run-options.ts';
-import { ignoredOptions, readSettings, SETTING_OPTIONS } from '../testing/processes/settings.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
+import { TOPOLOGIES } from '../testing/workloads/topologies.ts';
 import { txnReadCommitted, txnRwRegister } from '../testing/workloads/transactions.ts';
-import type { Mix, Workload } from '../testing/workloads/workload.ts';
-import { OBSERVER_OPTIONS, readObservers, withInspectValue } from './observers.ts';
+import type { Mix, Settings, Workload } from '../testing/workloads/workload.ts';
+import { SERVICE_NAMES } from '../trace/format.ts';
+import { concurrencyOption, oneOf, UsageError } from '../util/usage.ts';
+import {
+  choice,
+  choices,
+  command,
+  type Given,
+  helpList,
+  integer,
+  number,
+  parse,
+  RARE,
+  repeated,
+  seconds,
+  seed,
+} from './command.ts';
+import { inspectOption, readObservers, traceOption } from './observers.ts';
 
-/** The parsed command line of `actorum test`. */
-export type TestOptions = Exclude<ReturnType<typeof readOptions>, 'help'>;
+/** The checked options of `actorum test`. */
+export type TestOptions = ReturnType<typeof readOptions>;
+type TestArguments = Given<typeof TEST> & {
+  /** The arguments after `--`. */
+  readonly forNode: readonly string[];
+  /** The options that the command line names. */
+  readonly named: readonly Option[];
+};
 
-const MAX_SECONDS = 24 * 60 * 60;
+const MOST_NODES = 99;
 const INIT_TIMEOUT_MS = 10_000;
 /** The number of spare nodes, for faults that change the membership. */
 const SPARES = 2;
@@ -27,64 +49,155 @@ const SPARES = 2;
 /** Faults that work on real processes. */
 export const PROCESS_FAULTS: readonly Fault[] = FAULTS.filter(({ needsSimulator }) => !needsSimulator);
 
+const TEST = command(
+  'test',
+  `Starts a cluster of processes, routes their messages, breaks them, and checks what clients saw. Takes the options of "maelstrom test" with the same meaning. Without --bin it tests Actorum's own node.`,
+)
+  .usage('[options] [-- arguments for the program]')
+  .argument('[words...]')
+  .option('-w, --workload <name>', '(default: lin-kv)', choice(WORKLOAD_NAMES))
+  .option('--bin <file>', `the program to test; it may use the services ${SERVICE_NAMES.join(', ')}`)
+  .addOption(
+    new Option(
+      '--actors <file>',
+      'test the XState machines of this module as durable actors (docs/test-your-actors.md)',
+    ).conflicts(['workload', 'mode', 'bin']),
+  )
+  .option('--nodes <a,b,…>', 'names of the nodes (default: n1,n2,n3,n4,n5)')
+  .option('--node-count <n>', 'so many nodes instead: n0, n1, …', integer(1, MOST_NODES))
+  .option('--concurrency <n>', 'clients; 2n means two for each node', '1n')
+  .option(
+    '--rate <r>',
+    'operations per second over all clients; 0: none; max: as many as possible',
+    (text) => (text === 'max' ? Number.POSITIVE_INFINITY : number(0, 1_000_000)(text)),
+    5,
+  )
+  .option('--time-limit <s>', 'seconds of load and faults', seconds, 60)
+  .option(
+    '--test-count <n>',
+    'repeat the test with the next seeds, until one is not valid',
+    integer(1, 100_000),
+    1,
+  )
+  .option('--latency <ms>', 'mean latency between nodes', number(0, 60_000), 0)
+  .option('--topology <name>', `of broadcast: ${TOPOLOGIES.join(', ')} (default: grid)`, choice(TOPOLOGIES))
+  .option(
+    '--consistency-models <list>',
+    'of transactions, such as read-committed (default: strict-serializable)',
+    choices(CONSISTENCY_MODELS),
+  )
+  .option(
+    '--availability <share>',
+    'fail unless this share of the operations is served; "total" for all',
+    (text) => (text === 'total' ? 1 : number(0, 1)(text)),
+  )
+  .option('--log-stderr', 'also print what the nodes write to stderr')
+  .option(
+    '--nemesis <list>',
+    'faults, such as kill:leader,partition,loss:0.05; or none (default), or all. A number after @ says how many times per second a fault is injected: kill@0.5',
+    repeated,
+  )
+  .option(
+    '--nemesis-interval <s>',
+    'mean seconds that a fault without @ is off, and on; less in short runs',
+    seconds,
+    10,
+  )
+  .option(
+    '--durable-args <args>',
+    'with --bin: arguments that give the program its directory, {dir}, or its name, {node}',
+  )
+  .option('--seed <n>', 'seed of load, faults and latencies (default: random, printed)', seed)
+  .option('--store <dir>', 'where runs go, with history, results, report and logs', 'store')
+  .addOption(inspectOption())
+  .option('--quiet', 'print the verdict only')
+  .option('--json', 'print the results as JSON only')
+  .option('--help-all', 'also explain each workload, each fault, and the less common options')
+  .optionsGroup(RARE)
+  .option('-n, --node <name>', 'one more name of a node', repeated)
+  .option('--nodes-file <file>', 'a file with the name of one node on each line')
+  .option(
+    '--latency-dist <kind>',
+    'constant, uniform (0 to twice the mean) or exponential',
+    choice(LATENCY_KINDS),
+    'constant',
+  )
+  .option('--key-count <n>', 'keys that are in use at a time', integer(1, 100_000))
+  .option('--max-txn-length <n>', 'the most operations in a transaction (default: 4)', integer(1, 10_000))
+  .option(
+    '--max-writes-per-key <n>',
+    'transactions and kafka then move on to a new key (default: 16)',
+    integer(1, 1e9),
+  )
+  .option(
+    '--settle-time <s>',
+    'wait before the final reads of broadcast, sets, counters and kafka',
+    seconds,
+    10,
+  )
+  .option('--mix <a:b:…>', 'how often clients do what, such as 50:20:30 for read:write:cas')
+  .option('--log-net-send', 'print each message when it is sent')
+  .option('--log-net-recv', 'print each message when it arrives or is lost')
+  .option('--mode <mode>', 'of lww-kv: lww, vv or both (default: both, one after the other)')
+  .option('--clock-offset-ms <list>', 'wrong clocks, such as n1=500,n2=-300 (lww-kv)')
+  .option(
+    '--recovery-timeout <s>',
+    'every node must answer within so many seconds after the last fault',
+    seconds,
+    10,
+  )
+  .option('--data-dir <dir>', "keep the nodes' state there (default: under --store, where a fault needs it)")
+  .option('--keep-data', 'do not remove it after a valid run')
+  .option('--check-budget <s>', 'time limit of the checkers; what is undecided then is unknown', seconds, 60)
+  .option('--report <file>', 'write the HTML report to this file')
+  .option('--no-report', 'write no report')
+  .addOption(traceOption())
+  .option('--listen <address>', 'accept "actorum admin" on a socket path or 127.0.0.1:PORT')
+  .option('--token-file <file>', 'with a port: the token that "actorum admin" must send')
+  .option('--no-accelerate', "Actorum's own nodes let XState execute the charts")
+  .addHelpText('after', helpList('Workloads:', [...new Map(WORKLOADS.map(({ name, help }) => [name, help]))]))
+  .addHelpText('after', helpList('Faults:', PROCESS_FAULTS.map(faultHelp)))
+  .addHelpText(
+    'after',
+    `
+Examples:
+  npx actorum test -w lin-kv --bin ./my-node.py --time-limit 10 --rate 100
+  npx actorum test -w broadcast --bin ./my-node.py --node-count 25 --latency 100 --time-limit 20 --rate 100
+  npx actorum test --nemesis kill:leader,partition --time-limit 20 --rate 100 --inspect
+  npx actorum test --bin ./my-node.py --nemesis kill --durable-args "--db {dir}/state.db"
+
+Exit status: 0 valid, 1 not valid, 2 unknown or wrong usage.`,
+  );
+
+/** Options that concern only some workloads. */
+const SETTINGS = ['consistencyModels', 'maxTxnLength', 'maxWritesPerKey', 'topology'] as const;
+
+/** Options that Maelstrom inherits from Jepsen, and that concern no workload. */
+const OF_JEPSEN = [
+  ...['--username', '--password', '--ssh-private-key'].map((name) => `${name} <text>`),
+  ...['--strict-host-key-checking', '--no-ssh', '--leave-db-running', '--logging-json'],
+];
+for (const flags of OF_JEPSEN) TEST.addOption(new Option(flags).hideHelp());
+
 /**
- * Reads the command line. Options of Maelstrom have its names, meanings and defaults.
- * @param freshSeed returns a seed; called if none is given
- * @param actors the workload of the module that `--actors` names
- * @returns `help` if the command line asks for it
+ * Parses the command line. Options of Maelstrom have its names, meanings and defaults.
+ * @returns null if it has printed the help
  * @throws UsageError that says which option, its value and what is allowed
  */
-export function readOptions(argv: readonly string[], freshSeed: () => number, actors?: Workload) {
-  const end = argv.indexOf('--');
-  const [own, forNode] = end < 0 ? [argv, []] : [argv.slice(0, end), argv.slice(end + 1)];
-  const { values: given, names } = parseOptionsAndNames('test', withInspectValue(bindDurableArgs(own)), {
-    workload: { type: 'string', short: 'w' },
-    actors: { type: 'string' },
-    mode: { type: 'string' },
-    bin: { type: 'string' },
-    ...NODE_OPTIONS,
-    latency: { type: 'string', default: '0' },
-    'latency-dist': { type: 'string', default: 'constant' },
-    concurrency: { type: 'string', default: '1n' },
-    rate: { type: 'string', default: '5' },
-    'time-limit': { type: 'string', default: '60' },
-    'test-count': { type: 'string', default: '1' },
-    'key-count': { type: 'string' },
-    ...SETTING_OPTIONS,
-    mix: { type: 'string' },
-    nemesis: { type: 'string', multiple: true, default: ['none'] },
-    'nemesis-interval': { type: 'string', default: '10' },
-    availability: { type: 'string' },
-    'log-stderr': { type: 'boolean', default: false },
-    'log-net-send': { type: 'boolean', default: false },
-    'log-net-recv': { type: 'boolean', default: false },
-    'clock-offset-ms': { type: 'string', default: '' },
-    'recovery-timeout': { type: 'string', default: '10' },
-    'settle-time': { type: 'string', default: '10' },
-    'data-dir': { type: 'string' },
-    'keep-data': { type: 'boolean', default: false },
-    'durable-args': { type: 'string' },
-    seed: { type: 'string' },
-    'check-budget': { type: 'string', default: '60' },
-    store: { type: 'string', default: 'store' },
-    report: { type: 'string' },
-    'no-report': { type: 'boolean', default: false },
-    listen: { type: 'string' },
-    ...TOKEN_OPTION,
-    ...OBSERVER_OPTIONS,
-    'no-accelerate': { type: 'boolean', default: false },
-    quiet: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-    'help-all': { type: 'boolean', default: false },
-  });
-  if (given.help || given['help-all']) return 'help' as const;
-  const secondsMs = (option: `--${string}`, text: string): number =>
-    numberOption(option, text, { min: 0.1, max: MAX_SECONDS }) * 1000;
-  const other = ['workload', 'mode', 'bin'].find((name) => Object.hasOwn(given, name));
-  if (given.actors !== undefined && other !== undefined) {
-    throw new UsageError(`--${other} does not work with --actors`, 'leave one of the two out');
-  }
+export function readArguments(args: readonly string[]): TestArguments | null {
+  const end = args.includes('--') ? args.indexOf('--') : args.length;
+  const given = parse(TEST, args.slice(0, end));
+  const named = TEST.options.filter((option) => TEST.getOptionValueSource(option.attributeName()) === 'cli');
+  return given && { ...given, forNode: args.slice(end + 1), named };
+}
+
+/**
+ * Checks the options against each other, and makes runs of them.
+ * @param freshSeed returns a seed; called if none is given
+ * @param actors the workload of the module that `--actors` names
+ * @throws UsageError
+ */
+export function readOptions(given: TestArguments, freshSeed: () => number, actors?: Workload) {
   const workloads = actors === undefined ? readWorkloads(given.workload ?? 'lin-kv', given.mode) : [actors];
   const [workload] = workloads as [Workload];
   const nodes = readNodes(given);
@@ -93,7 +206,7 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     const modes = workloads.map(({ mode }) => `--mode ${mode}`).join(' or ');
     throw new UsageError('--trace and --inspect show one run, and this makes two', `add ${modes}`);
   }
-  const testCount = numberOption('--test-count', given['test-count'], { min: 1, max: 100_000, whole: true });
+  const { testCount } = given;
   if (watched !== null && testCount > 1)
     throw new UsageError(
       `--trace and --inspect show one run, and --test-count is ${testCount}`,
@@ -101,48 +214,37 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     );
   const served = servedBy(workload, given);
   const faults = PROCESS_FAULTS.filter(({ needsLog }) => !needsLog || served.needs === 'majority');
-  const nemesis = readNemesis(given.nemesis.join(','), faults);
+  const nemesis = readNemesis(given.nemesis?.join(',') ?? 'none', faults);
   const chosenFaults = FAULTS.filter(({ name }) => nemesis.some(({ fault }) => fault === name));
   const program = readProgram(given, served, chosenFaults, watched !== null, [
-    ...argumentsIn(names, given),
-    ...forNode,
+    ...argumentsIn(given),
+    ...given.forNode,
   ]);
+  const settings = SETTINGS.filter((name) => workload.settings?.includes(name));
   const run: Omit<RunOptions, 'workload'> = {
     program,
     nodes,
     spares: chosenFaults.some(({ needsSpares }) => needsSpares) ? freshNames(nodes, SPARES) : [],
-    concurrency: readConcurrency(given.concurrency, nodes.length),
-    rate:
-      given.rate === 'max'
-        ? Number.POSITIVE_INFINITY
-        : numberOption('--rate', given.rate, { min: 0, max: 1_000_000 }),
-    timeMs: secondsMs('--time-limit', given['time-limit']),
-    latency: {
-      kind: oneOf('--latency-dist', given['latency-dist'], LATENCY_KINDS),
-      meanMs: numberOption('--latency', given.latency, { min: 0, max: 60_000 }),
-    },
+    concurrency: concurrencyOption(given.concurrency, nodes.length, 10_000),
+    rate: given.rate,
+    timeMs: given.timeLimit * 1000,
+    latency: { kind: given.latencyDist, meanMs: given.latency },
     durableArgs: readDurableArgs(given, chosenFaults),
     nemesis: refuseSmall(nemesis, nodes),
-    nemesisIntervalMs: secondsMs('--nemesis-interval', given['nemesis-interval']),
+    nemesisIntervalMs: given.nemesisInterval * 1000,
     mix: given.mix === undefined ? undefined : readMix(given.mix, workload),
-    keys:
-      given['key-count'] === undefined
-        ? undefined
-        : numberOption('--key-count', given['key-count'], { min: 1, max: 100_000, whole: true }),
-    clockOffsetsMs: readOffsets(given['clock-offset-ms'], nodes),
-    seed:
-      given.seed === undefined
-        ? freshSeed()
-        : numberOption('--seed', given.seed, { min: 0, max: 2 ** 32 - 1, whole: true }),
-    settings: readSettings(given, workload),
-    settleMs: Math.max(workload.leastSettleMs ?? 0, secondsMs('--settle-time', given['settle-time'])),
+    keys: given.keyCount,
+    clockOffsetsMs: readOffsets(given.clockOffsetMs ?? '', nodes),
+    seed: given.seed ?? freshSeed(),
+    settings: Object.fromEntries(settings.map((name) => [name, given[name]])) as Settings,
+    settleMs: Math.max(workload.leastSettleMs ?? 0, given.settleTime * 1000),
     initTimeoutMs: INIT_TIMEOUT_MS,
     logs: [
-      ...(given['log-stderr'] ? (['stderr'] as const) : []),
-      ...(given['log-net-send'] ? (['send'] as const) : []),
-      ...(given['log-net-recv'] ? (['recv', 'lost'] as const) : []),
+      ...(given.logStderr ? (['stderr'] as const) : []),
+      ...(given.logNetSend ? (['send'] as const) : []),
+      ...(given.logNetRecv ? (['recv', 'lost'] as const) : []),
     ],
-    recoveryTimeoutMs: secondsMs('--recovery-timeout', given['recovery-timeout']),
+    recoveryTimeoutMs: given.recoveryTimeout * 1000,
   };
   return {
     /** One run for each mode of the workload, with the same load and faults. */
@@ -151,19 +253,25 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
     testCount,
     store: given.store,
     /** Where each run makes a directory for the data of its nodes; undefined: in its directory in the store. */
-    dataDir: given['data-dir'],
+    dataDir: given.dataDir,
     /** The data stays, whatever the verdict is. */
-    keepsData: given['keep-data'],
+    keepsData: given.keepData,
     /** The address for `actorum admin`; null for none. */
-    listen: given.listen === undefined ? null : addressOption('--listen', given.listen, given['token-file']),
+    listen: given.listen === undefined ? null : addressOption('--listen', given.listen, given.tokenFile),
     /** Where the report goes: a file, beside the results (true), or nowhere (false). */
-    report: readReport(given.report, given['no-report']),
+    report: given.report ?? true,
     watched,
-    checkBudgetMs: secondsMs('--check-budget', given['check-budget']),
+    checkBudgetMs: given.checkBudget * 1000,
     /** The least share of operations that must be served; null for none. */
-    availability: readAvailability(given.availability),
+    availability: given.availability ?? null,
     /** Options that were given, and have no effect. */
-    ignored: ignoredOptions(given, workload),
+    ignored: given.named
+      .filter(
+        (option) =>
+          option.hidden ||
+          SETTINGS.some((name) => name === option.attributeName() && !settings.includes(name)),
+      )
+      .map((option) => option.name()),
     /** The requested models that our totally available nodes do not provide. */
     modelsOutOfReach:
       served === workload
@@ -178,7 +286,7 @@ export function readOptions(argv: readonly string[], freshSeed: () => number, ac
 
 /** All modes of a workload, or only the requested one. */
 function readWorkloads(name: string, mode: string | undefined): readonly Workload[] {
-  const all = WORKLOADS.filter((one) => one.name === oneOf('--workload', name, WORKLOAD_NAMES));
+  const all = WORKLOADS.filter((one) => one.name === name);
   if (mode === undefined || mode === 'both') return all;
   const modes = all.flatMap((one) => one.mode ?? []);
   if (modes.length === 0) {
@@ -194,15 +302,45 @@ function freshNames(nodes: readonly string[], count: number): string[] {
   return all.filter((name) => !nodes.includes(name)).slice(0, count);
 }
 
-/** `10`, or `2n` for twice the number of nodes. */
-function readConcurrency(text: string, nodes: number): number {
-  const [, number = '', each = ''] = /^(\d+)(n?)$/.exec(text) ?? [];
-  const count = Number(number) * (each === '' ? 1 : nodes);
-  if (number !== '' && count >= 1 && count <= 10_000) return count;
+/**
+ * The names of the nodes, as in Maelstrom: `--node-count` overrides the other options, whose names are joined.
+ * @throws UsageError that says which option, its value and what is allowed
+ */
+function readNodes({ nodeCount, nodes, node = [], nodesFile: file }: TestArguments): string[] {
+  if (nodeCount !== undefined) return Array.from({ length: nodeCount }, (_, place) => `n${place}`);
+  if (nodes !== undefined && /^\d+$/.test(nodes)) {
+    throw new UsageError(
+      `--nodes is "${nodes}"`,
+      `it takes names, such as n1,n2,n3; for a number write --node-count ${nodes}`,
+    );
+  }
+  const list = [...linesOf(file), ...(nodes?.split(',') ?? []), ...node].map((name) => name.trim());
+  if (list.length === 0) return ['n1', 'n2', 'n3', 'n4', 'n5'];
+  const isBad = (name: string, place: number): boolean =>
+    !/^[\w.-]+$/.test(name) ||
+    /^c\d+$/.test(name) ||
+    SERVICE_NAMES.includes(name) ||
+    list.indexOf(name) !== place;
+  if (!list.some(isBad) && list.length <= MOST_NODES) return list;
   throw new UsageError(
-    `--concurrency is "${text}"`,
-    'it takes a number of clients from 1 to 10000, or clients for each node, such as 2n',
+    list.join() === nodes ? `--nodes is "${nodes}"` : `the nodes are "${list.join()}"`,
+    `there can be up to ${MOST_NODES} different names of letters and digits, such as n1,n2,n3; c1, c2, … are clients, and lin-kv is a service`,
   );
+}
+
+function linesOf(file: string | undefined): string[] {
+  try {
+    return file === undefined
+      ? []
+      : readFileSync(file, 'utf8')
+          .trim()
+          .split(/\s*\n\s*/);
+  } catch {
+    throw new UsageError(
+      `--nodes-file is "${file}", which cannot be read`,
+      'name a file with one node on each line',
+    );
+  }
 }
 
 function refuseSmall(nemesis: readonly Injection[], { length }: readonly string[]): readonly Injection[] {
@@ -241,36 +379,14 @@ function readOffsets(text: string, nodes: readonly string[]): RunOptions['clockO
   );
 }
 
-function readAvailability(text: string | undefined): number | null {
-  if (text === undefined) return null;
-  return text === 'total' ? 1 : numberOption('--availability', text, { min: 0, max: 1 });
-}
-
 /** The workload that our own nodes run. Raft cannot answer in a minority, so total availability needs gossip. */
-function servedBy(
-  workload: Workload,
-  given: Given & { readonly availability?: string | undefined },
-): Workload {
-  const isTotal = given.bin === undefined && readAvailability(given.availability) === 1;
+function servedBy(workload: Workload, { bin, availability }: TestArguments): Workload {
+  const isTotal = bin === undefined && availability === 1;
   return isTotal && workload === txnRwRegister ? txnReadCommitted : workload;
 }
 
-function readReport(file: string | undefined, none: boolean): string | boolean {
-  if (file === undefined) return !none;
-  if (none) throw new UsageError('--report and --no-report are both given', 'leave one of the two out');
-  return file;
-}
-
-type Given = {
-  readonly actors?: string | undefined;
-  readonly bin?: string | undefined;
-  readonly 'no-accelerate': boolean;
-  readonly 'data-dir'?: string | undefined;
-  readonly 'durable-args'?: string | undefined;
-};
-
 /** Maelstrom passes the words that belong to no option to the program. Without `--bin` they are a mistake. */
-function argumentsIn(names: readonly string[], { bin }: Given): readonly string[] {
+function argumentsIn({ operands: [names], bin }: TestArguments): readonly string[] {
   const [name] = names;
   if (name === undefined || bin !== undefined) return names;
   const hint = existsSync(name)
@@ -280,7 +396,7 @@ function argumentsIn(names: readonly string[], { bin }: Given): readonly string[
 }
 
 function readProgram(
-  { bin, actors, 'no-accelerate': isPlain }: Given,
+  { bin, actors, accelerate }: TestArguments,
   { name }: Workload,
   chosenFaults: readonly Fault[],
   isTraced: boolean,
@@ -291,7 +407,7 @@ function readProgram(
     return ownProgram([
       '--workload',
       ...(actors === undefined ? [name] : ['ryw-kv', '--test-actors', resolve(actors)]),
-      ...(isPlain ? ['--no-accelerate'] : []),
+      ...(!accelerate ? ['--no-accelerate'] : []),
       ...(isTraced ? ['--trace', `fd:${TRACE_FD}`] : []),
       ...(ours !== undefined || chosenFaults.some(({ shiftsClocks }) => shiftsClocks)
         ? ['--allow-faults']
@@ -299,7 +415,7 @@ function readProgram(
       ...args,
     ]);
   }
-  const own = isPlain ? '--no-accelerate' : ours === undefined ? null : `--nemesis ${ours.name}`;
+  const own = !accelerate ? '--no-accelerate' : ours === undefined ? null : `--nemesis ${ours.name}`;
   if (own === null) return programOf(bin, args);
   throw new UsageError(
     `${own} works only with Actorum's own nodes, and --bin is "${bin}"`,
@@ -309,7 +425,7 @@ function readProgram(
 
 /** The arguments with which nodes keep their state on disk; null for nodes in memory. */
 function readDurableArgs(
-  { bin, 'data-dir': dataDir, 'durable-args': args }: Given,
+  { bin, dataDir, durableArgs: args }: TestArguments,
   chosenFaults: readonly Fault[],
 ): readonly string[] | null {
   const needing = chosenFaults.find(({ needsDisk }) => needsDisk);
@@ -329,12 +445,4 @@ function readDurableArgs(
     `${wish} needs nodes that keep their state on disk, and --durable-args is missing`,
     `add the arguments that tell ${bin} its directory, such as --durable-args "--data {dir}", or "" if it needs none`,
   );
-}
-
-/** Reads `--durable-args "--db {dir}"` as `--durable-args=--db {dir}`, because its value usually begins with a dash. */
-function bindDurableArgs(args: readonly string[]): string[] {
-  const place = args.indexOf('--durable-args');
-  const value = args[place + 1];
-  if (place < 0 || value === undefined) return args.slice();
-  return [...args.slice(0, place), `--durable-args=${value}`, ...args.slice(place + 2)];
 }

@@ -1,5 +1,4 @@
 import { rmSync } from 'node:fs';
-import { parseArgs } from 'node:util';
 import { monotonicMs, monotonicOriginMs, wallMs } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { formatNemesis } from '../testing/faults/grammar.ts';
@@ -25,10 +24,7 @@ import { summaryOf } from '../testing/report/summary.ts';
 import type { Validity, Workload } from '../testing/workloads/workload.ts';
 import { counted } from '../util/html/numbers.ts';
 import { type Observers, openObservers } from './observers.ts';
-import { FULL_TEST_HELP, TEST_HELP } from './test-help.ts';
-import { readOptions, type TestOptions } from './test-options.ts';
-
-export { TEST_HELP } from './test-help.ts';
+import { readArguments, readOptions, type TestOptions } from './test-options.ts';
 
 /** What the command needs of its process. */
 export type TestEnvironment = {
@@ -54,11 +50,9 @@ export async function testCommand(
   environment: TestEnvironment = { stdout: process.stdout, variables: process.env, signals: process },
 ): Promise<number> {
   const { stdout, variables, signals } = environment;
-  const options = readOptions(argv, freshSeed, await actorsIn(argv));
-  if (options === 'help') {
-    stdout.write(argv.includes('--help-all') ? FULL_TEST_HELP : TEST_HELP);
-    return 0;
-  }
+  const given = readArguments(argv);
+  if (given === null) return 0;
+  const options = readOptions(given, freshSeed, await actorsIn(given.actors));
   for (const name of options.ignored) warn(`--${name} has no effect on ${options.runs[0]?.workload.name}`);
   for (const model of options.modelsOutOfReach)
     warn(
@@ -161,13 +155,8 @@ function tallyOf(tests: readonly Tested[], testCount: number): string[] {
 }
 
 /** The workload of `--actors FILE`, on which other options depend; undefined without that option. */
-async function actorsIn(argv: readonly string[]): Promise<Workload | undefined> {
-  const { actors } = parseArgs({
-    args: [...argv],
-    strict: false,
-    options: { actors: { type: 'string' } },
-  }).values;
-  if (typeof actors !== 'string') return undefined;
+async function actorsIn(actors: string | undefined): Promise<Workload | undefined> {
+  if (actors === undefined) return undefined;
   const [{ guessNote, loadScenario }, { actorsWorkload }] = await Promise.all([
     import('../testing/scenario/load.ts'),
     import('../testing/scenario/workload.ts'),

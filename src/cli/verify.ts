@@ -2,41 +2,52 @@ import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { StringDecoder } from 'node:string_decoder';
 import { monotonicMs } from '../host/clock.ts';
-import { numberOption, oneOf, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
 import { Column } from '../testing/histories/column.ts';
 import { HistoryError, type HistoryEvent } from '../testing/histories/history.ts';
+import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
 import { withFinalRead } from '../testing/histories/jepsen.ts';
 import { show } from '../testing/histories/json.ts';
 import { readHistory } from '../testing/histories/parse.ts';
-import { readSettings } from '../testing/processes/settings.ts';
 import { coloured, plain } from '../testing/processes/text.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Recording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
 import type { CheckContext, Verdict, Workload } from '../testing/workloads/workload.ts';
 import { counted, formatNumber } from '../util/html/numbers.ts';
+import { oneOf, UsageError } from '../util/usage.ts';
+import { choices, command, parse, seconds } from './command.ts';
 
-export const VERIFY_HELP = `Usage: actorum verify FILE [-w WORKLOAD] [options]
-
-Checks a recorded history with the checkers of "actorum test". FILE is a history.edn of Jepsen or Maelstrom, the same
-operations as JSON or JSON lines (elle-cli), or a history.jsonl of Actorum.
-
+const VERIFY = command(
+  'verify',
+  'Checks a recorded history with the checkers of "actorum test". The file is a history.edn of Jepsen or Maelstrom, the same operations as JSON or JSON lines (elle-cli), or a history.jsonl of Actorum.',
+)
+  .argument('<file>')
+  .option(
+    '-w, --workload <name>',
+    `${WORKLOAD_NAMES.join(', ')} (default: the one workload that has the operations of the file)`,
+  )
+  .option(
+    '--consistency-models <list>',
+    'what transactions must satisfy, such as read-committed or serializable (default: strict-serializable)',
+    choices(CONSISTENCY_MODELS),
+  )
+  .option(
+    '--check-budget <s>',
+    'seconds for the search for a linearization; what is open then is unknown',
+    seconds,
+    60,
+  )
+  .option('--out <file>', 'write the report: one HTML file that needs nothing else')
+  .option('--json', 'print the result as JSON only')
+  .addHelpText(
+    'after',
+    `
 Examples:
   npx actorum verify store/latest/history.jsonl -w lin-kv
   npx actorum verify history.edn -w txn-list-append --consistency-models snapshot-isolation --out report.html
 
-Options:
-  -w, --workload NAME         ${WORKLOAD_NAMES.join(', ').replace(/(.{1,88}), /, `$1,\n${' '.repeat(30)}`)}
-                              (default: the one workload that has the operations of FILE)
-  --consistency-models LIST   what transactions must satisfy, such as read-committed or serializable
-                              (default strict-serializable)
-  --check-budget S            seconds for the search for a linearization; what is open then is unknown (default 60)
-  --out FILE                  write the report: one HTML file that needs nothing else
-  --json                      print the result as JSON only
-  -h, --help                  print this text
-
-Exit code: 0 valid, 1 not valid, 2 unknown, malformed input or wrong usage.
-`;
+Exit code: 0 valid, 1 not valid, 2 unknown, malformed input or wrong usage.`,
+  );
 
 /** The workloads for the models of elle-cli. */
 const OF_MODEL: { readonly [model: string]: string } = {
@@ -93,10 +104,7 @@ export async function verifyCommand(args: readonly string[]): Promise<number> {
 
 async function verify(args: readonly string[]): Promise<number> {
   const options = readOptions(args);
-  if (options === 'help') {
-    process.stdout.write(VERIFY_HELP);
-    return 0;
-  }
+  if (options === null) return 0;
   const { file, workload, out, json } = options;
   if (out !== undefined) openReport(out, '--out');
   const history = new HistoryFile(file, workload.name);
@@ -136,36 +144,21 @@ async function verify(args: readonly string[]): Promise<number> {
 }
 
 function readOptions(args: readonly string[]) {
-  const { values, names } = parseOptionsAndNames('verify', args, {
-    workload: { type: 'string', short: 'w' },
-    'consistency-models': { type: 'string' },
-    'check-budget': { type: 'string', default: '60' },
-    out: { type: 'string' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) return 'help' as const;
-  const { out, json } = values;
-  const [file] = names;
-  if (file === undefined || names.length > 1) {
-    const problem =
-      file === undefined ? 'the file is missing' : `there are ${names.length} files: ${names.join(', ')}`;
-    throw new UsageError(
-      problem,
-      'name one history, as in: npx actorum verify history.edn -w txn-list-append',
-    );
-  }
+  const given = parse(VERIFY, args);
+  if (given === null) return null;
+  const { out, json, consistencyModels } = given;
+  const [file] = given.operands;
   if (out !== undefined && isSameFile(out, file))
     throw new UsageError(`--out is "${out}", which is the history`, 'name another file, such as report.html');
-  const name = values.workload ?? workloadOf(file);
+  const name = given.workload ?? workloadOf(file);
   if (Object.hasOwn(OF_MODEL, name))
     throw new UsageError(`-w is "${name}", which is a model of elle-cli`, `write -w ${OF_MODEL[name]}`);
   oneOf('--workload', name, WORKLOAD_NAMES);
   const workload = WORKLOADS.find((one) => one.name === name) as Workload;
-  const settings = readSettings(values, workload);
-  if (values['consistency-models'] !== undefined && settings.consistencyModels === undefined)
+  const settings = workload.settings?.includes('consistencyModels') ? { consistencyModels } : {};
+  if (consistencyModels !== undefined && settings.consistencyModels === undefined)
     process.stderr.write(`actorum verify: --consistency-models has no effect on ${name}\n`);
-  const budgetMs = 1000 * numberOption('--check-budget', values['check-budget'], { min: 0.1, max: 86_400 });
+  const budgetMs = 1000 * given.checkBudget;
   return { file, workload, settings, budgetMs, out, json };
 }
 
@@ -200,7 +193,7 @@ function isSameFile(...paths: [string, string]): boolean {
   }
 }
 
-function check(history: HistoryFile, options: Exclude<ReturnType<typeof readOptions>, 'help'>): Verdict {
+function check(history: HistoryFile, options: NonNullable<ReturnType<typeof readOptions>>): Verdict {
   const { workload, settings, budgetMs } = options;
   if (workload.checkStream !== undefined) return workload.checkStream(history.events(), settings);
   const events = [...history.events()];

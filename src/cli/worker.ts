@@ -2,7 +2,6 @@ import { hostname } from 'node:os';
 import { createInbox, type Msg, type NatsConnection, type Subscription } from '@nats-io/transport-node';
 import { type ChildProcessHandle, coresForChildProcesses, startChildProcess } from '../host/child-process.ts';
 import { NamedTimers } from '../host/clock.ts';
-import { numberOption, parseOptionsAndNames, UsageError } from '../host/command-line.ts';
 import type { Answer, Introduction } from '../testing/simulator/remote/subjects.ts';
 import {
   connectTo,
@@ -15,47 +14,34 @@ import {
   WHO,
   WORKING_MS,
 } from '../testing/simulator/remote/subjects.ts';
+import { UsageError } from '../util/usage.ts';
+import { command, jobs, parse } from './command.ts';
 
-export { RemoteWorkers } from '../testing/simulator/remote/dispatch.ts';
-
-export const WORKER_HELP = `Usage: actorum worker NATS-URL [--jobs N]
-
-Simulates seeds for "actorum sim --workers NATS-URL", on any number of machines that reach the same NATS server. Start it
-before or during a run. It works until you stop it with Ctrl-C. Seeds that it has not finished go to other workers.
-
+const WORKER = command(
+  'worker',
+  'Simulates seeds for "actorum sim --workers NATS-URL", on any number of machines that reach the same NATS server. Start it before or during a run. It works until you stop it with Ctrl-C. Seeds that it has not finished go to other workers.',
+)
+  .argument('<nats-url>')
+  .option('--jobs <n>', 'processes (default: one per core)', jobs)
+  .addHelpText(
+    'after',
+    `
 Example, with three machines:
-  nats-server                                                  on one of them, called m1
-  npx actorum worker nats://m1:4222                            on each
-  npx actorum sim --runs 1000000 --workers nats://m1:4222      on any
+  nats-server                                                        on one of them, called m1
+  npx actorum worker nats://m1:4222                                  on each
+  npx actorum sim --test-count 1000000 --workers nats://m1:4222      on any
 
-  --jobs N              processes (default: one per core)
-
-Exit status: 0 after Ctrl-C, 2 wrong usage.
-`;
+Exit status: 0 after Ctrl-C, 2 wrong usage.`,
+  );
 
 const print = (text: string) => process.stdout.write(`${text}\n`);
 
 /** Works until SIGINT or SIGTERM. Resolves with the exit code. @throws UsageError */
 export async function workerCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = parseOptionsAndNames('worker', args, {
-    jobs: { type: 'string' },
-    help: { type: 'boolean', short: 'h', default: false },
-  });
-  if (values.help) {
-    process.stdout.write(WORKER_HELP);
-    return 0;
-  }
-  const [url, ...others] = names;
-  if (url === undefined || others.length > 0) {
-    throw new UsageError(
-      `worker takes the address of one NATS server, and got ${names.length}`,
-      'write for example: npx actorum worker nats://127.0.0.1:4222',
-    );
-  }
-  const processes =
-    values.jobs === undefined
-      ? coresForChildProcesses()
-      : numberOption('--jobs', values.jobs, { min: 1, max: 1024, whole: true });
+  const given = parse(WORKER, args);
+  if (given === null) return 0;
+  const [url] = given.operands;
+  const processes = given.jobs ?? coresForChildProcesses();
   const connection = await connectTo(url, 'actorum worker');
   const build = ownBuild();
   const here: Introduction = { build, machine: hostname(), processes };

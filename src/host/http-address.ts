@@ -11,15 +11,6 @@ export type HttpAddress = {
   readonly ca?: string | undefined;
 };
 
-/** The options beside the URL of a node. */
-export const HTTP_ADDRESS_OPTIONS = {
-  'token-file': { type: 'string' },
-  'tls-ca': { type: 'string' },
-} as const;
-
-export const HTTP_ADDRESS_HELP = `  --token-file FILE           a file with the token of the node, or the node's own token file (default: $ACTORUM_TOKEN)
-  --tls-ca FILE               the certificate of the CA that has signed the node's`;
-
 export function isHttpUrl(text: string): boolean {
   return URL.canParse(text) && /^https?:$/.test(new URL(text).protocol);
 }
@@ -31,10 +22,7 @@ export function isHttpUrl(text: string): boolean {
 export function readHttpAddress(
   name: string,
   url: string,
-  {
-    'token-file': tokenFile,
-    'tls-ca': caFile,
-  }: { readonly [option in 'token-file' | 'tls-ca']?: string | undefined },
+  { tokenFile, tlsCa }: { readonly tokenFile?: string | undefined; readonly tlsCa?: string | undefined },
 ): HttpAddress {
   if (!isHttpUrl(url)) {
     throw new UsageError(
@@ -54,6 +42,6 @@ export function readHttpAddress(
   return {
     url: new URL(url).origin,
     token: best?.text ?? process.env.ACTORUM_TOKEN,
-    ca: read('--tls-ca', caFile, (file) => readFileSync(file, 'utf8')),
+    ca: read('--tls-ca', tlsCa, (file) => readFileSync(file, 'utf8')),
   };
 }

@@ -1,7 +1,8 @@
 import { existsSync, statSync } from 'node:fs';
 import { extname, relative, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { isUsageError, partOfPackage, UsageError } from './command-line.ts';
+import { isUsageError, UsageError } from '../util/usage.ts';
+import { partOfPackage } from './package.ts';
 
 /** The file types that `loadModule` can load. */
 const ENDINGS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { UsageError } from '../util/usage.ts';
 
 /** The folder of the package that a file belongs to; the file's own folder if it is not in a package. */
 export function packageRoot(file: string): string {
@@ -21,4 +22,22 @@ export function packageVersion(here = fileURLToPath(import.meta.url)): string {
 /** The built page of `actorum play`. It has the same simulator as the built commands. */
 export function playPageFile(): string {
   return join(packageRoot(fileURLToPath(import.meta.url)), 'dist/play/index.html');
+}
+
+/**
+ * Loads or uses a part of the package that is not in the executable file.
+ * @throws UsageError when that part is missing, because only the executable file was copied
+ */
+export async function partOfPackage<T>(use: () => Promise<T>): Promise<T> {
+  try {
+    return await use();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
+    const { message } = error as Error;
+    const missing = /'(.+?)'/.exec(message)?.[1] ?? message;
+    throw new UsageError(
+      `${missing} is not installed, and this command needs it`,
+      'run actorum from its whole package (npx actorum), not from a copied file',
+    );
+  }
 }

@@ -1,7 +1,7 @@
 import type { Workload } from '../../machines/operations.ts';
 import { wallMs } from '../host/clock.ts';
-import { partOfPackage, UsageError } from '../host/command-line.ts';
 import type { Logger } from '../host/log.ts';
+import { partOfPackage } from '../host/package.ts';
 import type { NodeOptions } from '../replica/replica.ts';
 import type { Disk, DiskFailure } from '../runtime/ports.ts';
 import { openDisk } from '../storage/durable-disk.ts';
@@ -11,6 +11,7 @@ import { type Found, recover } from '../storage/recovery.ts';
 import { StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { VolatileDisk } from '../storage/volatile-disk.ts';
+import { UsageError } from '../util/usage.ts';
 import { HANDLERS } from './handlers/index.ts';
 
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
@@ -81,6 +82,7 @@ export async function directoryStorage(
 
 /**
  * Opens a data directory for a command.
+ * @param option what errors call the directory
  * @returns null if the data is damaged; the log says what to do
  * @throws UsageError if the directory cannot be used at all, or another process uses it
  */
@@ -88,6 +90,7 @@ export async function openStorage(
   dataDir: string,
   workload: Workload,
   log: Pick<Logger, 'warn' | 'error'>,
+  option = '--data-dir',
 ): Promise<NodeStorage | null> {
   try {
     return await directoryStorage(dataDir, workload, log.warn);
@@ -95,9 +98,9 @@ export async function openStorage(
     if (!isStorageError(error)) throw error;
     const { kind, fault, advice, message } = error;
     if (kind === 'unusable' || kind === 'locked') {
-      throw new UsageError(`--data-dir ${dataDir}: ${fault}`, advice);
+      throw new UsageError(`${option} ${dataDir}: ${fault}`, advice);
     }
-    log.error(`--data-dir ${dataDir}: ${message}`);
+    log.error(`${option} ${dataDir}: ${message}`);
     return null;
   }
 }

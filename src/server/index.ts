@@ -1,16 +1,17 @@
-import type { AnyStateMachine } from 'xstate';
 import type { ActorView, JsonEvent } from '../../machines/operations.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
-import { createLogger, type LogLevel } from '../host/log.ts';
+import { createLogger } from '../host/log.ts';
+import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-routes.ts';
 import { HttpError } from './errors.ts';
 import { indexIn, onceOf } from './headers.ts';
-import { readServeOptions } from './options.ts';
+import { checkOptions, type NodeOptions } from './options.ts';
 import type { ServedNode } from './served-node.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/actor-types.ts';
 export type { StoredClass } from '../actors/values.ts';
+export type { NodeOptions };
 
 /**
  * A node of a cluster inside your own program (`actorum/node`).
@@ -19,32 +20,6 @@ export type { StoredClass } from '../actors/values.ts';
  * const node = await startNode({ dataDir: 'data', actors: { order } });
  * await node.send('order', 'o-17', { type: 'PAY', amount: 5 });
  */
-
-export type NodeOptions = {
-  /** The name of this node; `n1` by default. */
-  readonly id?: string;
-  /** All first members, and where other nodes reach them: `{ n1: '10.0.0.1:7071' }`. Default: this node alone. */
-  readonly cluster?: { readonly [node: string]: string };
-  /** Become a member of a running cluster, through the HTTP address of any member. */
-  readonly join?: string;
-  /** The directory for durable state; `actorum-data/<id>` by default. */
-  readonly dataDir?: string;
-  /** The address of the HTTP interface; `127.0.0.1:7070` by default. Port 0 takes any free port. */
-  readonly http?: string;
-  /** The machines that the cluster runs, by the names of their types. A list has several versions of one type. */
-  readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] };
-  /** The deadline of one step of an actor; 250 by default. It must be well below the election timeout. */
-  readonly stepTimeoutMs?: number;
-  /** The shortest time without a leader before an election; 400 by default. */
-  readonly electionTimeoutMs?: number;
-  /** PEM files: the certificate and the key of this node, and the CA that has signed the certificates of all nodes. */
-  readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string };
-  readonly tokenFile?: string;
-  /** Allow other machines without TLS. */
-  readonly insecure?: boolean;
-  /** What goes to stderr; `warn` by default. */
-  readonly logLevel?: LogLevel;
-};
 
 /** An actor after a step, as plain JSON. HTTP answers with the same. */
 export type SentEvent = ActorView & {
@@ -108,32 +83,21 @@ export type EmbeddedNode = {
  * @throws Error when an option, an address or the data directory cannot be used; the message says what to do
  */
 export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
-  const { actors = {}, cluster, tls, logLevel = 'warn' } = options;
-  const members =
-    cluster &&
-    Object.entries(cluster)
-      .map(([id, address]) => `${id}=${address}`)
-      .join();
-  const args = Object.entries({
-    id: options.id,
-    cluster: members,
-    join: options.join,
-    'data-dir': options.dataDir,
-    http: options.http,
-    'tls-cert': tls?.cert,
-    'tls-key': tls?.key,
-    'tls-ca': tls?.ca,
-    'token-file': options.tokenFile,
-    'step-timeout-ms': options.stepTimeoutMs,
-    'election-timeout-ms': options.electionTimeoutMs,
-  }).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}=${value}`]));
-  const checked = readServeOptions(options.insecure === true ? [...args, '--insecure'] : args, {});
-  if (checked === null) throw new Error('the options ask for help');
+  try {
+    return await start(options);
+  } catch (error) {
+    throw isUsageError(error) ? new Error(`${error.message}; ${error.hint}`) : error;
+  }
+}
+
+async function start(options: NodeOptions): Promise<EmbeddedNode> {
+  const checked = checkOptions(options);
+  const { actors = {} } = options;
   const types = new ActorTypes(
     Object.entries(actors).flatMap(([name, some]) => [some].flat().map((machine) => ({ name, machine }))),
   );
   const problems: string[] = [];
-  const log = createLogger(logLevel);
+  const log = createLogger(checked.logLevel, undefined, checked.logFormat);
   let onError = (text: string): void => void problems.push(text);
   const serving = await serve(checked, types, { ...log, error: (text) => onError(text) }, false);
   onError = log.error;

@@ -4,6 +4,7 @@ import { httpTransport } from '../maelstrom/admin/http-transport.ts';
 import { isFields } from '../protocol/values.ts';
 import type { Addresses } from '../transport/peer-transport.ts';
 import { UsageError } from '../util/usage.ts';
+import type { NameOf } from './options.ts';
 import type { Invitation } from './served-node.ts';
 
 /** How a node becomes a member of a running cluster: it asks any member for the addresses, and then to be added. */
@@ -14,21 +15,22 @@ type Access = Pick<JsonRequest, 'token' | 'ca'>;
  * Learns the addresses of all members.
  * @throws UsageError when no node of a cluster answers at this address
  */
-export async function fetchInvitation(url: string, access: Access): Promise<Invitation> {
+export async function fetchInvitation(url: string, access: Access, nameOf: NameOf): Promise<Invitation> {
+  const join = `${nameOf('join')} ${url}`;
   const { status, body } = await requestJson(`${url}/peers`, access).catch((error: Error) => {
-    throw new UsageError(`--join ${url}: ${error.message}`, 'name the HTTP address of a running member');
+    throw new UsageError(`${join}: ${error.message}`, 'name the HTTP address of a running member');
   });
   if (status === 200 && isFields(body) && isFields(body.addresses) && typeof body.cluster === 'string') {
     return { cluster: body.cluster, addresses: body.addresses as Addresses };
   }
   if (status === 401 || status === 403) {
     throw new UsageError(
-      `--join ${url} needs an admin token`,
-      'the first admin token in --token-file must be one of the cluster',
+      `${join} needs an admin token`,
+      `the first admin token in ${nameOf('tokenFile')} must be one of the cluster`,
     );
   }
   const text = isFields(body) ? String(body.text) : 'no node of actorum answers there';
-  throw new UsageError(`--join ${url}: ${text}`, 'name the HTTP address of a running member');
+  throw new UsageError(`${join}: ${text}`, 'name the HTTP address of a running member');
 }
 
 /**
@@ -47,7 +49,7 @@ export async function joinCluster(
   while (wasAdded) {
     const members = await fetchMembers(transport);
     if (typeof members === 'string') {
-      tell(`--join ${url}: ${members}; trying again`);
+      tell(`joining through ${url}: ${members}; trying again`);
       await transport.sleep(5000);
     } else if (everyone(members).includes(id)) break;
     else

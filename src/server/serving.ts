@@ -42,14 +42,14 @@ export async function serve(
   log: Logger,
   ownsProcess = true,
 ): Promise<Serving | null> {
-  const storage = await openStorage(options.dataDir, 'ryw-kv', log);
+  const storage = await openStorage(options.dataDir, 'ryw-kv', log, options.nameOf('dataDir'));
   if (storage === null) return null;
-  const { id, members, joinUrl, tls, tokens, http, settings } = options;
+  const { id, members, joinUrl, tls, tokens, http, settings, nameOf } = options;
   const limits = { requestsPerSecond: options.rateLimit };
   const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
   // A node that has run before knows its cluster.
   const isNew = storage.identity === null;
-  const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access);
+  const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, nameOf);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
   const voters = storage.identity?.cluster ?? (joins ? [] : namesOf(members, id));
   const disk = await open(storage, id, voters, log);
@@ -113,13 +113,16 @@ export async function serve(
   const httpServer = await openHttp({ node: running, ...http, log, tls, tokens, limits }).catch(
     async (error: Error) => {
       await stop();
-      throw new UsageError(`--http ${http.host}:${http.port}: ${error.message}`, 'choose another address');
+      throw new UsageError(
+        `${nameOf('http')} ${http.host}:${http.port}: ${error.message}`,
+        'choose another address',
+      );
     },
   );
   if (joinUrl !== null && !isMember(running)) {
     joinCluster(joinUrl, id, access, log.info, running.status().lastIndex > 0).then(
       () => log.info('this node is a member of the cluster'),
-      (error: Error) => log.error(`--join ${joinUrl}: ${error.message}`),
+      (error: Error) => log.error(`${nameOf('join')} ${joinUrl}: ${error.message}`),
     );
   }
   return {
@@ -168,7 +171,7 @@ function isMember(node: NetworkNode): boolean {
 
 /** @throws UsageError when the address cannot be used */
 async function openTransport(
-  { dataDir, listen, isAnyPort, members, tls, secrets, nats }: ServeOptions,
+  { dataDir, listen, isAnyPort, members, tls, secrets, nats, nameOf }: ServeOptions,
   peers: Addresses,
   options: TransportOptions,
 ): Promise<PeerTransport> {
@@ -198,7 +201,10 @@ async function openTransport(
       return open(formatHostAndPort({ host: '127.0.0.1', port: 0 }));
     });
   } catch (error) {
-    throw new UsageError(`--listen ${listen}: ${(error as Error).message}`, 'choose another address');
+    throw new UsageError(
+      `${nameOf('listen')} ${listen}: ${(error as Error).message}`,
+      'choose another address',
+    );
   }
 }
 

@@ -9,7 +9,7 @@ export class UsageError extends Error {
   }
 }
 
-/** Whether an error is a `UsageError`. Compares names, because each bundle has its own copy of the class. */
+/** Whether an error is a `UsageError`. Compares names, because the executable has its own copy of the class. */
 export function isUsageError(error: unknown): error is UsageError {
   return error instanceof Error && error.name === 'UsageError';
 }
@@ -47,4 +47,41 @@ export function numberOption(
     `${option} is "${text}"`,
     `it takes a ${whole ? 'whole ' : ''}number from ${min} to ${max}`,
   );
+}
+
+/**
+ * Reads `--concurrency`: `10`, or `2n` for twice the number of nodes.
+ * @throws UsageError unless that makes 1 to `max` clients
+ */
+export function concurrencyOption(text: string, nodes: number, max: number): number {
+  const [, number = '', each = ''] = /^(\d+)(n?)$/.exec(text) ?? [];
+  const count = Number(number) * (each === '' ? 1 : nodes);
+  if (count >= 1 && count <= max) return count;
+  throw new UsageError(
+    `--concurrency is "${text}"`,
+    `it takes a number of clients from 1 to ${max}, or clients for each node, such as 2n`,
+  );
+}
+
+const WRITE_FAILURES: { readonly [code: string]: string } = {
+  EISDIR: 'it is a directory',
+  ENOENT: 'its folder does not exist',
+  ENOTDIR: 'part of its path is a file',
+  EEXIST: 'part of its path is a file',
+  EACCES: 'this user may not write there',
+  EPERM: 'this user may not write there',
+  EROFS: 'its file system is read-only',
+  ENOSPC: 'the device is full',
+};
+
+/** The error for a file or directory that an option names and that cannot be written. */
+export function unwritable(
+  option: string,
+  path: string,
+  error: unknown,
+  kind: 'file' | 'directory' = 'file',
+): UsageError {
+  const { code, message } = error as Error & { readonly code?: string };
+  const reason = WRITE_FAILURES[code ?? ''] ?? message;
+  return new UsageError(`${option} is "${path}", which cannot be written: ${reason}`, `name another ${kind}`);
 }

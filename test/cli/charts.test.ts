@@ -6,10 +6,10 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { catalogue } from '../../machines/index.ts';
-import { CHARTS_HELP, chartsCommand } from '../../src/cli/charts.ts';
-import { inWords, UsageError } from '../../src/host/command-line.ts';
+import { chartsCommand } from '../../src/cli/charts.ts';
 import { modelOf } from '../../src/runtime/introspection/model.ts';
 import { FORMATS } from '../../src/ui/charts/formats/index.ts';
+import { inWords, UsageError } from '../../src/util/usage.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const DIST = join(ROOT, 'dist');
@@ -107,8 +107,8 @@ describe('actorum charts', () => {
   });
 
   it('lists every chart and format in its help', async () => {
-    expect(await run('--help')).toBe(CHARTS_HELP);
-    for (const { name } of [...catalogue, ...FORMATS]) expect(CHARTS_HELP).toContain(`  ${name} `);
+    const help = await run('--help');
+    for (const { name } of [...catalogue, ...FORMATS]) expect(help).toContain(`  ${name} `);
   });
 
   it.each([

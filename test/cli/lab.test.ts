@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { LAB_HELP, labCommand } from '../../src/cli/lab.ts';
-import { UsageError } from '../../src/host/command-line.ts';
+import { labCommand } from '../../src/cli/lab.ts';
 import { EXPERIMENTS } from '../../src/ui/lab/experiments/index.ts';
 import { runLab, surprises } from '../../src/ui/lab/lab.ts';
 import { STRATEGIES } from '../../src/ui/lab/strategies/index.ts';
+import { UsageError } from '../../src/util/usage.ts';
 
 const DIST = fileURLToPath(new URL('../../dist', import.meta.url));
 const QUICK = ['skew-loss', '--strategy', 'wall,dotted'];
@@ -88,8 +88,8 @@ describe('actorum lab', () => {
   });
 
   it('lists every option, experiment and strategy in its help', async () => {
-    expect(await run('--help')).toBe(LAB_HELP);
-    for (const { name } of [...EXPERIMENTS, ...STRATEGIES]) expect(LAB_HELP).toContain(`  ${name} `);
+    const help = await run('--help');
+    for (const { name } of [...EXPERIMENTS, ...STRATEGIES]) expect(help).toContain(`  ${name} `);
     for (const option of [
       'strategy',
       'skew-ms',
@@ -101,7 +101,7 @@ describe('actorum lab', () => {
       'figures',
       'help',
     ]) {
-      expect(LAB_HELP).toContain(`--${option}`);
+      expect(help).toContain(`--${option}`);
     }
   });
 

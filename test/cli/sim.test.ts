@@ -2,8 +2,8 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { SIM_HELP, simCommand } from '../../src/cli/sim.ts';
-import { UsageError } from '../../src/host/command-line.ts';
+import { simCommand } from '../../src/cli/sim.ts';
+import { UsageError } from '../../src/util/usage.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -20,7 +20,7 @@ async function run(...args: string[]): Promise<{ code: number; printed: string }
 
 describe('actorum sim', () => {
   it('prints what the seed chose, the hash of the trace, and the verdict last', async () => {
-    const { code, printed } = await run('--seed', '7', '--seconds', '2');
+    const { code, printed } = await run('--seed', '7', '--time-limit', '2');
     expect(code).toBe(0);
     expect(printed).toMatch(/^seed 7: \S+, \d nodes?, .*, 2 virtual seconds, faults /);
     expect(printed).toMatch(/^ {2}trace .* hash [0-9a-f]{16}$/m);
@@ -28,7 +28,7 @@ describe('actorum sim', () => {
   });
 
   it('replays exactly by the command that it names', async () => {
-    const first = JSON.parse((await run('--seed', '9', '--seconds', '2', '--json')).printed);
+    const first = JSON.parse((await run('--seed', '9', '--time-limit', '2', '--json')).printed);
     const args = (first.replay as string)
       .split(' ')
       .slice(3)
@@ -42,9 +42,9 @@ describe('actorum sim', () => {
     const args = [
       '--seed',
       '7',
-      '--seconds',
+      '--time-limit',
       '1',
-      '--nodes',
+      '--node-count',
       '3',
       '--nemesis',
       'none',
@@ -59,15 +59,26 @@ describe('actorum sim', () => {
     expect(JSON.parse((await run(...again, '--json')).printed).traceHash).toBe(first.traceHash);
   });
 
+  it('has the names of Maelstrom, and --nodes N for links', async () => {
+    const load = '-w lin-kv --seed 7 --time-limit 1 --rate 30 --key-count 2 --concurrency 2n --json'.split(
+      ' ',
+    );
+    const first = JSON.parse((await run(...load, '--node-count', '4')).printed);
+    expect(first.options).toMatchObject({ nodes: 4, seconds: 1, opsPerSecond: 30, keys: 2, concurrency: 8 });
+    expect(JSON.parse((await run(...load, '--nodes', '4')).printed)).toEqual(first);
+    for (const old of ['--seconds', '--ops', '--keys', '--runs'])
+      await expect(run(old, '2')).rejects.toThrow(`there is no option ${old}`);
+  });
+
   it('takes what is given and draws the rest', async () => {
     const { printed } = await run(
       '--seed',
       '7',
-      '--nodes',
+      '--node-count',
       '4',
       '--nemesis',
       'loss:0.5',
-      '--seconds',
+      '--time-limit',
       '1',
       '--json',
     );
@@ -82,11 +93,11 @@ describe('actorum sim', () => {
       'ryw-kv',
       '--seed',
       '5',
-      '--ops',
+      '--rate',
       '60',
-      '--seconds',
+      '--time-limit',
       '4',
-      '--nodes',
+      '--node-count',
       '3',
       '--nemesis',
       'none',
@@ -103,7 +114,16 @@ describe('actorum sim', () => {
   });
 
   it('runs many seeds and says which', async () => {
-    const { code, printed } = await run('--seed', '100', '--runs', '3', '--jobs', '1', '--seconds', '1');
+    const { code, printed } = await run(
+      '--seed',
+      '100',
+      '--test-count',
+      '3',
+      '--jobs',
+      '1',
+      '--time-limit',
+      '1',
+    );
     expect(code).toBe(0);
     expect(printed).toMatch(
       /^OK: every property held in 3 runs \(seeds 100 to 102\), [\d.]+ virtual seconds\.$/m,
@@ -111,9 +131,9 @@ describe('actorum sim', () => {
   });
 
   it.each([
-    [['--nodes', '0'], /--nodes is "0"/],
+    [['--node-count', '0'], /--nodes is "0"/],
     [['--nodes', 'three'], /--nodes is "three"/],
-    [['--nodes', '2.5'], /--nodes is "2.5"/],
+    [['--node-count', '2.5'], /--nodes is "2.5"/],
     [['--nemesis', 'loss:1.5'], /--nemesis loss: is "1.5"/],
     [['--seed', '-1'], /--seed/],
     [['--min-delay-ms', '9', '--max-delay-ms', '3'], /above --max-delay-ms 3/],
@@ -121,14 +141,14 @@ describe('actorum sim', () => {
     [['--ryw-wait-ms', '900'], /--ryw-wait-ms is "900"/],
     [['--crash-at', 'n2:0:all'], /--crash-at is "n2:0:all"/],
     [
-      ['--nodes', '3', '--nemesis', 'none', '--crash-at', 'n9:1:all'],
+      ['--node-count', '3', '--nemesis', 'none', '--crash-at', 'n9:1:all'],
       /--crash-at names the node "n9", and this run has n1, n2, n3/,
     ],
     [['--checkpoint-entries', '0'], /--checkpoint-entries is "0"/],
     [['--jobs', '0'], /--jobs is "0"/],
     [['--jobs', '1.5'], /--jobs is "1.5"/],
     [['--jobs', 'all'], /--jobs is "all"/],
-    [['--runs', '2', '--jobs', '2', '--inspect'], /--inspect shows one run, and --runs is 2/],
+    [['--test-count', '2', '--jobs', '2', '--inspect'], /--inspect shows one run, and --test-count is 2/],
     [['--mode', 'lww'], /--mode has no effect without --workload/],
     [['--worker'], /--worker/],
     [['--speed'], /--speed/],
@@ -141,11 +161,11 @@ describe('actorum sim', () => {
 
   it('reports one run, or of several the last, as a page, and says where it is', async () => {
     const file = join(mkdtempSync(join(tmpdir(), 'sim-')), 'deep', 'page.html');
-    const many = ['--seed', '100', '--runs', '2', '--jobs', '1', '--seconds', '1'];
+    const many = ['--seed', '100', '--test-count', '2', '--jobs', '1', '--time-limit', '1'];
     const one = await run(...many, '--report', file);
     expect(one.printed).toContain(`report: ${file}\n`);
     expect(readFileSync(file, 'utf8')).toContain('--seed 101 ');
-    const store = ['--workload', 'lww-kv', '--seed', '5', '--seconds', '1', '--json', '--report', file];
+    const store = ['--workload', 'lww-kv', '--seed', '5', '--time-limit', '1', '--json', '--report', file];
     const { printed } = await run(...store);
     expect(JSON.parse(printed).valid).toBe(true);
     expect(readFileSync(file, 'utf8')).toContain('lww-kv, simulated');
@@ -154,14 +174,13 @@ describe('actorum sim', () => {
 
   it('lists every option in its help', async () => {
     const { printed } = await run('--help');
-    expect(printed).toBe(SIM_HELP);
     expect(printed.split('\n').length).toBeLessThan(55);
-    expect((await run('--help-all')).printed).toMatch(/^ {4}bit-flip +a bit/m);
+    expect((await run('--help-all')).printed).toMatch(/^ {2}bit-flip +a bit/m);
     for (const option of [
       '--workload',
       '--ryw-wait-ms',
       '--seed',
-      '--runs',
+      '--test-count',
       '--jobs',
       '--nemesis',
       '--sync-ms',

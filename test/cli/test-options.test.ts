@@ -1,12 +1,11 @@
-import { describe, expect, test } from 'vitest';
-import { FULL_TEST_HELP, TEST_HELP } from '../../src/cli/test-help.ts';
-import { PROCESS_FAULTS, readOptions, type TestOptions } from '../../src/cli/test-options.ts';
-import { UsageError } from '../../src/host/command-line.ts';
+import { describe, expect, test, vi } from 'vitest';
+import { PROCESS_FAULTS, readArguments, readOptions, type TestOptions } from '../../src/cli/test-options.ts';
+import { UsageError } from '../../src/util/usage.ts';
 
 function read(...args: string[]): TestOptions {
-  const options = readOptions(args, () => 1);
-  if (options === 'help') throw new Error('no options were read');
-  return options;
+  const given = readArguments(args);
+  if (given === null) throw new Error('no options were read');
+  return readOptions(given, () => 1);
 }
 const runOf = (...args: string[]) => read(...args).runs[0];
 
@@ -105,7 +104,6 @@ test.each([
   [['--nemesis', 'quake'], '--nemesis contains "quake"'],
   [['-w', 'lww-kv', '--nemesis', 'membership'], '--nemesis contains "membership"'],
   [['--bin', '/does/not/exist'], 'which does not exist'],
-  [['--report', 'a.html', '--no-report'], '--no-report'],
   [['--durable-args', 'x'], '--durable-args is "x"'],
   [['--nonsense'], '--nonsense'],
 ])('%j is refused', (args, message) => {
@@ -134,9 +132,16 @@ describe('what nodes need for the faults', () => {
 });
 
 test('the help names every fault, and fits on two screens', () => {
-  for (const { name } of PROCESS_FAULTS) expect(FULL_TEST_HELP).toMatch(new RegExp(`^ {4}${name}(:| )`, 'm'));
-  for (const name of FULL_TEST_HELP.match(/(?<=^ {2,4})[\w-]+/gm) ?? []) expect(TEST_HELP).toContain(name);
-  const lines = TEST_HELP.split('\n');
+  const [full = '', brief = ''] = ['--help-all', '--help'].map((flag) => {
+    const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    readArguments([flag]);
+    const text = written.mock.calls.map(([piece]) => String(piece)).join('');
+    written.mockRestore();
+    return text;
+  });
+  for (const { name } of PROCESS_FAULTS) expect(full).toMatch(new RegExp(`^ {2}${name}(:| )`, 'm'));
+  for (const name of full.match(/(?<=^ {2})[\w-]{3,}/gm) ?? []) expect(brief).toContain(name);
+  const lines = brief.split('\n');
   expect(lines.filter((line) => line.length > 130)).toEqual([]);
   expect(lines.length).toBeLessThan(55);
 });

@@ -40,7 +40,7 @@ describe('actorum.js, copied to an empty folder,', () => {
     ['test', ['test'], 'cli-test.js'],
     ['charts', ['charts', 'raft'], 'cli-charts.js'],
     ['lab', ['lab'], 'cli-lab.js'],
-    ['inspect', ['inspect', 'run.jsonl'], 'inspect.js'],
+    ['inspect', ['inspect', 'run.jsonl'], 'cli-inspect.js'],
   ])('fails with one line that says what %s needs, and what to do', (_, args, missing) => {
     mkdirSync(join(folder, 'data'));
     const { status, stdout, stderr } = run('actorum.js', ...args);

@@ -20,7 +20,17 @@ afterEach(() => {
 
 /** Starts runs that take minutes. Resolves when every job is in the middle of one. */
 async function begin(jobs: number): Promise<ChildProcess> {
-  const args = ['sim', '--runs', '9', '--jobs', `${jobs}`, '--seconds', '100000', '--nodes', '3'];
+  const args = [
+    'sim',
+    '--test-count',
+    '9',
+    '--jobs',
+    `${jobs}`,
+    '--time-limit',
+    '100000',
+    '--node-count',
+    '3',
+  ];
   parent = spawn(process.execPath, [BUNDLE, ...args], { stdio: ['ignore', 'pipe', 'ignore'] });
   const isDeep = () => {
     children = childrenOf(parent?.pid);
@@ -66,7 +76,7 @@ describe('the child processes of actorum sim', () => {
   it('end with their parent when its output is closed', async () => {
     const process = spawn('bash', [
       '-c',
-      '"$0" "$1" sim --seed 1 --runs 400 --jobs 2 --seconds 1 --verbose | head -n 1',
+      '"$0" "$1" sim --seed 1 --test-count 400 --jobs 2 --time-limit 1 --verbose | head -n 1',
       ...[globalThis.process.execPath, BUNDLE],
     ]);
     expect(await once(process, 'exit')).toEqual([0, null]);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { readServeOptions } from '../../src/server/options.ts';
+import { readServeOptions } from '../../src/cli/serve.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 import { eventually } from '../transport/nodes.ts';
 

@@ -4,7 +4,7 @@ import { simCommand } from '../../src/cli/sim.ts';
 afterEach(() => vi.restoreAllMocks());
 
 /**
- * `actorum sim --runs 1000000 --jobs 1 --json | head -1` ran all seeds to the end, for hours after `head` had
+ * `actorum sim --test-count 1000000 --jobs 1 --json | head -1` ran all seeds to the end, for hours after `head` had
  * exited. With more than one job it stopped at once.
  *
  * Cause: Node reports a closed pipe in an event. Between two runs, this process awaited only promises that
@@ -21,6 +21,6 @@ it('a process that runs all seeds itself stops after the run in which its output
     });
     return true;
   });
-  await simCommand(['--seed', '1', '--runs', '3', '--seconds', '1', '--jobs', '1', '--json']);
+  await simCommand(['--seed', '1', '--test-count', '3', '--time-limit', '1', '--jobs', '1', '--json']);
   expect(written).toEqual([false, true, true]);
 });

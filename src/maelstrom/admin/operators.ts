@@ -1,6 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import { UsageError } from '../../host/command-line.ts';
 import {
   ADDRESS_RULE,
   type Address,
@@ -12,9 +11,7 @@ import {
 } from '../../host/line-server.ts';
 import { isToken, readOrCreateToken } from '../../host/token.ts';
 import { inexactField, inexactNumber } from '../../protocol/values.ts';
-
-/** The options of `--listen` and `--via`. */
-export const TOKEN_OPTION = { 'token-file': { type: 'string' } } as const;
+import { UsageError } from '../../util/usage.ts';
 
 /** @throws UsageError unless `text` is an address of this machine, and the options fit each other */
 export function addressOption(option: string, text: string, tokenFile: string | undefined): Address {

@@ -100,16 +100,12 @@ export function formatTimedFaults(timedFaults: readonly TimedFault[]): string {
   return timedFaults.map(format).join(',') || 'none';
 }
 
-/** The lines of a help that list the faults. @param column where the explanations begin */
-export function nemesisHelp(faults: readonly Fault[], column: number): string {
-  return faults
-    .map(({ name, help, parameter }) => {
-      if (parameter === null) return `    ${name}`.padEnd(column) + help;
-      if ('usual' in parameter) return `    ${name}:${parameter.unit}`.padEnd(column) + help;
-      const words = Object.entries(parameter.words).map(([word, text]) => `:${word}, ${text}`);
-      return `${`    ${name}`.padEnd(column)}${help}\n${' '.repeat(column)}${words.join('; ')}`;
-    })
-    .join('\n');
+/** A fault in the help of a command: how `--nemesis` takes it, and what it does. */
+export function faultHelp({ name, help, parameter }: Fault): readonly [name: string, text: string] {
+  if (parameter === null) return [name, help];
+  if ('usual' in parameter) return [`${name}:${parameter.unit}`, help];
+  const words = Object.entries(parameter.words).map(([word, text]) => `:${word}, ${text}`);
+  return [name, `${help}\n${words.join('; ')}`];
 }
 
 /** Whether `isSo` holds for one of these faults. */

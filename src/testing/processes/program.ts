@@ -2,8 +2,8 @@ import { accessSync, closeSync, constants, existsSync, openSync, readSync, statS
 import { createRequire } from 'node:module';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { UsageError } from '../../host/command-line.ts';
 import { packageRoot } from '../../host/package.ts';
+import { UsageError } from '../../util/usage.ts';
 
 /** The program to start for each node. */
 export type Program = {

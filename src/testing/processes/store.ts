@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { unwritable } from '../../host/command-line.ts';
 import { makeDirectory } from '../../host/make-directory.ts';
+import { unwritable } from '../../util/usage.ts';
 import type { HistoryEvent } from '../histories/index.ts';
 
 /** Reads of large sets make a history longer than a string can be, so it is written in parts. */

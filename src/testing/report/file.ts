@@ -1,7 +1,8 @@
 import { accessSync, constants, existsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { partOfPackage, unwritable } from '../../host/command-line.ts';
 import { makeDirectory } from '../../host/make-directory.ts';
+import { partOfPackage } from '../../host/package.ts';
+import { unwritable } from '../../util/usage.ts';
 import type { RunSource } from './source.ts';
 
 /**

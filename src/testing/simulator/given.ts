@@ -1,6 +1,6 @@
 import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, WORKLOADS } from '../../../machines/operations.ts';
-import { inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
+import { concurrencyOption, inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
 import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.ts';
 import { BUG_NAMES } from './bugs.ts';
 import { readMoves } from './moves.ts';
@@ -8,6 +8,7 @@ import {
   drawOptions,
   faultsFor,
   givenOf,
+  MOST_CLIENTS,
   NUMBERS,
   readCrashPoint,
   type SimulationOptions,
@@ -17,12 +18,18 @@ import {
 
 /** Reads the options of a run from texts. The command line and links have the same ones. */
 
+/** `nodes` is the same as `node-count`. */
+const NODES = Object.entries(NUMBERS)
+  .filter(([name]) => name === 'node-count')
+  .map(([, option]) => ['nodes', option] as const);
+
 /** The names of all options that determine a run. */
 export const RUN_OPTIONS: readonly string[] = [
   'seed',
   'workload',
   'mode',
   ...Object.keys(NUMBERS),
+  'nodes',
   'nemesis',
   'strikes',
   'crash-rate',
@@ -35,6 +42,8 @@ export const RUN_OPTIONS: readonly string[] = [
 type Fixed = { -readonly [F in keyof SimulationOptions]?: SimulationOptions[F] } & {
   /** Crashes per second, in place of the fault `kill` of the nemesis. */
   crashRate?: number;
+  /** Clients for each node, as in `--concurrency 2n`. */
+  clientsPerNode?: number;
 };
 
 type Given = { readonly [option: string]: string | boolean | undefined };
@@ -46,11 +55,12 @@ export function readFixed(given: Given): Fixed {
   const [workload, actors] = ['workload', 'actors'].map(textOf);
   if (actors !== undefined) Object.assign(fixed, { actors, workload: 'ryw-kv' });
   if (workload !== undefined) fixed.workload = oneOf('--workload', workload, WORKLOADS);
-  for (const [name, { field, only, ...range }] of Object.entries(NUMBERS)) {
+  for (const [name, { field, only, ...range }] of [...Object.entries(NUMBERS), ...NODES]) {
     const text = textOf(name);
     if (text === undefined) continue;
     if (only !== undefined) refuseOthers(name, only, fixed.workload);
-    fixed[field] = numberOption(`--${name}`, text, range);
+    if (field !== 'concurrency') fixed[field] = numberOption(`--${name}`, text, range);
+    else fixed[text.endsWith('n') ? 'clientsPerNode' : field] = concurrencyOption(text, 1, range.max);
   }
   const mode = textOf('mode');
   if (mode !== undefined) {
@@ -87,8 +97,10 @@ function refuseOthers(name: string, only: readonly string[], workload: string | 
 
 /** The options of the run with this seed: those that were given, and those that the seed draws. */
 export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): SimulationOptions {
-  const { crashRate, ...others } = fixed;
+  const { crashRate, clientsPerNode, ...others } = fixed;
   const options = { ...drawOptions(seed, fixed.workload, fixed.actors !== undefined), ...others };
+  if (clientsPerNode !== undefined)
+    options.concurrency = Math.min(clientsPerNode * options.nodes, MOST_CLIENTS);
   if (crashRate !== undefined) {
     const kills = crashRate === 0 ? [] : readNemesis(`kill@${crashRate}`);
     options.nemesis = [...kills, ...options.nemesis.filter(({ fault }) => fault !== 'kill')];
@@ -117,7 +129,7 @@ export function checkNames(options: SimulationOptions): void {
     if (node === undefined) continue;
     throw new UsageError(
       `${option} names the node "${node}", and this run has ${names.join(', ')}`,
-      'name one of these, or set --nodes',
+      'name one of these, or set --node-count',
     );
   }
   for (const { fault, parameter } of timedFaults) {

@@ -90,13 +90,21 @@ type NumberOption = {
   readonly only?: readonly Workload[];
 };
 
-/** The options that are numbers, by their names on the command line. */
+export const MOST_CLIENTS = 1000;
+
+/** The options that are numbers, by their names on the command line. The first five are Maelstrom's. */
 export const NUMBERS: { readonly [name: string]: NumberOption } = {
-  nodes: { field: 'nodes', min: 1, max: 25, whole: true, help: 'nodes at the beginning, 1 to 25' },
-  seconds: { field: 'seconds', min: 0.1, max: 100_000, help: 'virtual seconds under faults' },
-  ops: { field: 'opsPerSecond', min: 0, max: 10_000, help: 'client operations per second' },
-  concurrency: { field: 'concurrency', min: 1, max: 1000, whole: true, help: 'clients' },
-  keys: { field: 'keys', min: 1, max: 1000, whole: true, help: 'keys' },
+  'node-count': { field: 'nodes', min: 1, max: 25, whole: true, help: 'nodes at the beginning, 1 to 25' },
+  'time-limit': { field: 'seconds', min: 0.1, max: 100_000, help: 'virtual seconds under faults' },
+  rate: { field: 'opsPerSecond', min: 0, max: 10_000, help: 'client operations per second' },
+  concurrency: {
+    field: 'concurrency',
+    min: 1,
+    max: MOST_CLIENTS,
+    whole: true,
+    help: 'clients; 2n means two for each node',
+  },
+  'key-count': { field: 'keys', min: 1, max: 1000, whole: true, help: 'keys that clients use' },
   'value-bytes': {
     field: 'valueBytes',
     min: 0,

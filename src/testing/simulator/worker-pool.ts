@@ -1,4 +1,4 @@
-import { UsageError } from '../../host/command-line.ts';
+import { UsageError } from '../../util/usage.ts';
 
 /**
  * Distributes many tasks, numbered from 0, over several workers. The results are returned in the order of the tasks, up

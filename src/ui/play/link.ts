@@ -4,7 +4,7 @@ import { inWords, numberOption, UsageError } from '../../util/usage.ts';
 
 /** Five nodes without random faults or clients. Messages are slow enough to be followed with the eye. */
 const PLAYGROUND =
-  'seed=18&workload=lin-kv&nodes=5&seconds=300&ops=0&keys=1&value-bytes=0&min-delay-ms=20&max-delay-ms=32' +
+  'seed=18&workload=lin-kv&node-count=5&time-limit=300&rate=0&key-count=1&value-bytes=0&min-delay-ms=20&max-delay-ms=32' +
   '&client-delay-ms=30&sync-ms=8&checkpoint-entries=10000&nemesis=none';
 
 const PAGE_OPTIONS = ['t', 'run', 'explain', 'story'];
@@ -31,7 +31,7 @@ export function readLink(text: string): Link {
   if (unknown !== undefined)
     throw new UsageError(`there is no option "${unknown}"`, `a link takes ${inWords(allowed)}`);
   // Only stores of keys take the plain writes of a move.
-  const load = (given.workload ?? 'lin-kv').endsWith('-kv') ? 'moves=700:writer:500' : 'ops=4';
+  const load = (given.workload ?? 'lin-kv').endsWith('-kv') ? 'moves=700:writer:500' : 'rate=4';
   const explains = given.explain === '1';
   const atMs = given.t === undefined ? null : numberOption('t', given.t, { min: 0, max: 1e9 });
   return {

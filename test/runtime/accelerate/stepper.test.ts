@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { linearRegisterMachine } from '../../../machines/index.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
-import { readOptions } from '../../../src/cli/test-options.ts';
+import { readArguments, readOptions } from '../../../src/cli/test-options.ts';
 import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts';
 import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
@@ -49,7 +49,7 @@ describe('--no-accelerate', () => {
   it('is an option of sim, and does not change its output', async () => {
     const printed: string[] = [];
     vi.spyOn(process.stdout, 'write').mockImplementation((text) => printed.push(String(text)) > 0);
-    const args = ['--seed', '7', '--seconds', '1', '--json'];
+    const args = ['--seed', '7', '--time-limit', '1', '--json'];
     await simCommand(args);
     await simCommand([...args, '--no-accelerate']);
     expect(printed).toHaveLength(2);
@@ -58,8 +58,8 @@ describe('--no-accelerate', () => {
 
   it('is an option of test, which passes it to the nodes of this project', () => {
     const argsOf = (...args: string[]) => {
-      const options = readOptions(args, () => 1);
-      return options === 'help' ? [] : options.runs[0]?.program.args;
+      const given = readArguments(args);
+      return given && readOptions(given, () => 1).runs[0]?.program.args;
     };
     expect(argsOf('--no-accelerate')).toContain('--no-accelerate');
     expect(argsOf()).not.toContain('--no-accelerate');
@@ -68,7 +68,7 @@ describe('--no-accelerate', () => {
 
   it('a simulation has the same trace where code generation is forbidden', () => {
     const run = (...flags: string[]) => {
-      const sim = ['dist/actorum.js', 'sim', '--seed', '7', '--seconds', '1', '--json'];
+      const sim = ['dist/actorum.js', 'sim', '--seed', '7', '--time-limit', '1', '--json'];
       return spawnSync('node', [...flags, ...sim], { encoding: 'utf8' });
     };
     const [forbidden, allowed] = [run('--disallow-code-generation-from-strings'), run()];

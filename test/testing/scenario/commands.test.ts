@@ -50,7 +50,7 @@ it('sim finds the same bug in its worker processes, and prints a command that re
     'sim',
     '--actors',
     'seats.ts',
-    '--runs',
+    '--test-count',
     '50',
     '--seed',
     '1',
@@ -75,7 +75,7 @@ it('a trace has the chart of the machine, and the steps of its actors', () => {
     'sim',
     '--actors',
     ORDER,
-    ...'--seed 1 --nodes 1 --seconds 2 --nemesis none --trace run.jsonl'.split(' '),
+    ...'--seed 1 --node-count 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' '),
   );
   const trace = readFileSync(join(cwd, 'run.jsonl'), 'utf8');
   expect(trace).toMatch(/"kind":"chart".*"chart":"order actor".*refunding/);

@@ -10,7 +10,7 @@ import {
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
 
-// `npx tsx src/cli/main.ts sim --workload lww-kv --runs 2000` does the same with any number of seeds.
+// `npx tsx src/cli/main.ts sim --workload lww-kv --test-count 2000` does the same with any number of seeds.
 const FIRST_SEED = 24;
 const SEEDS = 24;
 const drawn = (seed: number, more: Partial<SimulationOptions> = {}): SimulationOptions => ({
@@ -90,7 +90,7 @@ describe('actorum sim --workload lww-kv', () => {
   }
 
   it('tells what the mode has lost, and replays by the command that it names', async () => {
-    const args = ['--mode', 'lww', '--seed', '5', '--seconds', '2', '--nodes', '3'];
+    const args = ['--mode', 'lww', '--seed', '5', '--time-limit', '2', '--node-count', '3'];
     const { code, printed } = await run(...args);
     expect(code).toBe(0);
     expect(printed).toMatch(/^seed 5: lww-kv in mode lww, 3 nodes, .*, faults /m);
@@ -108,11 +108,11 @@ describe('actorum sim --workload lww-kv', () => {
     const { code, printed } = await run(
       '--seed',
       '3',
-      '--runs',
+      '--test-count',
       '4',
       '--jobs',
       '1',
-      '--seconds',
+      '--time-limit',
       '1',
       '--mode',
       'vv',

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { processStarter, type StartWorker, simCommand } from '../../../src/cli/sim.ts';
-import { UsageError } from '../../../src/host/command-line.ts';
 import { type Outcome, type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
+import { UsageError } from '../../../src/util/usage.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 
@@ -29,9 +29,18 @@ async function run(args: readonly string[], startWorker: StartWorker = processSt
 }
 
 /** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 and 29 fail. */
-const FAILING = ['--workload', 'lww-kv', '--gossip-interval-ms', '60000', '--seconds', '1', '--seed', '26'];
+const FAILING = [
+  '--workload',
+  'lww-kv',
+  '--gossip-interval-ms',
+  '60000',
+  '--time-limit',
+  '1',
+  '--seed',
+  '26',
+];
 
-const PASSING = ['--seed', '1', '--runs', '2', '--seconds', '1'];
+const PASSING = ['--seed', '1', '--test-count', '2', '--time-limit', '1'];
 
 /** Workers that are no processes, and answer what the test says. */
 function answering(answer: (task: Task) => Reply): StartWorker {
@@ -51,7 +60,7 @@ describe('actorum sim --jobs', () => {
     ),
     [['--workload', 'lww-kv', '--json', '--verbose']],
   ])('prints the same for any number of processes: %j', async (args) => {
-    const all = [...args, '--seed', '3', '--runs', '6', '--seconds', '1'];
+    const all = [...args, '--seed', '3', '--test-count', '6', '--time-limit', '1'];
     const alone = await run([...all, '--jobs', '1']);
     expect(alone.code).toBe(0);
     expect(alone.printed).toContain(args.includes('--json') ? '"seed":8' : '6 runs (seeds 3 to 8)');
@@ -62,7 +71,7 @@ describe('actorum sim --jobs', () => {
   it.each([[[]], ...soakOnly([['--json']]), [['--verbose', '--tail']]])(
     'tells of the lowest seed that fails, and of none behind it: %j',
     async (args) => {
-      const all = [...FAILING, '--runs', '6', ...args];
+      const all = [...FAILING, '--test-count', '6', ...args];
       const alone = await run([...all, '--jobs', '1']);
       expect(alone.code).toBe(1);
       expect(alone.printed).toContain(args.includes('--json') ? '"valid":false' : 'replay: npx actorum sim');
@@ -78,7 +87,7 @@ describe('actorum sim --jobs', () => {
     const [trace, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
     const { code, printed } = await run([
       ...FAILING,
-      ...['--runs', '6', '--jobs', '2', '--trace', trace, '--report', page],
+      ...['--test-count', '6', '--jobs', '2', '--trace', trace, '--report', page],
     ]);
     expect(code).toBe(1);
     expect(printed).toMatch(
@@ -94,7 +103,10 @@ describe('actorum sim --jobs', () => {
 
   it('says before the first run that a trace cannot be written', async () => {
     const startWorker = vi.fn(processStarter(BUNDLE));
-    const refused = run(['--runs', '9', '--jobs', '2', '--trace', '/nowhere/at/all.jsonl'], startWorker);
+    const refused = run(
+      ['--test-count', '9', '--jobs', '2', '--trace', '/nowhere/at/all.jsonl'],
+      startWorker,
+    );
     await expect(refused).rejects.toThrow(/--trace is "\/nowhere\/at\/all.jsonl", which cannot be written/);
     expect(startWorker).not.toHaveBeenCalled();
   });
@@ -110,7 +122,7 @@ describe('actorum sim --jobs', () => {
       return { ...worker, give };
     };
     const page = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.html');
-    const many = ['--seed', '10', '--runs', '50', '--jobs', '2', '--seconds', '1', '--report', page];
+    const many = ['--seed', '10', '--test-count', '50', '--jobs', '2', '--time-limit', '1', '--report', page];
     const { code, printed, warned } = await run([...many, ...args], startWorker);
     expect(code).toBe(1);
     expect(warned).toContain('there is no trace and no report');
@@ -184,17 +196,17 @@ describe('actorum sim --jobs', () => {
   it('does not hang when no process can be started', async () => {
     const program = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'broken.js');
     writeFileSync(program, 'process.exit(3)');
-    const refused = run(['--runs', '3', '--jobs', '2', '--seconds', '1'], processStarter(program));
+    const refused = run(['--test-count', '3', '--jobs', '2', '--time-limit', '1'], processStarter(program));
     await expect(refused).rejects.toThrow(UsageError);
     await expect(refused).rejects.toThrow(/exited with status 3 before its first run/);
   });
 
   it('starts no process for one run, and never more than there are runs', async () => {
     const startWorker = vi.fn(processStarter(BUNDLE));
-    await run(['--seed', '1', '--seconds', '1', '--jobs', '4'], startWorker);
-    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '1'], startWorker);
+    await run(['--seed', '1', '--time-limit', '1', '--jobs', '4'], startWorker);
+    await run(['--seed', '1', '--time-limit', '1', '--test-count', '3', '--jobs', '1'], startWorker);
     expect(startWorker).toHaveBeenCalledTimes(0);
-    await run(['--seed', '1', '--seconds', '1', '--runs', '3', '--jobs', '9'], startWorker);
+    await run(['--seed', '1', '--time-limit', '1', '--test-count', '3', '--jobs', '9'], startWorker);
     expect(startWorker).toHaveBeenCalledTimes(3);
   });
 
@@ -202,7 +214,16 @@ describe('actorum sim --jobs', () => {
     const before = process.stdout.isTTY;
     process.stdout.isTTY = true;
     try {
-      const { printed } = await run(['--seed', '1', '--runs', '3', '--seconds', '1', '--jobs', `${jobs}`]);
+      const { printed } = await run([
+        '--seed',
+        '1',
+        '--test-count',
+        '3',
+        '--time-limit',
+        '1',
+        '--jobs',
+        `${jobs}`,
+      ]);
       const shown = printed.split('\r');
       expect(shown.slice(0, 4)).toEqual(['', '1 of 3 seeds', '2 of 3 seeds', '3 of 3 seeds']);
       expect(shown.at(-1)?.startsWith('\u001b[KOK: every property held in 3 runs')).toBe(true);

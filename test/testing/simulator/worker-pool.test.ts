@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { UsageError } from '../../../src/host/command-line.ts';
 import {
   type Ending,
   inOrder,
   mostAhead,
   type WorkerEvents,
 } from '../../../src/testing/simulator/worker-pool.ts';
+import { UsageError } from '../../../src/util/usage.ts';
 
 /** A worker that does what the test says, when it says so. */
 class Puppet {

@@ -58,7 +58,16 @@ const executable = findBrowser();
 if (executable === null) process.stderr.write(`test/ui/inspect/page.test.ts is skipped: ${NO_BROWSER}\n`);
 
 /** A run of `actorum sim` with three nodes and a fault now and then. */
-const SIMULATED = ['--workload', 'lin-kv', '--seed', '3', '--nodes', '3', '--nemesis', 'kill@0.5,pause@0.5'];
+const SIMULATED = [
+  '--workload',
+  'lin-kv',
+  '--seed',
+  '3',
+  '--node-count',
+  '3',
+  '--nemesis',
+  'kill@0.5,pause@0.5',
+];
 
 describe.skipIf(executable === null)('the page, in a browser', () => {
   let browser: Browser;
@@ -209,7 +218,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   /** Records a simulation as one self-contained page. @returns the files of its trace and its page */
   function recorded(options = SIMULATED): { readonly trace: string; readonly url: string } {
     const [trace, html] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
-    const run = [...options, '--seconds', '3', '--trace', trace];
+    const run = [...options, '--time-limit', '3', '--trace', trace];
     spawnSync(process.execPath, [ACTORUM, 'sim', ...run]);
     spawnSync(process.execPath, [ACTORUM, 'inspect', trace, '--out', html]);
     return { trace, url: pathToFileURL(html).href };
@@ -290,7 +299,9 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.addInitScript(`new MutationObserver(() => {
       window.deniedChart ||= document.querySelector('.drawing .empty')?.textContent.includes('no chart');
     }).observe(document, { subtree: true, childList: true, characterData: true })`);
-    await page.goto(recorded(['--actors', order, '--seed', '3', '--nodes', '3', '--nemesis', 'none']).url);
+    await page.goto(
+      recorded(['--actors', order, '--seed', '3', '--node-count', '3', '--nemesis', 'none']).url,
+    );
     await page.waitForSelector('.stage .drawing [data-state^="order actor."].active', { timeout: 60_000 });
     expect(await page.evaluate('window.deniedChart')).toBeFalsy();
     await page.keyboard.press('End');

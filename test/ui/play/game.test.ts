@@ -30,8 +30,8 @@ function fiddle(game: Game, prng: Prng): void {
 it.each(Array.from({ length: 6 * MORE }, (_, at) => at + 1))(
   'the link of a played session replays it, and it keeps all promises: seed %i',
   (seed) => {
-    const link = ['sync-ms=0', `seed=${seed}&ops=10`, `seed=${seed}&ops=10&workload=lww-kv`][seed % 3];
-    const game = new Game(readLink(`${link}&seconds=4`));
+    const link = ['sync-ms=0', `seed=${seed}&rate=10`, `seed=${seed}&rate=10&workload=lww-kv`][seed % 3];
+    const game = new Game(readLink(`${link}&time-limit=4`));
     const prng = new Prng(seed);
     for (let turn = 0; turn < 30; turn += 1) fiddle(game, prng);
     const { session } = game;
@@ -67,7 +67,9 @@ it('checks a session at any moment, and plays on from there', () => {
 });
 
 it('opens the heaviest link after a few events, and goes on in frames', () => {
-  const game = new Game(readLink('seed=1&nodes=25&ops=10000&value-bytes=1000000&seconds=100000&run=1'));
+  const game = new Game(
+    readLink('seed=1&node-count=25&rate=10000&value-bytes=1000000&time-limit=100000&run=1'),
+  );
   const openedMs = game.session.nowMs;
   expect(openedMs).toBeLessThan(100);
   for (let frame = 0; frame < 100; frame += 1) game.tick(16);
@@ -75,7 +77,7 @@ it('opens the heaviest link after a few events, and goes on in frames', () => {
 });
 
 it('the slowest disk is no failure', () => {
-  expect(resultOf('seconds=1&moves=900:disk:n1:1000,900:write:n1').failure).toBeNull();
+  expect(resultOf('time-limit=1&moves=900:disk:n1:1000,900:write:n1').failure).toBeNull();
 });
 
 it('a lost request is never written', () => {
@@ -101,13 +103,13 @@ it('a player can repair a link that the nemesis has cut', () => {
 
 it('another seed keeps the past, and changes even the time of the next fault', () => {
   const timesOf = (moves: string) =>
-    resultOf(`nemesis=pause@3&seconds=4&moves=${moves}`).faults.map(({ fromMs }) => fromMs);
+    resultOf(`nemesis=pause@3&time-limit=4&moves=${moves}`).faults.map(({ fromMs }) => fromMs);
   const [usual, other] = [timesOf(''), timesOf('2000:dice:1')];
   expect(other.filter((ms) => usual.includes(ms))).toEqual(usual.filter((ms) => ms < 2000));
 });
 
 it.each([3, 7, 129])('the timed faults of seed %i repeat its run', (seed) => {
-  const { options, timedFaults, traceHash } = resultOf(`seed=${seed}&seconds=3&ops=10`);
+  const { options, timedFaults, traceHash } = resultOf(`seed=${seed}&time-limit=3&rate=10`);
   expect(timedFaults.length).toBeGreaterThan(1);
   expect(resultOf(linkOf({ ...options, timedFaults }) ?? '').traceHash).toBe(traceHash);
 });

@@ -8,14 +8,14 @@ export const PLANTED = [
   },
   {
     bug: 'stale-read',
-    link: 'seed=110&workload=lin-kv&seconds=1.5&keys=1&concurrency=10&nemesis=partition:leader@1,pause@1',
+    link: 'seed=110&workload=lin-kv&time-limit=1.5&key-count=1&concurrency=10&nemesis=partition:leader@1,pause@1',
     property: 'NOT LINEARIZABLE',
     // n3 is cut off, and n1 has committed later writes.
     step: /^1360 n3 answers a read/,
   },
   {
     bug: 'forgotten-vote',
-    link: 'seed=456&workload=lin-kv&nodes=3&seconds=1&ops=1&nemesis=kill@2,loss:0.2,reorder:0.5',
+    link: 'seed=456&workload=lin-kv&node-count=3&time-limit=1&rate=1&nemesis=kill@2,loss:0.2,reorder:0.5',
     property: 'Election Safety',
     // n3 has voted for n2 before its restart.
     step: /^862 n3 votes for n1/,

@@ -8,8 +8,17 @@ import { BUNDLE } from '../../../end-to-end/node-process.ts';
 import { hasNats, type NatsServer, startNats } from '../../../support/nats-server.ts';
 
 /** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 fails. */
-const FAILING = ['--workload', 'lww-kv', '--gossip-interval-ms', '60000', '--seconds', '1', '--seed', '26'];
-const PASSING = ['--seed', '3', '--seconds', '1', '--json'];
+const FAILING = [
+  '--workload',
+  'lww-kv',
+  '--gossip-interval-ms',
+  '60000',
+  '--time-limit',
+  '1',
+  '--seed',
+  '26',
+];
+const PASSING = ['--seed', '3', '--time-limit', '1', '--json'];
 
 describe.skipIf(!hasNats)('actorum worker', () => {
   let server: NatsServer;
@@ -62,7 +71,7 @@ describe.skipIf(!hasNats)('actorum worker', () => {
   it('gives the same results as the processes of this machine', async () => {
     await startWorker();
     for (const args of [FAILING, PASSING]) {
-      const runs = [...args, '--runs', '6'];
+      const runs = [...args, '--test-count', '6'];
       const local = await simulate(...runs, '--jobs', '1');
       expect(await simulate(...runs, '--workers', server.address)).toEqual(local);
     }
@@ -71,7 +80,7 @@ describe.skipIf(!hasNats)('actorum worker', () => {
   it.each(['SIGKILL', 'SIGINT'] as const)(
     'another worker gets the seeds of one that ends by %s',
     async (signal) => {
-      const runs = [...PASSING, '--runs', '8'];
+      const runs = [...PASSING, '--test-count', '8'];
       const local = await simulate(...runs, '--jobs', '1');
       const lost = await startWorker(1);
       const hasBegun = begun();
@@ -87,10 +96,12 @@ describe.skipIf(!hasNats)('actorum worker', () => {
   it('a worker is free again when its run was killed', async () => {
     await startWorker(1);
     const hasBegun = begun();
-    const endless = start('sim', '--runs', '2', '--seconds', '100000', '--workers', server.address);
+    const endless = start('sim', '--test-count', '2', '--time-limit', '100000', '--workers', server.address);
     await hasBegun;
     endless.kill('SIGKILL');
-    expect(await simulate(...PASSING, '--runs', '2', '--workers', server.address)).toMatchObject({ code: 0 });
+    expect(await simulate(...PASSING, '--test-count', '2', '--workers', server.address)).toMatchObject({
+      code: 0,
+    });
   });
 
   it('a worker and a run with different versions say so', async () => {
@@ -108,14 +119,14 @@ describe.skipIf(!hasNats)('actorum worker', () => {
       },
     });
     await observer.flush();
-    const { err } = await simulate(...PASSING, '--runs', '2', '--workers', server.address);
+    const { err } = await simulate(...PASSING, '--test-count', '2', '--workers', server.address);
     expect(err).toContain(
       'the worker on old gets no seeds, because it runs 0.0.9-aaaaaaaa and this is 0.1.0-',
     );
   });
 
   it('a missing server is an error of usage', async () => {
-    expect(await simulate('--runs', '2', '--workers', 'nats://127.0.0.1:1')).toMatchObject({
+    expect(await simulate('--test-count', '2', '--workers', 'nats://127.0.0.1:1')).toMatchObject({
       code: 2,
       err: expect.stringMatching(
         /^actorum: no connection to NATS at 127\.0\.0\.1:1: .+; start a server.+\n$/,

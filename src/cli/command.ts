@@ -1,0 +1,208 @@
+import {
+  Command,
+  CommanderError,
+  type CommandUnknownOpts,
+  Help,
+  InvalidArgumentError,
+  Option,
+  type OptionValues,
+} from 'commander';
+import { numberOption, oneOf, UsageError } from '../util/usage.ts';
+
+/**
+ * What all commands share: commander, with our usage errors. A command is a definition and a function, and has a line
+ * in main.ts.
+ *
+ * @example
+ * const GREET = command('greet', 'Greets a node.')
+ *   .argument('<url>')
+ *   .option('--times <n>', 'how often', integer(1, 10), 1)
+ *   .addHelpText('after', '\nExample:\n  npx actorum greet http://127.0.0.1:7070');
+ *
+ * export async function greetCommand(args: readonly string[]): Promise<number> {
+ *   const given = parse(GREET, args);
+ *   if (given === null) return 0;
+ *   const [url] = given.operands;
+ *   …
+ * }
+ */
+
+/** The heading of the options that only `--help-all` explains. */
+export const RARE = 'Less common:';
+
+const helpWidth = () => Math.min(process.stdout.columns || 120, 120);
+
+/** Begins the definition of a command. */
+export function command(name: string, description: string) {
+  return new Command(`actorum ${name}`.trim())
+    .description(description)
+    .helpOption('-h, --help', 'print this text')
+    .exitOverride()
+    .configureOutput({ outputError() {}, getOutHelpWidth: helpWidth })
+    .configureHelp({
+      visibleOptions: (own) =>
+        new Help().visibleOptions(own).filter((option) => !isBrief(own) || option.helpGroupHeading !== RARE),
+    })
+    .addHelpText('after', ({ command: own }) => {
+      const rare = own.options.filter(({ helpGroupHeading, hidden }) => helpGroupHeading === RARE && !hidden);
+      const names = rare.map(({ long }) => String(long));
+      return isBrief(own) ? namesOnly(RARE, names) : '';
+    });
+}
+
+/** Whether the command has `--help-all`, and the user has asked only for `--help`. */
+function isBrief(own: CommandUnknownOpts): boolean {
+  return own.options.some(({ long }) => long === '--help-all') && own.getOptionValue('helpAll') !== true;
+}
+
+function namesOnly(title: string, names: readonly string[]): string {
+  return `\n${new Help().boxWrap(`${title} ${names.join(', ')}`, helpWidth() - 2).replaceAll('\n', '\n  ')}`;
+}
+
+/** A section for `addHelpText`: names with their explanations. The short form of a help has only the names. */
+export function helpList(title: string, entries: readonly (readonly [name: string, text: string])[]) {
+  return ({ command: own }: { readonly command: CommandUnknownOpts }): string => {
+    const names = entries.map(([name]) => name);
+    if (isBrief(own)) return namesOnly(title, names);
+    const help = Object.assign(new Help(), { helpWidth: helpWidth() });
+    const width = Math.max(...names.map(({ length }) => length));
+    return ['', title, ...entries.map(([name, text]) => help.formatItem(name, width, text, help))].join('\n');
+  };
+}
+
+/**
+ * Parses the arguments of a command.
+ * @returns the options by their names in camel case, and the other arguments; null if it has printed the help instead
+ * @throws UsageError that names the option, its value and what is allowed
+ */
+export function parse<Operands extends unknown[], Options extends OptionValues>(
+  definition: Command<Operands, Options>,
+  args: readonly string[],
+): (Options & { readonly operands: Operands }) | null {
+  const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
+  const isHelp = (arg: string) => arg === '-h' || arg === '--help';
+  const wantsHelp = own.some(isHelp);
+  own.forEach((arg, place) => {
+    refuseTypographic(arg);
+    // Commander would take the next option as the value.
+    if (optionNamed(definition, arg)?.required && optionNamed(definition, own[place + 1]) !== undefined)
+      throw new UsageError(`${arg} needs a value`, helpHint(definition));
+  });
+  try {
+    // Without `--help`, commander still reports unknown options. The tests of the documents rely on that.
+    definition.parse([...own.filter((arg) => !isHelp(arg)), ...args.slice(own.length)], { from: 'user' });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (!wantsHelp || error.code === 'commander.unknownOption') throw usageError(definition, error);
+  }
+  if (!wantsHelp && definition.getOptionValue('helpAll') !== true)
+    return { ...definition.opts(), operands: definition.processedArgs };
+  definition.outputHelp();
+  return null;
+}
+
+/** What `parse` returns for a definition. */
+export type Given<Definition> =
+  Definition extends Command<infer Operands, infer Options>
+    ? Options & { readonly operands: Operands }
+    : never;
+
+function optionNamed({ options }: CommandUnknownOpts, name = ''): Option | undefined {
+  return options.find(({ long, short }) => long === name || short === name);
+}
+
+const helpHint = (definition: CommandUnknownOpts) => `try: npx ${definition.name()} --help`;
+
+/** Rewrites an error of commander, which has its details only in its message. */
+function usageError(definition: CommandUnknownOpts, { code, message }: CommanderError): UsageError {
+  const [first = '', second = ''] = [...message.matchAll(/'(?:-\w, )?([^ ']*)[^']*'/g)].map(
+    ([, name]) => name,
+  );
+  const hint = helpHint(definition);
+  switch (code) {
+    case 'commander.invalidArgument': {
+      const [, value, allowed = hint] = / argument '(.*)' is invalid\. (.*)$/s.exec(message) ?? [];
+      return new UsageError(`${first} is "${value}"`, allowed);
+    }
+    case 'commander.unknownOption': {
+      const [name = ''] = first.split('=');
+      if (optionNamed(definition, name) !== undefined) return new UsageError(`${name} takes no value`, hint);
+      const similar = /\(Did you mean (.*)\)$/.exec(message)?.[1];
+      return new UsageError(`there is no option ${name}`, similar ? `did you mean ${similar}` : hint);
+    }
+    case 'commander.optionMissingArgument':
+      return new UsageError(`${first} needs a value`, hint);
+    case 'commander.conflictingOption':
+      return new UsageError(`${first} does not work with ${second}`, 'leave one of the two out');
+    case 'commander.missingArgument':
+      return new UsageError(
+        `the ${first} is missing`,
+        `write: npx ${definition.name()} ${definition.usage()}`,
+      );
+    case 'commander.excessArguments':
+      return new UsageError(
+        `unexpected argument "${definition.args[definition.registeredArguments.length]}"`,
+        hint,
+      );
+    default:
+      return new UsageError(message.replace(/^error: /, ''), hint);
+  }
+}
+
+const DASHES: { readonly [dash: string]: string } = {
+  '\u2010': 'a typographic hyphen',
+  '\u2011': 'a non-breaking hyphen',
+  '\u2012': 'a figure dash',
+  '\u2013': 'an en dash',
+  '\u2014': 'an em dash',
+  '\u2212': 'a minus sign',
+};
+
+/** Web pages and word processors replace hyphens by dashes that look the same in a terminal. */
+function refuseTypographic(arg: string): void {
+  const [name = ''] = arg.split('=');
+  const dash = [...name].find((letter) => letter in DASHES);
+  const plain = [...name].map((letter) => (letter in DASHES ? '-' : letter)).join('');
+  if (dash === undefined || !plain.startsWith('-')) return;
+  const option = plain.replace(/^-+(?=\D.)/, '--');
+  const code = `U+${dash.charCodeAt(0).toString(16).toUpperCase()}`;
+  throw new UsageError(
+    `"${arg}" has ${DASHES[dash]} (${code}) in place of a hyphen`,
+    `type it again: ${option}`,
+  );
+}
+
+/** Makes a parser for commander, which knows the name of the option. */
+function parser<T>(read: (text: string) => T): (text: string) => T {
+  return (text) => {
+    try {
+      return read(text);
+    } catch (error) {
+      throw error instanceof UsageError ? new InvalidArgumentError(error.hint) : error;
+    }
+  };
+}
+
+/** Parsers for the values of options. */
+export const number = (min: number, max: number) => parser((text) => numberOption('', text, { min, max }));
+export const integer = (min: number, max: number) =>
+  parser((text) => numberOption('', text, { min, max, whole: true }));
+export const choice = <const T extends string>(allowed: readonly T[]) =>
+  parser((text) => oneOf('', text, allowed));
+export const choices = <const T extends string>(allowed: readonly T[]) =>
+  parser((text) => text.split(',').map((name) => oneOf('', name.trim(), allowed)));
+export const repeated = (text: string, earlier: string[] | undefined) => [...(earlier ?? []), text];
+export const seed = integer(0, 2 ** 32 - 1);
+export const port = integer(0, 65_535);
+/** More than any machine has cores: each job has its own heap. */
+export const jobs = integer(1, 1024);
+export const seconds = number(0.1, 24 * 60 * 60);
+
+/** The options beside the URL of a node. `readHttpAddress` takes their values. */
+export const tokenFileOption = () =>
+  new Option(
+    '--token-file <file>',
+    "a file with the token of the node, or the node's own token file (default: $ACTORUM_TOKEN)",
+  );
+export const tlsCaOption = () =>
+  new Option('--tls-ca <file>', "the certificate of the CA that has signed the node's");
