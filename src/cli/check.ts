@@ -157,7 +157,7 @@ function protocolNamed(name: string, known: readonly string[], given: ReadonlyMa
     throw new UsageError(`${name} has no --${wrong}`, `it takes ${inWords(possible)}`);
   }
   const limits = Object.fromEntries(
-    Object.entries(protocol.limits).map(([limit, { least, usual, most = Number.MAX_SAFE_INTEGER }]) => [
+    Object.entries(protocol.limits).map(([limit, { least = 0, usual, most = Number.MAX_SAFE_INTEGER }]) => [
       limit,
       numberOption(`--${limit}`, given.get(limit) ?? String(usual), { min: least, max: most, whole: true }),
     ]),

@@ -81,7 +81,7 @@ export function parse<Operands extends unknown[], Options extends OptionValues>(
 ): (Options & { readonly operands: Operands }) | null {
   const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
   const isHelp = (arg: string) => arg === '-h' || arg === '--help';
-  const wantsHelp = own.some(isHelp);
+  const wantsHelp = own.some((arg) => isHelp(arg) || arg === '--help-all');
   own.forEach((arg, place) => {
     refuseTypographic(arg);
     // Commander would take the next option as the value.
@@ -95,8 +95,7 @@ export function parse<Operands extends unknown[], Options extends OptionValues>(
     if (!(error instanceof CommanderError)) throw error;
     if (!wantsHelp || error.code === 'commander.unknownOption') throw usageError(definition, error);
   }
-  if (!wantsHelp && definition.getOptionValue('helpAll') !== true)
-    return { ...definition.opts(), operands: definition.processedArgs };
+  if (!wantsHelp) return { ...definition.opts(), operands: definition.processedArgs };
   definition.outputHelp();
   return null;
 }
@@ -189,8 +188,11 @@ export const integer = (min: number, max: number) =>
   parser((text) => numberOption('', text, { min, max, whole: true }));
 export const choice = <const T extends string>(allowed: readonly T[]) =>
   parser((text) => oneOf('', text, allowed));
-export const choices = <const T extends string>(allowed: readonly T[]) =>
-  parser((text) => text.split(',').map((name) => oneOf('', name.trim(), allowed)));
+/** A list with commas. The error names only the wrong item. */
+export const choices =
+  <const T extends string>(option: string, allowed: readonly T[]) =>
+  (text: string) =>
+    text.split(',').map((name) => oneOf(option, name.trim(), allowed));
 export const repeated = (text: string, earlier: string[] | undefined) => [...(earlier ?? []), text];
 export const seed = integer(0, 2 ** 32 - 1);
 export const port = integer(0, 65_535);

@@ -18,7 +18,7 @@ const LAB = command(
   "The clocks lab: see how clock skew loses a write that was acknowledged, and which strategies prevent it. Every strategy runs the same schedules, on the store's own clocks and registers, in virtual time.",
 )
   .argument('[experiment...]')
-  .option('--strategy <a,b,…>', 'only these strategies (default: all)', choices(STRATEGY_NAMES))
+  .option('--strategy <a,b,…>', 'only these strategies (default: all)', choices('--strategy', STRATEGY_NAMES))
   .option('--skew-ms <n>', 'how far the fast clock is ahead, in milliseconds', integer(0, 3_600_000), 500)
   .option('--nodes <n>', 'nodes in the schedules, 2 to 20', integer(2, 20), 3)
   .option('--seed <n>', 'chooses which clock is wrong, and the times', seed, 1)

@@ -84,7 +84,7 @@ const TEST = command(
   .option(
     '--consistency-models <list>',
     'of transactions, such as read-committed (default: strict-serializable)',
-    choices(CONSISTENCY_MODELS),
+    choices('--consistency-models', CONSISTENCY_MODELS),
   )
   .option(
     '--availability <share>',

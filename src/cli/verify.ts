@@ -29,7 +29,7 @@ const VERIFY = command(
   .option(
     '--consistency-models <list>',
     'what transactions must satisfy, such as read-committed or serializable (default: strict-serializable)',
-    choices(CONSISTENCY_MODELS),
+    choices('--consistency-models', CONSISTENCY_MODELS),
   )
   .option(
     '--check-budget <s>',

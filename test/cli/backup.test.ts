@@ -96,7 +96,7 @@ describe('backup and restore of a running cluster', () => {
     expect(await backupCommand([source.url, file])).toBe(1);
     expect(errors).toContain('there is no leader');
     expect(existsSync(file)).toBe(false);
-    await expect(backupCommand([source.url])).rejects.toThrow('a node and a file');
+    await expect(backupCommand([source.url])).rejects.toThrow('the file is missing');
     await expect(backupCommand([source.url, join(directory, 'none', 'file')])).rejects.toThrow(
       'its folder does not exist',
     );

@@ -51,7 +51,7 @@ it.for([
 );
 
 it.each([
-  ['npx actorum new', 'the name of a directory is missing'],
+  ['npx actorum new', 'the directory is missing'],
   ['npx actorum new a --lang rust', '--lang is "rust"; it takes ts, js, python or go'],
   ['npx actorum new twice; npx actorum new twice', 'the directory "twice" is not empty'],
   ['touch file; npx actorum new file/a', 'part of its path is a file'],

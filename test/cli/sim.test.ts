@@ -131,9 +131,9 @@ describe('actorum sim', () => {
   });
 
   it.each([
-    [['--node-count', '0'], /--nodes is "0"/],
-    [['--nodes', 'three'], /--nodes is "three"/],
-    [['--node-count', '2.5'], /--nodes is "2.5"/],
+    [['--node-count', '0'], /--node-count is "0"/],
+    [['--nodes', 'three'], /--node-count is "three"/],
+    [['--node-count', '2.5'], /--node-count is "2.5"/],
     [['--nemesis', 'loss:1.5'], /--nemesis loss: is "1.5"/],
     [['--seed', '-1'], /--seed/],
     [['--min-delay-ms', '9', '--max-delay-ms', '3'], /above --max-delay-ms 3/],

@@ -44,7 +44,7 @@ function shortened(command: string): string {
   return command
     .replace('npm start', 'npm start -- --time-limit 3')
     .replace(/--time-limit \d\d+/, '--time-limit 2')
-    .replace(/--runs \d+/, '--runs 2 --jobs 1')
+    .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
     .replace(/^npx actorum lab/, '$& skew-loss');
 }
 
