@@ -1,10 +1,12 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import { UsageError } from '../util/usage.ts';
 import { type Chain, chainOf, isLater, type Migrate } from './migration.ts';
-import { type ChildRecord, nameOf } from './record.ts';
+import { type ChildRecord, detailsOf, nameOf, partsOf } from './record.ts';
+import { checkSources, type Source, type SourceOptions } from './sources.ts';
 import { Codec, type StoredClass } from './values.ts';
-import { invokedLogic, machineOf, nodesOf, spawnedLogics } from './xstate-internals.ts';
+import { INVOKED_IN_PLACE, invokedLogic, machineOf, nodesOf, spawnedLogics } from './xstate-internals.ts';
 
 /**
  * The fields of a machine's `meta` that concern a cluster. See docs/actors.md.
@@ -18,6 +20,8 @@ export type DurableMeta = {
   /** The migration from the version before, or one from each earlier version. */
   readonly migrate?: Migrate | { readonly [from: string]: Migrate };
   readonly classes?: { readonly [name: string]: StoredClass };
+  /** Options for promises, by their names in `setup({ actors })`, or by the `id` of an `invoke` that has one in place. */
+  readonly sources?: { readonly [name: string]: SourceOptions };
 };
 
 /** A machine of the user as a type of durable actors. */
@@ -68,6 +72,7 @@ export class ActorTypes {
   /** Null in production. */
   readonly standIns: StandIns | null;
   readonly #types = new Map<string, ActorType>();
+  readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
   /**
    * @param machines several with the same name are versions of one type
@@ -84,6 +89,7 @@ export class ActorTypes {
       for (const part of familyOf(machine)) {
         const { classes = {} } = (part.config.meta ?? {}) as DurableMeta;
         for (const [name, given] of Object.entries(classes)) this.codec.register(name, given);
+        checkSources(part, namedLogics(part));
       }
     }
   }
@@ -121,6 +127,30 @@ export class ActorTypes {
   /** The logic of a stored child; undefined if the code no longer has it. */
   logicOf(parent: AnyStateMachine, src: string): AnyActorLogic | undefined {
     return invokedLogic(parent, src) ?? this.#inPlace(parent).get(src);
+  }
+
+  /** The source of an invocation in a row. It has no options if the code no longer has it. */
+  sourceOf(actor: string, row: ActorRow, child: ChildRecord): Source {
+    const kind = child.invocation?.kind;
+    const [type] = partsOf(actor);
+    const root = this.get(type)?.machine;
+    const records = child.parent === undefined ? [] : (detailsOf(row).children ?? []);
+    const machineAbove = ({ parent }: ChildRecord): AnyStateMachine | undefined => {
+      const record = records.find(({ key }) => key === parent);
+      const above = record === undefined ? undefined : machineAbove(record);
+      return (record && above && machineOf(this.logicOf(above, record.src))) ?? above ?? root;
+    };
+    const machine = machineAbove(child);
+    const name = child.src.startsWith(INVOKED_IN_PLACE) ? child.id : child.src;
+    const known = this.#sources.get(machine) ?? new Map<string, Source>();
+    const isPromise = kind === 'promise';
+    const source = known.get(`${kind} ${name}`) ?? {
+      ...(isPromise && (machine?.config.meta as DurableMeta | undefined)?.sources?.[name]),
+      name: `${machine === root ? type : machine?.id}/${name}`,
+      isPromise,
+    };
+    this.#sources.set(machine, known.set(`${kind} ${name}`, source));
+    return source;
   }
 
   /** The `src` under which every process finds a logic that a machine has spawned in place; undefined if there is none. */
@@ -165,6 +195,15 @@ function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
     chain: chainOf(versions),
     isExplicit: creation === 'explicit',
   };
+}
+
+/** The logics of a machine, by the names that `meta.sources` uses. */
+function namedLogics(machine: AnyStateMachine): Parameters<typeof checkSources>[1] {
+  const invokes = statesOf(machine.root).flatMap(({ invoke }) => invoke);
+  return [
+    ...Object.keys(machine.implementations.actors).map((src) => ({ id: src, src })),
+    ...invokes.filter(({ src }) => String(src).startsWith(INVOKED_IN_PLACE)),
+  ].map(({ id, src }) => [id, invokedLogic(machine, String(src))]);
 }
 
 /** A state and all states within it. */

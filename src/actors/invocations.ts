@@ -1,12 +1,14 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import { hash } from '../replica/cluster-identity.ts';
-import type { ActorType } from './actor-types.ts';
+import { DueQueue } from '../util/due-queue.ts';
+import type { ActorType, InvocationResult } from './actor-types.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import { LiveActor, type StepContext } from './live-actor.ts';
 import { load } from './persistence.ts';
 import type { OwnerHost } from './ports.ts';
 import { type ChildRecord, type Invocation, invocationsOf, partsOf } from './record.ts';
+import { backoffMsOf, MAX_PROMISES, Slots, type Source } from './sources.ts';
 import { type Cause, type Edit, type StepResult, titleOf } from './step.ts';
 import { reasonOf } from './values.ts';
 import * as xstate from './xstate-internals.ts';
@@ -18,55 +20,89 @@ type InvocationsHost = OwnerHost & {
 };
 
 /** An actor with open invocations, as last committed. */
-type Invoking = {
-  readonly name: string;
-  row: ActorRow;
-  readonly open: Map<string, Open>;
-  readonly refs: CommittedRefs;
-};
+type Invoking = { readonly name: string; readonly open: Map<string, Open>; readonly refs: CommittedRefs };
 type Open = {
   readonly actor: Invoking;
-  readonly child: ChildRecord & { readonly invocation: Invocation };
-  /** The number of the attempt that runs or is next. */
-  attempts: number;
-  /** Events for a callback that has not started yet; null once it is started. */
-  early: AnyEventObject[] | null;
-  work?: xstate.Work;
+  readonly child: ChildRecord;
+  readonly source: Source;
+  /** Its record, which the store may not have yet. */
+  invocation: Invocation;
+  /**
+   * - `waiting`: for a slot, for probation, or for the end of its back-off.
+   * - `starting`: it holds a slot, and starts when its attempt is committed.
+   * - `running`: it holds a slot.
+   * - `ended`: its result is on the way to the machine, or it was stopped.
+   */
+  phase: 'waiting' | 'starting' | 'running' | 'ended';
+  attempt: Attempt | null;
+  /** Events for a callback that has not started yet. */
+  readonly early: AnyEventObject[];
   /** The part of `PROBATION` that it holds. */
   weight: number;
 };
+/** One start of an invocation. */
+type Attempt = { work?: xstate.Work; hasResult: boolean };
 /** A call of the user's code. */
-type Task = { readonly open: Open; run(): void; hasStalled?: true };
+type Task = { readonly open: Open; readonly attempt: Attempt | null; run(): void; hasStalled?: true };
 
 /** An invocation is suspended when this many processes have ended soon after its start. */
-export const MAX_ATTEMPTS = 5;
+export const MAX_CRASHES = 5;
 /** A process that runs so long after the start of an invocation has survived it. */
 const SURVIVED_MS = 10_000;
 /**
- * A process ends for all its invocations at once, so the cause is not known. From the third attempt on, fewer and fewer
- * of them start together: 256, then 16, then one. So only the one that kills its process reaches the last attempt.
+ * A process ends for all its invocations at once, so the cause is not known. After the second crash, fewer and fewer of
+ * them start together: 256, then 16, then one. So only the one that kills its process reaches the last attempt.
  */
-const PROBATION = { capacity: 256, weights: [0, 0, 0, 1, 16, 256], ms: 2000 } as const;
+const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as const;
+/** In each tick, a new owner reads so many actors of earlier owners, and starts so many of their invocations. */
+const RESUMING = { tickMs: 25, actors: 250, starts: 25 } as const;
 /** The longest time that the stand-in for an invocation takes. */
 const STAND_IN_MS = 600;
+/** A stand-in fails alike at each attempt, and a run is short. */
+const STAND_IN_RETRIES = 2;
+const MAX_ERROR_LENGTH = 500;
 
 /**
  * Runs the work of promises, callbacks and observables. The work starts after the commit of the step that has invoked it,
  * and again under each new owner until its end is committed. So it runs at least once, always under the same key.
+ *
+ * Each attempt is committed before it starts. A step records the first attempt itself, so that the usual invocation needs
+ * no commit of its own. If that finds no slot, the attempt is taken back.
  */
 export class Invocations {
   readonly #host: InvocationsHost;
   readonly #actors = new Map<string, Invoking>();
+  readonly #slots: Slots<Open>;
+  /** The invocations that wait for probation, those with the fewest crashes first. */
+  readonly #suspects = new DueQueue<Open>();
+  /** The records that the store must get, by actor and key. One edit takes all those of an actor. */
+  readonly #unsaved = new Map<string, Map<string, Invocation>>();
+  /** The user's code ends attempts, and can be interrupted. So the consequences wait here for the next `work`. */
+  readonly #endings: (() => void)[] = [];
   #tasks: Task[] = [];
-  #suspects: Open[] = [];
+  /** The actors of earlier owners that are not read yet, the next one last. */
+  #unread: string[] = [];
+  /** How many more invocations of earlier owners may start in this tick. */
+  #budget: number = RESUMING.starts;
+  /** Those of them whose attempt is not committed yet. They count against the next tick, so a slow store sets the pace. */
+  readonly #resuming = new Set<Open>();
   #weight = 0;
+  #isTicking = false;
+  #isStopping = false;
 
   constructor(host: InvocationsHost) {
     this.#host = host;
+    this.#slots = new Slots(host.maxPromises ?? MAX_PROMISES);
   }
 
   get hasWork(): boolean {
-    return this.#tasks.length > 0;
+    return this.#tasks.length + this.#endings.length + this.#unsaved.size > 0;
+  }
+
+  /** Takes the actors that earlier owners have left unfinished. They are read gradually, so that requests need not wait. */
+  recover(names: readonly string[]): void {
+    this.#unread = names.toReversed();
+    this.#tick();
   }
 
   /**
@@ -74,34 +110,36 @@ export class Invocations {
    * @param result of the step that has led to the row
    */
   follow(name: string, row: ActorRow | null, { forCallbacks: events = [], live }: StepResult): void {
-    const wanted = invocationsOf(row);
+    const wanted = new Map(invocationsOf(row).map((child) => [child.key, child]));
     const actor =
       this.#actors.get(name) ??
-      (wanted.length > 0 ? { name, row: row as ActorRow, open: new Map(), refs: new CommittedRefs() } : null);
+      (wanted.size > 0 ? { name, open: new Map(), refs: new CommittedRefs() } : null);
     if (actor === null) return;
-    actor.row = row ?? actor.row;
     const known = new Set(actor.open.keys());
     if (live !== undefined) this.#advance(actor, live);
     // An exit action may send a last event, and an invocation may need a resource that its predecessor holds.
     for (const [key, event] of events) if (known.has(key)) this.#pass(actor.open.get(key), event);
-    for (const open of actor.open.values())
-      if (!wanted.some(({ key }) => key === open.child.key)) this.#stop(open);
-    for (const child of wanted) {
-      const { epoch, attempts } = child.invocation;
-      const open: Open = actor.open.get(child.key) ?? { actor, child, attempts, early: [], weight: 0 };
-      actor.open.set(child.key, open);
-      if (epoch === this.#host.epoch) this.#start(open, actor.row);
-      else if (!known.has(child.key)) this.#resume(open);
+    for (const open of actor.open.values()) if (!wanted.has(open.child.key)) this.#stop(open);
+    this.#dispatch();
+    for (const child of wanted.values()) {
+      const open = actor.open.get(child.key);
+      if (open === undefined) this.#add(actor, child, row as ActorRow);
+      else if (open.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
+        this.#start(open, row as ActorRow);
     }
     for (const [key, event] of events) if (!known.has(key)) this.#pass(actor.open.get(key), event);
-    if (wanted.length === 0) this.#actors.delete(name);
+    if (wanted.size === 0) this.#actors.delete(name);
     else this.#actors.set(name, actor);
-    if (this.hasWork) this.#host.wake();
+    this.#dispatch();
   }
 
   /** Runs the planned calls under the deadline of a step. @returns false if one has passed it */
   work(): boolean {
     if (!this.hasWork) return true;
+    for (const ending of this.#endings.splice(0)) ending();
+    this.#dispatch();
+    this.#flush();
+    if (this.#tasks.length === 0) return true;
     const { sandbox, submit } = this.#host;
     const tasks = this.#tasks;
     let done = 0;
@@ -124,77 +162,155 @@ export class Invocations {
     return ended === 'in time';
   }
 
-  /** Resets the attempts of all invocations, because this process stops on purpose. */
+  /** This process stops on purpose. So it starts no more invocations, and has survived those that it runs. */
   release(): void {
+    this.#isStopping = true;
     for (const { open } of this.#actors.values())
-      for (const one of open.values()) if (one.early === null) this.#survive(one);
+      for (const one of open.values()) if (one.phase !== 'waiting') this.#survive(one);
+    this.#flush();
   }
 
   /** Plans to stop all invocations, and to start no more. */
   close(): void {
-    this.#suspects = [];
-    this.#tasks = this.#tasks.filter(({ open }) => open.work !== undefined);
+    this.#isStopping = true;
+    this.#host.timers.clear('invocations');
+    this.#tasks = this.#tasks.filter(({ attempt }) => attempt?.work !== undefined);
     for (const { open } of this.#actors.values()) for (const one of open.values()) this.#stop(one);
     this.#actors.clear();
+    this.#unsaved.clear();
   }
 
-  /** An earlier owner has started this invocation. Its next attempt is committed before it starts. */
-  #resume(open: Open): void {
-    const { actor, child } = open;
-    if (open.attempts >= MAX_ATTEMPTS) {
-      const reason = `${titleOf(actor.name)} fails in "${child.id}": ${MAX_ATTEMPTS} owners have ended soon after they started it, so it may kill its process`;
-      return this.#host.submit(actor.name, { type: 'suspend', reason });
-    }
-    open.attempts += 1;
-    if (PROBATION.weights[open.attempts] === 0) return this.#count(open);
-    this.#suspects.push(open);
-    this.#admit();
+  #add(actor: Invoking, child: ChildRecord & { invocation: Invocation }, row: ActorRow): void {
+    const { types, epoch, wallMs, submit } = this.#host;
+    const { invocation } = child;
+    const source = types.sourceOf(actor.name, row, child);
+    const open: Open = {
+      actor,
+      child,
+      source,
+      invocation,
+      phase: 'waiting',
+      attempt: null,
+      early: [],
+      weight: 0,
+    };
+    actor.open.set(child.key, open);
+    const { attempts, failures = 0, retryMs, isWaiting, sinceMs } = invocation;
+    if (invocation.epoch === epoch && !isWaiting) {
+      if (!this.#isStopping && this.#slots.take(source)) return this.#start(open, row);
+      this.#save(open, { attempts: attempts - 1, isWaiting: true });
+    } else if (retryMs !== undefined) {
+      // The clock of the earlier owner may have been ahead.
+      return this.#backOff(open, Math.min(retryMs - wallMs(), backoffMsOf(source, failures)));
+    } else if (crashesOf(invocation) >= MAX_CRASHES) {
+      const reason = `${titleOf(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners have ended soon after they started it, so it may kill its process`;
+      return submit(actor.name, { type: 'suspend', reason });
+    } else if (weightOf(invocation) > 1) return this.#suspect(open);
+    this.#slots.enqueue(open, sinceMs);
   }
 
-  #admit(): void {
-    for (let next = this.#suspects[0]; next !== undefined; next = this.#suspects[0]) {
-      const isOpen = next.actor.open.get(next.child.key) === next;
-      const weight = isOpen ? (PROBATION.weights[next.attempts] ?? 0) : 0;
-      if (this.#weight + weight > PROBATION.capacity) return;
-      this.#suspects.shift();
-      next.weight = weight;
-      this.#weight += weight;
-      if (isOpen) this.#count(next);
+  /** Gives free slots to waiting invocations, and submits their attempts. */
+  #dispatch(): void {
+    const { epoch, wake } = this.#host;
+    const isInherited = ({ invocation }: Open) => invocation.epoch !== epoch;
+    while (!this.#isStopping) {
+      const open = this.#slots.next((one) => this.#budget > 0 || !isInherited(one));
+      if (open === undefined) break;
+      const { invocation } = open;
+      if (this.#weight + weightOf(invocation) > PROBATION.capacity) {
+        this.#slots.release(open.source);
+        this.#suspect(open);
+        continue;
+      }
+      if (isInherited(open)) {
+        this.#budget -= 1;
+        this.#resuming.add(open);
+        this.#tickSoon();
+      }
+      open.phase = 'starting';
+      open.weight = weightOf(invocation);
+      this.#weight += open.weight;
+      const [attempts, crashes] = [invocation.attempts + 1, crashesOf(invocation) || undefined];
+      this.#save(open, { epoch, attempts, crashes, isWaiting: undefined, retryMs: undefined });
     }
+    if (this.hasWork) wake();
+  }
+
+  #tickSoon(): void {
+    if (!this.#isTicking) this.#host.timers.set('invocations', RESUMING.tickMs, () => this.#tick());
+    this.#isTicking = true;
+  }
+
+  #tick(): void {
+    this.#isTicking = false;
+    if (this.#isStopping) return;
+    for (const name of this.#unread.splice(-RESUMING.actors).reverse())
+      this.#host.submit(name, { type: 'recover' });
+    // Suspects queue behind all others. So kills that have another cause do not meet the same invocations each time.
+    for (let room = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
+      const next = this.#suspects.first;
+      if (next === undefined) break;
+      if (next.phase === 'waiting') {
+        room -= weightOf(next.invocation);
+        if (room < 0) break;
+        this.#slots.enqueue(next, this.#host.wallMs());
+      }
+      this.#suspects.takeFirst();
+    }
+    this.#budget = RESUMING.starts - this.#resuming.size;
+    if (this.#unread.length + this.#suspects.size + this.#resuming.size > 0) this.#tickSoon();
+    this.#dispatch();
+  }
+
+  #suspect(open: Open): void {
+    this.#suspects.add(crashesOf(open.invocation), open);
+    this.#tickSoon();
   }
 
   #endProbation(open: Open): void {
     this.#weight -= open.weight;
     open.weight = 0;
-    this.#admit();
-  }
-
-  #count({ actor, child: { key }, attempts }: Open): void {
-    this.#host.submit(actor.name, { type: 'attempt', key, attempts });
   }
 
   #survive(open: Open): void {
-    if (open.attempts === 1) return;
-    open.attempts = 1;
-    this.#count(open);
+    this.#endProbation(open);
+    if (open.invocation.crashes !== undefined) this.#save(open, { crashes: undefined });
   }
 
+  #save(open: Open, change: Partial<Invocation>): void {
+    const { name } = open.actor;
+    open.invocation = { ...open.invocation, ...change };
+    this.#unsaved.set(name, (this.#unsaved.get(name) ?? new Map()).set(open.child.key, open.invocation));
+    this.#host.wake();
+  }
+
+  #flush(): void {
+    for (const [name, invocations] of this.#unsaved)
+      this.#host.submit(name, { type: 'attempt', invocations });
+    this.#unsaved.clear();
+  }
+
+  /** The attempt is committed, and has a slot. */
   #start(open: Open, row: ActorRow): void {
-    const { early, child } = open;
-    if (early === null) return;
-    open.early = null;
     const { timers, types, wallMs } = this.#host;
-    types.standIns?.onStart(open.actor.name, child.key);
-    this.#plan(open, () => this.#startWork(open, row, wallMs()));
-    for (const event of early) this.#pass(open, event);
-    if (open.attempts === 1) return;
-    const timer = `attempt ${child.key}`;
-    const survive = () => {
-      this.#survive(open);
-      this.#endProbation(open);
-    };
+    const { actor, child, source, invocation } = open;
+    const attempt: Attempt = { hasResult: false };
+    Object.assign(open, { phase: 'running', attempt });
+    this.#resuming.delete(open);
+    types.standIns?.onStart(actor.name, child.key);
+    this.#plan(open, () => this.#startWork(open, attempt, row, wallMs()));
+    for (const event of open.early.splice(0)) this.#pass(open, event);
+    if (source.timeoutMs !== undefined) {
+      timers.set(`delay ${child.key}`, this.#scaled(source.timeoutMs), () => {
+        const error = new Error(`${source.name} has not ended within ${source.timeoutMs} ms`);
+        this.#settle(open, attempt, { error: Object.assign(error, { name: 'TimeoutError' }) });
+      });
+    }
+    if (invocation.crashes === undefined) return;
+    const timer = `probation ${child.key}`;
+    const survive = () => this.#survive(open);
     // The last attempt stays alone until it counts as survived. Otherwise the next suspect could get it suspended.
-    if (open.attempts === MAX_ATTEMPTS) return timers.set(timer, SURVIVED_MS, survive);
+    if (invocation.crashes === MAX_CRASHES - 1) return timers.set(timer, SURVIVED_MS, survive);
     timers.set(timer, PROBATION.ms, () => {
       this.#endProbation(open);
       timers.set(timer, SURVIVED_MS - PROBATION.ms, survive);
@@ -202,33 +318,96 @@ export class Invocations {
   }
 
   /** The work runs in a copy of its actor. What it sends from there becomes the cause of a later step. */
-  #startWork(open: Open, row: ActorRow, nowMs: number): void {
-    const { actor, child } = open;
+  #startWork(open: Open, attempt: Attempt, row: ActorRow, nowMs: number): void {
+    const { actor, child, source } = open;
     const { types, timers } = this.#host;
-    const live = this.#copyOf(actor.name, row);
+    const context = this.#host.context();
+    const sendLater: StepContext['sendLater'] = (name, from, to, event) => {
+      const isOwn = source.isPromise && from === child.key && to[1] === child.key;
+      if (isOwn && event.type === xstate.RESOLVED) this.#settle(open, attempt, { output: event.data });
+      else if (isOwn && event.type === xstate.REJECTED) this.#settle(open, attempt, { error: event.data });
+      else context.sendLater(name, from, to, event);
+    };
+    const type = types.get(partsOf(actor.name)[0]) as ActorType;
+    const live = new LiveActor(types, type, actor.name, { ...context, sendLater });
+    try {
+      load(live, row);
+    } catch (error) {
+      // Another attempt cannot help. The step that gets the error reports that the code cannot read the actor.
+      return this.#settle(open, attempt, { error }, false);
+    }
+    live.phase = 'ended';
     const self = live.actorOf(child.key);
     const logic = self && live.children.get(self)?.logic;
-    if (self === undefined || logic === undefined) return;
+    if (self === undefined || logic === undefined) return this.#later(open, attempt, () => this.#end(open));
     if (types.standIns !== null) {
       const results = types.standIns.resultsOf(child, live.type.machine);
       // The same key has the same result, as at a service that recognises repeated calls.
       const result = results[(hash(0, child.key) >>> 8) % results.length];
-      open.work = { receive() {}, stop: () => timers.clear(child.key) };
+      attempt.work = { receive() {}, stop: () => timers.clear(child.key) };
       if (result === undefined) return;
       const ms = (hash(nowMs, child.key) >>> 8) % STAND_IN_MS;
-      return timers.set(child.key, ms, () => live.relay(self, self, endOfInvocation(result)));
+      return timers.set(child.key, ms, () => this.#settle(open, attempt, result));
     }
     actor.refs.connect(live, self);
-    if (child.invocation.kind === 'promise') xstate.identify(self, child.key, child.key);
-    open.work = xstate.startWork(self, logic);
+    if (source.isPromise) xstate.identify(self, child.key, child.key);
+    attempt.work = xstate.startWork(self, logic);
   }
 
-  #copyOf(name: string, row: ActorRow): LiveActor {
-    const { types, context } = this.#host;
-    const live = new LiveActor(types, types.get(partsOf(name)[0]) as ActorType, name, context());
-    load(live, row);
-    live.phase = 'ended';
-    return live;
+  /** Takes the result of an attempt. The machine gets it, unless it is an error that is retried. */
+  #settle(open: Open, attempt: Attempt, result: InvocationResult, mayRetry = true): void {
+    if (attempt.hasResult || open.attempt !== attempt) return;
+    attempt.hasResult = true;
+    const { actor, child, source, invocation } = open;
+    const finish = (last: InvocationResult) => {
+      this.#host.context().sendLater(actor.name, child.key, [actor.name, child.key], endOfInvocation(last));
+      this.#later(open, attempt, () => this.#end(open));
+    };
+    const retries = Math.min(source.retries ?? 0, this.#host.types.standIns ? STAND_IN_RETRIES : Infinity);
+    if ('output' in result || !mayRetry || (invocation.failures ?? 0) >= retries) return finish(result);
+    const run = () => {
+      try {
+        if (source.retryIf !== undefined && !source.retryIf(result.error)) return finish(result);
+        const text = reasonOf(result.error).slice(0, MAX_ERROR_LENGTH);
+        this.#later(open, attempt, () => this.#retry(open, text));
+      } catch (error) {
+        finish({ error });
+      }
+    };
+    this.#later(open, attempt, () => this.#tasks.push({ open, attempt: null, run }));
+  }
+
+  /** Calls back outside of the user's code, if the attempt is still the present one. */
+  #later(open: Open, attempt: Attempt, run: () => void): void {
+    const { sandbox, wake } = this.#host;
+    this.#endings.push(() => (open.attempt === attempt ? run() : undefined));
+    sandbox.as(null, wake);
+  }
+
+  #retry(open: Open, error: string): void {
+    const failures = (open.invocation.failures ?? 0) + 1;
+    // The jitter keeps invocations that have failed together from coming back together.
+    const share = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
+    const ms = Math.ceil(this.#scaled(share * backoffMsOf(open.source, failures)));
+    const retryMs = this.#host.wallMs() + ms;
+    this.#end(open);
+    this.#host.timers.clear(`probation ${open.child.key}`);
+    this.#endProbation(open);
+    this.#save(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
+    this.#backOff(open, ms);
+  }
+
+  #backOff(open: Open, ms: number): void {
+    const { timers, wallMs } = this.#host;
+    open.phase = 'waiting';
+    timers.set(`delay ${open.child.key}`, Math.max(0, ms), () => {
+      this.#slots.enqueue(open, wallMs());
+      this.#dispatch();
+    });
+  }
+
+  #scaled(ms: number): number {
+    return this.#host.types.standIns?.delayMs(ms) ?? ms;
   }
 
   /** Subscribers are the user's code, so they run under the deadline, too. */
@@ -239,49 +418,73 @@ export class Invocations {
         kind: 'failed actor',
         text: `${titleOf(name)} has a subscriber that fails: ${reasonOf(error)}`,
       });
-    if (open !== undefined) this.#tasks.push({ open, run: () => refs.advance(live, onError) });
+    if (open !== undefined)
+      this.#tasks.push({ open, attempt: open.attempt, run: () => refs.advance(live, onError) });
   }
 
   #pass(open: Open | undefined, event: AnyEventObject): void {
-    if (open?.early === null) this.#plan(open, () => open.work?.receive(event));
-    else open?.early.push(event);
+    if (open === undefined || open.phase === 'ended') return;
+    const { attempt } = open;
+    if (attempt === null) open.early.push(event);
+    else this.#plan(open, () => attempt.work?.receive(event));
   }
 
   /** As in XState, an error of the call is the error of the child. */
   #plan(open: Open, call: () => void): void {
-    const { name } = open.actor;
-    const { key } = open.child;
+    const attempt = open.attempt as Attempt;
     const run = () => {
       try {
         call();
       } catch (error) {
-        this.#host.context().sendLater(name, key, [name, key], endOfInvocation({ error }));
+        this.#settle(open, attempt, { error });
       }
     };
-    this.#tasks.push({ open, run });
+    this.#tasks.push({ open, attempt, run });
   }
 
-  #stop(open: Open): void {
-    const { actor, child } = open;
-    actor.open.delete(child.key);
-    this.#host.timers.clear(`attempt ${child.key}`);
-    if (open.weight > 0) this.#endProbation(open);
+  /** Frees the slot, and plans to stop the work of the attempt. That aborts the signal of a promise that still runs. */
+  #end(open: Open): void {
+    const { actor, child, source, phase, attempt } = open;
+    Object.assign(open, { phase: 'ended', attempt: null });
+    this.#host.timers.clear(`delay ${child.key}`);
+    this.#resuming.delete(open);
+    if (phase === 'waiting') this.#slots.remove(open);
+    else if (phase !== 'ended') this.#slots.release(source);
     const run = () => {
       try {
-        open.work?.stop();
+        attempt?.work?.stop();
       } catch (error) {
         const text = `${titleOf(actor.name)} fails to stop "${child.id}": ${reasonOf(error)}`;
         this.#host.notify({ kind: 'failed actor', text });
       }
     };
-    if (open.early === null) this.#tasks.push({ open, run });
+    if (attempt !== null) this.#tasks.push({ open, attempt, run });
+  }
+
+  #stop(open: Open): void {
+    open.actor.open.delete(open.child.key);
+    this.#unsaved.get(open.actor.name)?.delete(open.child.key);
+    this.#host.timers.clear(`probation ${open.child.key}`);
+    this.#endProbation(open);
+    this.#end(open);
   }
 }
 
+function isSameAttempt(a: Invocation, b: Invocation): boolean {
+  return a.epoch === b.epoch && a.attempts === b.attempts && a.isWaiting === b.isWaiting;
+}
+
+/** How many owners in a row have ended soon after they started an invocation that now waits. */
+function crashesOf({ crashes = 0, isWaiting }: Invocation): number {
+  return isWaiting ? crashes : crashes + 1;
+}
+
+function weightOf(invocation: Invocation): number {
+  return PROBATION.weights[crashesOf(invocation)] ?? 0;
+}
+
 /** The event that ends a child with this result. */
-export function endOfInvocation(
-  result: { readonly output: unknown } | { readonly error: unknown },
-): AnyEventObject {
+export function endOfInvocation(result: InvocationResult): AnyEventObject {
   return 'output' in result
     ? { type: xstate.RESOLVED, data: result.output }
     : { type: xstate.REJECTED, data: result.error };

@@ -114,7 +114,7 @@ export class Owner {
       context: () => this.context(),
     });
     store.scan((names, messages) => {
-      for (const name of names) submit(name, { type: 'recover' });
+      this.#invocations.recover(names);
       this.#outbox.add(messages);
     });
     this.#pollAt(host.wallMs());
@@ -314,7 +314,7 @@ export class Owner {
       cause = { type: 'timer', key: timer.key };
     }
     if (cause.type === 'attempt' || cause.type === 'suspend')
-      return ended(row === null ? {} : edited(row, cause, context.epoch));
+      return ended(row === null ? {} : edited(row, cause));
     const given = cause;
     const result = sandbox.as(name, () => step(types, name, row, given, context, fault));
     const full = this.#outbox.faultOf(result.sent ?? []);

@@ -8,6 +8,8 @@ export type OwnerHost = {
   readonly types: ActorTypes;
   readonly sandbox: Sandbox;
   readonly timers: Timers;
+  /** The most promises that run at once; `MAX_PROMISES` by default. */
+  readonly maxPromises?: number | undefined;
   /** Milliseconds since 1970. This clock sets and fires all timers of the actors. */
   wallMs(): number;
   /** Asks for a call of `work` soon, from outside of any other call. */

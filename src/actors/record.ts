@@ -47,10 +47,20 @@ export type Invocation = {
   readonly kind: InvocationKind;
   /** When the step began it, in milliseconds since 1970. */
   readonly sinceMs: number;
-  /** The ownership that has started it last. */
+  /** The ownership that has begun it, or has started it last. */
   readonly epoch: string;
-  /** How often it was started since a process last survived it. */
+  /** How often it was started, by any owner. */
   readonly attempts: number;
+  /** No attempt is under way: it waits for its first slot, or for a retry. */
+  readonly isWaiting?: true | undefined;
+  /** How many attempts were rejected or have timed out, and were retried. */
+  readonly failures?: number | undefined;
+  /** The message of the latest of them. */
+  readonly error?: string | undefined;
+  /** When its back-off ends, in milliseconds since 1970. */
+  readonly retryMs?: number | undefined;
+  /** How many owners in a row have ended soon after they started it, before the latest attempt. */
+  readonly crashes?: number | undefined;
 };
 
 /** A delayed event. The event itself is part of `data`. */

@@ -17,6 +17,7 @@ import {
   detailsOf,
   failedView,
   headOf,
+  type Invocation,
   invocationsOf,
   partsOf,
   restingStateOf,
@@ -50,8 +51,8 @@ export type Cause =
 export type Edit =
   /** Fires the first timer, if it is due at this time. It then becomes the cause `timer`. */
   | { readonly type: 'due'; readonly untilMs: number }
-  /** Counts the starts of an invocation. */
-  | { readonly type: 'attempt'; readonly key: string; readonly attempts: number }
+  /** Records the attempts of invocations, by their keys. */
+  | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
   | { readonly type: 'suspend'; readonly reason: string };
 
 /** What a step has led to. It is empty for a cause that no longer concerns the actor. */
@@ -262,8 +263,11 @@ function deliveryOf(
 
 /** After a suspension, the invocations start again under their keys. */
 function restartInvocations(live: LiveActor, { epoch }: StepContext): void {
-  for (const child of live.children.values())
-    child.invocation &&= { ...child.invocation, epoch, attempts: 1 };
+  for (const child of live.children.values()) {
+    if (child.invocation === undefined) continue;
+    const { kind, sinceMs, attempts } = child.invocation;
+    child.invocation = { kind, sinceMs, epoch, attempts: attempts + 1 };
+  }
 }
 
 function messagesOf(instances: readonly LiveActor[], token: string): readonly OutboxMessage[] {
@@ -366,7 +370,7 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
 }
 
 /** Carries out an edit. A suspended actor stays as it is. */
-export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' }>, epoch: string): StepResult {
+export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' }>): StepResult {
   const details = detailsOf(row);
   if (details.suspended !== undefined) return {};
   if (edit.type === 'suspend') {
@@ -374,11 +378,10 @@ export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' }>, epoc
     return row[3] ? { ...suspended(row, edit.reason), failure } : {};
   }
   const { children = [] } = details;
-  if (!children.some(({ key, invocation }) => key === edit.key && invocation !== undefined)) return {};
-  const counted = children.map((child) =>
-    child.key === edit.key && child.invocation !== undefined
-      ? { ...child, invocation: { ...child.invocation, epoch, attempts: edit.attempts } }
-      : child,
-  );
+  const counted = children.map((child) => {
+    const invocation = child.invocation && edit.invocations.get(child.key);
+    return invocation === undefined ? child : { ...child, invocation };
+  });
+  if (counted.every((child, place) => child === children[place])) return {};
   return { row: rowOf(row[0], { ...details, children: counted }) };
 }

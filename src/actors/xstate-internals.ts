@@ -202,6 +202,9 @@ export function machineOf(logic: unknown): AnyStateMachine | null {
   return (logic as Partial<AnyStateMachine> | undefined)?.root?.machine ?? null;
 }
 
+/** Begins the `src` that XState gives to the logic of an `invoke` in place. */
+export const INVOKED_IN_PLACE = 'xstate.invoke.';
+
 /** The logic with this name in `setup`, or of the `invoke` in place that XState has given this name. */
 export function invokedLogic(machine: AnyStateMachine, src: string): AnyActorLogic | undefined {
   const [, place, id] = /^xstate\.invoke\.(\d+)\.(.*)/s.exec(src) ?? [];

@@ -10,6 +10,7 @@ import type { ServedNode } from './served-node.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/actor-types.ts';
+export type { SourceOptions } from '../actors/sources.ts';
 export type { StoredClass } from '../actors/values.ts';
 export type { NodeOptions };
 

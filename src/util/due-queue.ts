@@ -21,6 +21,11 @@ export class DueQueue<T> {
     return this.#heap.toSorted((a, b) => a.sequence - b.sequence).map(({ item }) => item);
   }
 
+  /** Undefined when the queue is empty. */
+  get first(): T | undefined {
+    return this.#heap[0]?.item;
+  }
+
   /** The due time of the first item; undefined when the queue is empty. */
   get firstDueMs(): number | undefined {
     return this.#heap[0]?.dueMs;

@@ -8,7 +8,7 @@ import {
 import type { ActorOperation, ActorView, Once, Outcome } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { Owner } from '../../src/actors/owner.ts';
-import { NO_SANDBOX, type Sandbox } from '../../src/actors/ports.ts';
+import { NO_SANDBOX, type OwnerHost, type Sandbox } from '../../src/actors/ports.ts';
 import { partsOf } from '../../src/actors/record.ts';
 import { show } from '../../src/actors/step.ts';
 import type { ActorStore, Loaded } from '../../src/actors/store.ts';
@@ -40,10 +40,12 @@ export class MemoryOwner {
   readonly #schedule = new Schedule();
   readonly #requests = new Map<string, NonNullable<Loaded['first']>>();
   readonly #sandbox: Sandbox;
+  readonly #ports: Partial<OwnerHost>;
   #epoch = 0;
   #number = 0;
 
-  constructor(machines: readonly AnyStateMachine[], sandbox = NO_SANDBOX) {
+  constructor(machines: readonly AnyStateMachine[], sandbox = NO_SANDBOX, ports: Partial<OwnerHost> = {}) {
+    this.#ports = ports;
     this.#sandbox = sandbox;
     this.#own(machines);
   }
@@ -70,6 +72,21 @@ export class MemoryOwner {
       await new Promise(setImmediate);
       if (rounds > 0 && this.committed.length === before) return;
     }
+  }
+
+  /** Lets exactly this much time pass, on the wall clock, too. Promises go on after each event. */
+  async run(ms: number): Promise<void> {
+    const [beganMs, wallMs] = [this.#schedule.nowMs, this.wallMs];
+    this.#schedule.after(ms, () => {});
+    do {
+      this.wallMs = wallMs + this.#schedule.nowMs - beganMs;
+      for (let turns = 0; turns < 5; turns += 1) await null;
+    } while (this.#schedule.runNext(beganMs + ms));
+  }
+
+  /** Replaces the owner, and lets no time pass. */
+  crash(): void {
+    this.#own([]);
   }
 
   async advance(ms: number): Promise<void> {
@@ -135,6 +152,7 @@ export class MemoryOwner {
       },
       notify: ({ text }) => this.notices.push(text),
       observer: () => null,
+      ...this.#ports,
     });
     this.#owner = owner;
   }

@@ -18,7 +18,7 @@ import {
   waitFor,
 } from 'xstate';
 import { order } from '../../examples/order/order.ts';
-import { MAX_ATTEMPTS } from '../../src/actors/invocations.ts';
+import { MAX_CRASHES } from '../../src/actors/invocations.ts';
 import { NO_SANDBOX } from '../../src/actors/ports.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
@@ -614,7 +614,7 @@ describe('a bug', () => {
         await owner.failover();
       }
     }
-    expect(deaths).toBe(MAX_ATTEMPTS);
+    expect(deaths).toBe(MAX_CRASHES);
     expect([...owner.rows.keys()].filter((name) => owner.readActor(name)?.status === 'error')).toEqual([
       't/killer',
     ]);

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { MAX_ATTEMPTS } from '../../src/actors/invocations.ts';
+import { MAX_CRASHES } from '../../src/actors/invocations.ts';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 
@@ -65,7 +65,7 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
 it('an invocation that ends its process is suspended, and can be retried', async () => {
   const actor = (await start('n1')).actor('careless', 'a');
   const sent = actor.send({ type: 'EXIT' });
-  for (let ends = 0; ends < MAX_ATTEMPTS; ends += 1) {
+  for (let ends = 0; ends < MAX_CRASHES; ends += 1) {
     await expect.poll(() => nodes.hasEnded('n1'), PATIENCE).toBe(true);
     nodes.run('n1', ...ACTORS);
   }

@@ -62,6 +62,9 @@ export class Replay {
   readonly #outbox = new Map<string, OutboxMessage & { readonly sentMs: number }>();
   readonly #versions = new Map<string, Version[]>();
   readonly #copies = new Map<number | null, Played>();
+  /** When an attempt of an invocation was last started or failed: in each actor, and in any. */
+  readonly #attemptMs = new Map<string, number>();
+  #anyAttemptMs = 0;
 
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
@@ -113,6 +116,10 @@ export class Replay {
       throw new Finding('wrong-state', actor, text);
     }
     this.#checkCause(actor, index, cause, before);
+    if (cause.type === 'attempt') {
+      this.#attemptMs.set(actor, timeMs);
+      this.#anyAttemptMs = timeMs;
+    }
     if (request !== undefined) {
       const first = this.requests.get(formatOnce(request.once));
       if (first !== undefined)
@@ -155,9 +162,13 @@ export class Replay {
       else
         for (const { key, id = key, dueMs } of detailsOf(row).timers ?? [])
           expect(actor, dueMs, 'lost-timer', `the timer ${id} of ${actor} never fired`);
-      for (const { id, invocation } of invocationsOf(row))
-        if (invocation.kind === 'promise')
-          expect(actor, invocation.sinceMs, 'lost-promise', `the promise ${id} of ${actor} never ended`);
+      for (const { id, invocation } of invocationsOf(row)) {
+        if (invocation.kind !== 'promise') continue;
+        // A promise that waits for a slot is not lost while others still get one.
+        const attemptMs = invocation.isWaiting ? this.#anyAttemptMs : (this.#attemptMs.get(actor) ?? 0);
+        const sinceMs = Math.max(invocation.sinceMs, attemptMs);
+        expect(actor, sinceMs, 'lost-promise', `the promise ${id} of ${actor} never ended`);
+      }
     }
     for (const { from, to, sentMs } of this.#outbox.values()) {
       if (restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')

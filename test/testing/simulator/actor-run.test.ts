@@ -66,6 +66,32 @@ it.each(Object.entries({ order, seats }))(
   },
 );
 
+it('promises that wait, time out and are retried all end, through kills and deploys', () => {
+  const machine = xstate.setup({ actors: { call: xstate.fromPromise(async () => {}) } }).createMachine({
+    id: 'job',
+    meta: { sources: { call: { concurrency: 2, timeoutMs: 1, retries: Infinity } } },
+    initial: 'idle',
+    states: {
+      idle: { on: { GO: 'busy' } },
+      busy: { invoke: { src: 'call', onDone: 'idle', onError: 'late' } },
+      late: { on: { GO: 'busy' } },
+    },
+  });
+  const results = { call: [{ output: null }] };
+  const scenario = new Scenario({ actors: { job: machine }, events: { job: [{ type: 'GO' }] }, results });
+  const options = {
+    nodes: '3',
+    seconds: '8',
+    ops: '30',
+    'max-delay-ms': '10',
+    nemesis: 'kill:leader@0.2,deploy@0.2',
+  };
+  const runs = seeds(2).map((seed) => simulateActors(scenario, seed, options));
+  expect(runs.filter(({ failure }) => failure !== null)).toEqual([]);
+  // Only a timeout leads to the state "late".
+  expect(runs.map(({ verdict }) => verdict.details.unseen)).toContainEqual([]);
+});
+
 it('random machines with children pass under every fault', () => {
   for (const seed of seeds(6)) {
     const prng = new Prng(seed);
