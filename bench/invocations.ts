@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { monotonicMs, sleep } from '../src/host/clock.ts';
-import { numberOption, parseOptions } from '../src/host/command-line.ts';
+import { numberOption } from '../src/util/usage.ts';
 import { leaderOf, ServedCluster } from '../test/server/served-cluster.ts';
-import { markdown, progress, runScript } from './script.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:invocations -- [options]
 

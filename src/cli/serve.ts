@@ -74,6 +74,7 @@ const SERVE = command(
     'deadline for one step of an actor; at most 3/4 of the election timeout (default: 5/8 of it, 250)',
     amount,
   )
+  .option('--max-promises <n>', 'most promises of actors that run at once', amount, DEFAULTS.maxPromises)
   .addHelpText(
     'after',
     `

@@ -28,6 +28,7 @@ export type NetworkNodeOptions = {
   readonly clusterName: string;
   readonly types: ActorTypes;
   readonly sandbox: Sandbox;
+  readonly maxPromises?: number;
   readonly settings: Partial<RaftSettings>;
 };
 
@@ -47,7 +48,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
   constructor(options: NetworkNodeOptions) {
-    const { id, voters, joins, storage, transport, types, sandbox, settings } = options;
+    const { id, voters, joins, storage, transport, types, sandbox, maxPromises, settings } = options;
     const [streams, syncs, tracers] = [new Streams(), new Subject<number>(), new Set<Tracer>()];
     const timers = new NamedTimers(
       (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
@@ -63,7 +64,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       id,
       voters,
       { ...storage, disk: timed(storage.disk, (ms) => syncs.next(ms)) },
-      { nowMs: monotonicMs, wallMs, timers, wire: { send }, defer: afterThisTurn, sandbox },
+      { nowMs: monotonicMs, wallMs, timers, wire: { send }, defer: afterThisTurn, sandbox, maxPromises },
       {
         workload: 'ryw-kv',
         joins,

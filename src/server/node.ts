@@ -5,7 +5,7 @@ import { lastIndex } from '../../machines/raft/log.ts';
 import { matchOf } from '../../machines/raft/members-reply.ts';
 import { isVoter } from '../../machines/raft/membership.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
-import type { Sandbox } from '../actors/ports.ts';
+import type { OwnerHost, Sandbox } from '../actors/ports.ts';
 import { RaftActors } from '../actors/raft-actors.ts';
 import { titleOf } from '../actors/step.ts';
 import { Member } from '../replica/member.ts';
@@ -22,11 +22,12 @@ import { NodeActors } from './node-actors.ts';
 import type { Answer, Change, NodeStatus, StoredItem } from './served-node.ts';
 
 /** What a node needs beyond the ports of its replica. */
-export type ClusterPorts = Omit<Ports, 'disk'> & {
-  /** Calls back when all input that has arrived by now was passed to the node. */
-  defer(run: () => void): void;
-  readonly sandbox: Sandbox;
-};
+export type ClusterPorts = Omit<Ports, 'disk'> &
+  Pick<OwnerHost, 'maxPromises'> & {
+    /** Calls back when all input that has arrived by now was passed to the node. */
+    defer(run: () => void): void;
+    readonly sandbox: Sandbox;
+  };
 
 export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
 

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import type { AnyStateMachine } from 'xstate';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
+import { MAX_PROMISES } from '../actors/sources.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { readClientTokens } from '../host/token.ts';
@@ -52,6 +53,8 @@ export type NodeOptions = {
   readonly heartbeatMs?: number | undefined;
   /** The deadline of one step of an actor: at most 3/4 of the election timeout, and 5/8 of it by default. */
   readonly stepTimeoutMs?: number | undefined;
+  /** The most promises of actors that this node runs at once, while it leads; 1,024 by default. */
+  readonly maxPromises?: number | undefined;
 };
 
 export const DEFAULTS = {
@@ -63,6 +66,7 @@ export const DEFAULTS = {
   logFormat: 'text',
   electionTimeoutMs: DEFAULT_LIMITS.electionTimeoutMs,
   heartbeatMs: DEFAULT_LIMITS.heartbeatMs,
+  maxPromises: MAX_PROMISES,
 } as const;
 
 /** The message of each schema says what the option takes. */
@@ -70,7 +74,7 @@ const text = (takes: string, fits = (given: string) => given !== '') =>
   v.pipe(v.string(takes), v.check(fits, takes));
 const file = text('the path of a file');
 const address = text('a host and a port, such as 127.0.0.1:7070', (given) => readHostAndPort(given) !== null);
-const milliseconds = (max: number) =>
+const wholeNumber = (max: number) =>
   v.message(
     v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(max)),
     `a whole number from 1 to ${max}`,
@@ -112,9 +116,10 @@ const FIELDS = {
   ),
   logLevel: v.optional(v.picklist(LOG_LEVELS, inWords(LOG_LEVELS)), DEFAULTS.logLevel),
   logFormat: v.optional(v.picklist(LOG_FORMATS, inWords(LOG_FORMATS)), DEFAULTS.logFormat),
-  electionTimeoutMs: v.optional(milliseconds(60_000), DEFAULTS.electionTimeoutMs),
-  heartbeatMs: v.optional(milliseconds(60_000), DEFAULTS.heartbeatMs),
-  stepTimeoutMs: v.optional(milliseconds(45_000)),
+  electionTimeoutMs: v.optional(wholeNumber(60_000), DEFAULTS.electionTimeoutMs),
+  heartbeatMs: v.optional(wholeNumber(60_000), DEFAULTS.heartbeatMs),
+  stepTimeoutMs: v.optional(wholeNumber(45_000)),
+  maxPromises: v.optional(wholeNumber(1_000_000), DEFAULTS.maxPromises),
 } satisfies { readonly [field in keyof NodeOptions]-?: unknown };
 
 const SCHEMA = v.object(FIELDS, 'an object');
@@ -180,6 +185,7 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
     dataDir: given.dataDir ?? join('actorum-data', id),
     stepTimeoutMs: stepTimeoutOf(given, nameOf),
+    maxPromises: given.maxPromises,
     http,
     nats: isNats
       ? { url: transport, credentials: given.natsCreds && read('natsCreds', given.natsCreds, textIn) }

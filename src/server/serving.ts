@@ -83,6 +83,7 @@ export async function serve(
     clusterName,
     types,
     sandbox,
+    maxPromises: options.maxPromises,
     settings,
   });
   node = running;

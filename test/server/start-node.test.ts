@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, fromPromise } from 'xstate';
 import { order } from '../../examples/order/order.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { freePorts } from '../support/served-cluster.ts';
@@ -58,6 +58,20 @@ it('takes inputs and events that are no JSON, and shares idempotency keys with H
   });
   await expect(node.delete('a b/c', 'x', { ifIndex: 1 })).rejects.toMatchObject({ status: 412 });
   await expect(node.retry('other', 'x')).rejects.toMatchObject({ status: 404, applied: false });
+});
+
+it('runs no more promises at once than maxPromises', async () => {
+  let calls = 0;
+  const src = fromPromise(() => new Promise(() => void calls++));
+  const job = createMachine({ meta: { sources: { work: { concurrency: 9 } } }, invoke: { id: 'work', src } });
+  node = await startNode({
+    dataDir: join(directory, 'n1'),
+    http: '127.0.0.1:0',
+    actors: { job },
+    maxPromises: 2,
+  });
+  for (const id of 'abcde') await node.create('job', id);
+  expect(calls).toBe(2);
 });
 
 it('says when the outcome of a call is unknown', async () => {
