@@ -66,8 +66,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a subscription that reconnects misses a change',
     file: 'src/client/stream.ts',
-    search: "'Last-Event-ID': String(position.index),",
-    replace: "'Last-Event-ID': String(position.index + 1),",
+    search: "'Last-Event-ID': String(after)",
+    replace: "'Last-Event-ID': String(after + 1)",
     test: 'test/client/watch.test.ts',
     title: 'hide no change and repeat none',
   },

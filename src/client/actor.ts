@@ -1,3 +1,4 @@
+import { concatMap, map, type Observable, startWith, takeUntil } from 'rxjs';
 import type {
   AnyStateMachine,
   ContextFrom,
@@ -8,12 +9,12 @@ import type {
   SnapshotFrom,
   StateValueFrom,
 } from 'xstate';
-import { until } from './abort.ts';
+import { abortable, aborts } from './abort.ts';
 import type { Connection, Request } from './connection.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { type PageOptions, partOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
 import { follow } from './stream.ts';
-import { Watch } from './watch.ts';
+import { type Demand, Watch } from './watch.ts';
 
 export type SendOptions = CallOptions & {
   /** Sends only if the actor had no event since this snapshot. Otherwise the operation fails with status 412. */
@@ -82,9 +83,9 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
 
   constructor(connection: Connection, type: string, id: string, options: WatchOptions) {
     const target = { key: `${type}/${id}`, path: `/actors/${partOf('type', type)}/${partOf('id', id)}` };
-    super((own) =>
-      until([options.signal, own, connection.closed], (signal) =>
-        snapshotsOf<M>(connection, target, options.since, signal),
+    super((demand) =>
+      snapshotsOf<M>(connection, target, options.since, demand).pipe(
+        takeUntil(aborts(options.signal, connection.closed)),
       ),
     );
     this.id = id;
@@ -189,26 +190,28 @@ async function readActor<M extends AnyStateMachine>(
   return { snapshot: status === 404 ? undefined : new ActorSnapshot<M>(body as never), index };
 }
 
-async function* snapshotsOf<M extends AnyStateMachine>(
+function snapshotsOf<M extends AnyStateMachine>(
   connection: Connection,
   target: Pick<Request, 'key' | 'path'>,
   since: number | undefined,
-  signal: AbortSignal,
-): AsyncGenerator<ActorSnapshot<M>, void> {
-  let after = since;
-  if (after === undefined) {
-    const { snapshot, index } = await readActor<M>(connection, target, {
-      signal,
-      consistency: 'linearizable',
-    });
-    after = index;
-    if (snapshot !== undefined) yield snapshot;
-  }
+  demand: Demand,
+): Observable<ActorSnapshot<M>> {
   const request = { ...target, type: 'subscribe', method: 'GET' } as const;
-  for await (const { index, data } of follow(connection, request, after, signal)) {
-    connection.saw(index);
-    yield new ActorSnapshot<M>(JSON.parse(data));
-  }
+  const changesAfter = (after: number) =>
+    follow(connection, request, after, demand).pipe(
+      map(({ index, data }) => {
+        connection.saw(index);
+        return new ActorSnapshot<M>(JSON.parse(data));
+      }),
+    );
+  if (since !== undefined) return changesAfter(since);
+  return abortable((signal) =>
+    readActor<M>(connection, target, { signal, consistency: 'linearizable' }),
+  ).pipe(
+    concatMap(({ snapshot, index }) =>
+      snapshot === undefined ? changesAfter(index) : changesAfter(index).pipe(startWith(snapshot)),
+    ),
+  );
 }
 
 /** Whether a state value has all states of another one. */

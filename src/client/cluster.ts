@@ -1,5 +1,6 @@
+import { defer, takeUntil } from 'rxjs';
 import type { AnyStateMachine } from 'xstate';
-import { until } from './abort.ts';
+import { aborts } from './abort.ts';
 import { type ActorListOptions, ClusterActor, type ListedActor } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
@@ -135,9 +136,9 @@ export class Cluster {
    */
   watch<T = unknown>(target: Target, options: WatchOptions = {}): Watch<Entry<T | undefined>> {
     const connection = this.#connection;
-    return new Watch((own) =>
-      until([options.signal, own, connection.closed], (signal) =>
-        changesOf<T>(connection, target, options.since, signal),
+    return new Watch((demand) =>
+      defer(() => changesOf<T>(connection, target, options.since, demand)).pipe(
+        takeUntil(aborts(options.signal, connection.closed)),
       ),
     );
   }

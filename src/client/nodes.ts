@@ -1,3 +1,4 @@
+import { concatMap, defer, type Observable, of, timer } from 'rxjs';
 import { nowMs, randomBits } from './platform.ts';
 
 /** A node, and when it may be asked again after a failure. */
@@ -23,11 +24,17 @@ export class Nodes {
     this.#current = this.#nodes[0] as ClusterNode;
   }
 
-  /**
-   * The node for the next request: the current one, while it answers. If all have failed, it is the one that may be
-   * asked first, and the caller waits until then.
-   */
-  next(): ClusterNode {
+  /** Emits the node for the next request, as soon as one may be asked. */
+  next(): Observable<ClusterNode> {
+    return defer(() => {
+      const node = this.#choose();
+      const waitMs = Math.ceil(node.readyAtMs - nowMs());
+      return waitMs > 0 ? timer(waitMs).pipe(concatMap(() => this.next())) : of(node);
+    });
+  }
+
+  /** The current node, while it answers. If all have failed, it is the one that may be asked first. */
+  #choose(): ClusterNode {
     const now = nowMs();
     const place = this.#nodes.indexOf(this.#current);
     const inOrder = [...this.#nodes.slice(place), ...this.#nodes.slice(0, place)];

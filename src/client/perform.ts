@@ -1,4 +1,19 @@
-import { onAbort, pause, within } from './abort.ts';
+import {
+  catchError,
+  concatMap,
+  first,
+  from,
+  lastValueFrom,
+  merge,
+  type Observable,
+  of,
+  repeat,
+  takeUntil,
+  tap,
+  timeout,
+  timer,
+} from 'rxjs';
+import { abortable, aborts } from './abort.ts';
 import { classify, type Failure, type Reply, unanswered } from './answers.ts';
 import type { Connection, Request } from './connection.ts';
 import type { ClusterNode } from './nodes.ts';
@@ -22,99 +37,88 @@ type Turn = { readonly turn?: Promise<unknown> };
  * @throws RequestFailed when the request is refused or aborted, or when its deadline passes
  */
 export function perform(connection: Connection, request: Request, call: CallOptions & Turn): Promise<Reply> {
-  if (request.method === 'GET') return repeat(connection, request, call);
-  return connection.named(request, (named) => repeat(connection, named, call));
+  if (request.method === 'GET') return retry(connection, request, call);
+  return connection.named(request, (named) => retry(connection, named, call));
 }
 
-async function repeat(connection: Connection, request: Request, call: CallOptions & Turn): Promise<Reply> {
+async function retry(connection: Connection, request: Request, call: CallOptions & Turn): Promise<Reply> {
   const { nodes, options, closed } = connection;
   const deadlineMs = checkDeadline(call.deadlineMs ?? options.deadlineMs);
-  return within([call.signal, closed], deadlineMs, async (signal) => {
-    let { timeoutMs } = options;
-    let attempts = 0;
-    let mayBeApplied = false;
-    let last: { readonly node: string; readonly failure: Failure } | undefined;
-    const failed = (reason: string) => {
-      const applied = mayBeApplied ? 'unknown' : false;
-      const details = {
-        ...request,
-        applied,
-        status: last?.failure.status,
-        node: last?.node,
-        attempts,
-        refusal: last?.failure.refusal,
-      } as const;
-      return new RequestFailed(
-        details,
-        reason,
-        call.signal?.aborted ? { cause: call.signal.reason } : undefined,
-      );
-    };
-    const hasTurn = call.turn === undefined || (await isSettled(call.turn, signal));
-    while (!signal.aborted) {
-      const node = nodes.next();
-      const startedAtMs = nowMs();
-      if (node.readyAtMs > startedAtMs) {
-        await pause(node.readyAtMs - startedAtMs, signal);
-        continue;
-      }
-      attempts += 1;
-      const result = await attempt(connection, node, request, timeoutMs, signal);
-      if ('index' in result) {
-        nodes.answered(node);
-        connection.saw(result.index);
-        return result;
-      }
-      // The cluster decides these when it applies the request. So they hold for all earlier attempts, too.
-      const isDecided = result.status === 412 || result.refusal !== undefined;
-      mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
-      // The reason of an earlier failure says more than that the last attempt was aborted.
-      if (last === undefined || !signal.aborted) last = { node: node.url, failure: result };
-      if (!result.isTransient) {
-        nodes.answered(node);
-        throw failed(result.reason);
-      }
-      if (!signal.aborted) nodes.failed(node, startedAtMs, result.pauseMs);
-      // The request may be large, or the connection slow.
-      if (result.isLate) timeoutMs *= 2;
-    }
-    if (closed.aborted) throw failed('the client was closed');
-    if (call.signal?.aborted) throw failed('it was aborted');
-    const why = hasTurn ? 'all nodes have failed recently' : 'the one before it has no answer yet';
-    throw failed(`no success within ${deadlineMs} ms: ${last?.failure.reason ?? why}`);
-  });
+  let { timeoutMs } = options;
+  let hasTurn = false;
+  let attempts = 0;
+  let mayBeApplied = false;
+  /** The node whose answer is awaited. */
+  let asked: ClusterNode | undefined;
+  let last: { readonly node: string; readonly failure: Failure } | undefined;
+
+  const attempt = (node: ClusterNode) => {
+    const startedAtMs = nowMs();
+    attempts += 1;
+    asked = node;
+    return ask(connection, node, request, timeoutMs).pipe(
+      tap((result) => {
+        asked = undefined;
+        if (isFinal(result)) nodes.answered(node);
+        if ('index' in result) return connection.saw(result.index);
+        // The cluster decides these when it applies the request. So they hold for all earlier attempts, too.
+        const isDecided = result.status === 412 || result.refusal !== undefined;
+        mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
+        last = { node: node.url, failure: result };
+        if (result.isTransient) nodes.failed(node, startedAtMs, result.pauseMs);
+        // The request may be large, or the connection slow.
+        if (result.isLate) timeoutMs *= 2;
+      }),
+    );
+  };
+  const turn: Observable<unknown> =
+    call.turn === undefined ? of(null) : from(Promise.allSettled([call.turn]));
+  const results = turn.pipe(
+    tap(() => (hasTurn = true)),
+    concatMap(() => nodes.next().pipe(concatMap(attempt), repeat())),
+    first(isFinal),
+    takeUntil(merge(aborts(call.signal, closed), timer(deadlineMs))),
+  );
+  const result = await lastValueFrom(results, { defaultValue: undefined });
+  if (result !== undefined && 'index' in result) return result;
+
+  // The error is made here and not in an operator, so that its stack leads to the caller.
+  if (asked !== undefined) {
+    mayBeApplied ||= request.method !== 'GET';
+    // The reason of an earlier failure says more than that the last attempt was aborted.
+    last ??= { node: asked.url, failure: silence(request, 'no answer') };
+  }
+  const why = hasTurn ? 'all nodes have failed recently' : 'the one before it has no answer yet';
+  const expired = `no success within ${deadlineMs} ms: ${last?.failure.reason ?? why}`;
+  const ended = closed.aborted ? 'the client was closed' : call.signal?.aborted ? 'it was aborted' : expired;
+  const { status, refusal } = last?.failure ?? {};
+  throw new RequestFailed(
+    { ...request, applied: mayBeApplied ? 'unknown' : false, status, node: last?.node, attempts, refusal },
+    result?.reason ?? ended,
+    call.signal?.aborted ? { cause: call.signal.reason } : undefined,
+  );
 }
 
-/** Waits for a promise. Resolves with false if the signal is aborted before. */
-function isSettled(promise: Promise<unknown>, signal: AbortSignal): Promise<boolean> {
-  return new Promise((resolve) => {
-    const release = onAbort(signal, () => resolve(false));
-    const end = () => {
-      release();
-      resolve(true);
-    };
-    promise.then(end, end);
-  });
-}
+const isFinal = (result: Reply | Failure) => 'index' in result || !result.isTransient;
 
 /** Sends a request to one node, once. */
-function attempt(
+function ask(
   connection: Connection,
   node: ClusterNode,
   request: Request,
   timeoutMs: number,
-  signal: AbortSignal,
-): Promise<Reply | Failure> {
+): Observable<Reply | Failure> {
   const seen = connection.index;
-  return within([signal], timeoutMs, async (own) => {
-    try {
-      const response = await connection.send(node, request, own);
-      return classify(request, response, await response.text(), seen);
-    } catch (error) {
-      if (!own.aborted) return unanswered(request, error);
-      const isLate = !signal.aborted;
-      const reason = isLate ? `no answer within ${timeoutMs} ms` : 'no answer';
-      return { reason, applied: request.method === 'GET' ? false : 'unknown', isTransient: true, isLate };
-    }
-  });
+  const late = () => of({ ...silence(request, `no answer within ${timeoutMs} ms`), isLate: true });
+  return abortable(async (signal) => {
+    const response = await connection.send(node, request, signal);
+    return classify(request, response, await response.text(), seen);
+  }).pipe(
+    catchError((error) => of(unanswered(request, error))),
+    timeout({ first: timeoutMs, with: late }),
+  );
+}
+
+function silence(request: Request, reason: string): Failure {
+  return { reason, applied: request.method === 'GET' ? false : 'unknown', isTransient: true };
 }

@@ -1,10 +1,4 @@
-/** The clock, timers and random numbers of the program that uses the library: Node, a browser or another runtime. */
-
-/** Calls `fire` after `delayMs`, unless the returned function is called before. */
-export function setTimer(fire: () => void, delayMs: number): () => void {
-  const timer = setTimeout(fire, delayMs);
-  return () => clearTimeout(timer);
-}
+/** The clock and random numbers of the program that uses the library: Node, a browser or another runtime. */
 
 /** A time in milliseconds that never goes back. */
 export const nowMs = (): number => performance.now();

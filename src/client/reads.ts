@@ -1,9 +1,12 @@
+import { concat, defer, filter, firstValueFrom, map, type Observable } from 'rxjs';
+import { abortable } from './abort.ts';
 import { INDEX, type Reply } from './answers.ts';
 import type { Connection, Request } from './connection.ts';
 import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { inBrief } from './request-failed.ts';
 import { follow } from './stream.ts';
+import type { Demand } from './watch.ts';
 
 /** A key with its value. */
 export type Entry<T> = {
@@ -101,37 +104,43 @@ export function entriesOf<T>(
 }
 
 /** The present state of the target, and then its changes. */
-export async function* changesOf<T>(
+export function changesOf<T>(
   connection: Connection,
   target: Target,
   since: number | undefined,
-  signal: AbortSignal,
-): AsyncGenerator<Entry<T | undefined>, void> {
+  demand: Demand,
+): Observable<Entry<T | undefined>> {
   const isKey = typeof target === 'string';
   /** Listed entries that are newer than the beginning of the stream, which contains them again. */
   const listed = new Map<string, number>();
   let after = since;
-  if (after === undefined && isKey) {
-    const { entry, index } = await getEntry<T>(connection, target, { signal, consistency: 'linearizable' });
-    after = index;
-    yield entry;
-  } else if (after === undefined && !isKey) {
+  async function* present(signal: AbortSignal): AsyncGenerator<Entry<T | undefined>, void> {
+    if (isKey) {
+      const { entry, index } = await getEntry<T>(connection, target, { signal, consistency: 'linearizable' });
+      after = index;
+      yield entry;
+      return;
+    }
     for await (const page of entriesOf<T>(connection, { ...target, signal, consistency: 'linearizable' })) {
       after ??= page.index;
       for (const entry of page.items) {
         if (entry.index > after) listed.set(entry.key, entry.index);
         yield entry;
       }
+      await firstValueFrom(demand);
     }
   }
   const [key, path] = isKey ? [target, pathOf(target)] : [target.prefix, `/kv${textOf(target)}`];
   const request = { type: 'watch', key, method: 'GET', path } as const;
-  for await (const { index, data } of follow(connection, request, after ?? 0, signal)) {
-    const change = JSON.parse(data) as { readonly key?: string; readonly value?: T };
-    const entry = { key: change.key ?? key, value: change.value, index };
-    connection.saw(index);
-    if (index > (listed.get(entry.key) ?? 0)) yield entry;
-  }
+  const changes = defer(() => follow(connection, request, after ?? 0, demand)).pipe(
+    map(({ index, data }) => {
+      const change = JSON.parse(data) as { readonly key?: string; readonly value?: T };
+      connection.saw(index);
+      return { key: change.key ?? key, value: change.value, index };
+    }),
+    filter((entry) => entry.index > (listed.get(entry.key) ?? 0)),
+  );
+  return since === undefined ? concat(abortable(present), changes) : changes;
 }
 
 export function pathOf(key: string): string {

@@ -1,37 +1,63 @@
-import { Observable } from 'rxjs';
+import {
+  BehaviorSubject,
+  defer,
+  first,
+  firstValueFrom,
+  materialize,
+  Observable,
+  type ObservableNotification,
+  of,
+  Subject,
+  takeUntil,
+} from 'rxjs';
+
+/** Emits once, as soon as the consumer wants more values. A source waits for it before it reads from the network. */
+export type Demand = Observable<unknown>;
 
 /**
  * A sequence of values over time. It is an RxJS observable and also an async iterable. Each subscription and each loop
  * has a stream of its own, which begins with the first `subscribe` or `next` and ends with `unsubscribe` or `break`.
  */
 export class Watch<T> extends Observable<T> implements AsyncIterable<T> {
-  readonly #start: (signal: AbortSignal) => AsyncGenerator<T, void>;
+  readonly #start: (demand: Demand) => Observable<T>;
 
-  /** @param start creates the values, until the signal is aborted */
-  constructor(start: (signal: AbortSignal) => AsyncGenerator<T, void>) {
-    super((subscriber) => {
-      const controller = new AbortController();
-      const run = async () => {
-        for await (const value of start(controller.signal)) subscriber.next(value);
-      };
-      run().then(
-        () => subscriber.complete(),
-        (error: unknown) => subscriber.error(error),
-      );
-      return () => controller.abort();
-    });
+  constructor(start: (demand: Demand) => Observable<T>) {
+    super((subscriber) => start(of(null)).subscribe(subscriber));
     this.#start = start;
   }
 
   /** The loop sets the pace: the next value is read from the network when the loop asks for it. */
   [Symbol.asyncIterator](): AsyncIterableIterator<T> {
-    const controller = new AbortController();
-    const values = this.#start(controller.signal);
+    const isWaiting = new BehaviorSubject(false);
+    const left = new Subject<void>();
+    const source = defer(() => this.#start(isWaiting.pipe(first(Boolean)))).pipe(
+      takeUntil(left),
+      materialize(),
+    );
+    async function* values(): AsyncGenerator<T, void> {
+      const unread: ObservableNotification<T>[] = [];
+      source.subscribe((notification) => {
+        unread.push(notification);
+        isWaiting.next(false);
+      });
+      for (;;) {
+        if (unread.length === 0) {
+          isWaiting.next(true);
+          await firstValueFrom(isWaiting.pipe(first((is) => !is)));
+        }
+        for (const notification of unread.splice(0)) {
+          if (notification.kind === 'E') throw notification.error;
+          if (notification.kind === 'C') return;
+          yield notification.value;
+        }
+      }
+    }
+    const loop = values();
     return {
-      next: () => values.next(),
+      next: () => loop.next(),
       return: () => {
-        controller.abort();
-        return values.return();
+        left.next();
+        return loop.return();
       },
       [Symbol.asyncIterator]() {
         return this;

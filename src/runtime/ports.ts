@@ -1,3 +1,4 @@
+import { Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { RestoredState } from '../../machines/raft/context.ts';
 import type { RaftEffect } from '../../machines/raft/events.ts';
@@ -10,6 +11,22 @@ export type Timers = {
   set(name: string, delayMs: number, fire: () => void): void;
   clear(name: string): void;
 };
+
+/** Like RxJS's `timer`, on a named timer: it emits once after `delayMs`. It takes one subscriber at a time. */
+export function timerOf(timers: Timers, name: string, delayMs: number): Observable<void> {
+  return new Observable((subscriber) => {
+    let hasFired = false;
+    timers.set(name, delayMs, () => {
+      hasFired = true;
+      subscriber.next();
+      subscriber.complete();
+    });
+    // A subscriber may have set the name again in the meantime.
+    return () => {
+      if (!hasFired) timers.clear(name);
+    };
+  });
+}
 
 /**
  * The names of the timers that fire when a node has not heard from the others. While it has unread input, it cannot know

@@ -1,4 +1,17 @@
-import type { Timers } from '../runtime/ports.ts';
+import {
+  finalize,
+  map,
+  merge,
+  type Observable,
+  pairwise,
+  repeat,
+  Subject,
+  type Subscription,
+  startWith,
+  takeUntil,
+  tap,
+} from 'rxjs';
+import { type Timers, timerOf } from '../runtime/ports.ts';
 import { ChangeHistory, type RecordedChange } from './change-history.ts';
 import type { NodeStatus, ServedNode } from './served-node.ts';
 
@@ -44,26 +57,38 @@ export class ChangeStreams {
   readonly #node: ChangeSource;
   readonly #options: Options;
   readonly #history: ChangeHistory;
-  readonly #byKey = new Map<string, Set<ChangeStream>>();
-  readonly #byPrefix = new Set<ChangeStream>();
-  readonly #subscription: { unsubscribe(): void };
+  /** Every change, for the streams that watch a prefix. */
+  readonly #changes = new Subject<RecordedChange>();
+  /** The changes of each watched key. A change costs nothing for the streams of other keys. */
+  readonly #changesByKey = new Map<string, Subject<RecordedChange>>();
+  readonly #keepAlives = new Subject<void>();
+  /** Ends the streams that are open. */
+  readonly #ends = new Subject<void>();
+  readonly #subscription: Subscription;
   #size = 0;
-  #hasLeader = true;
-  #isClosed = false;
-  readonly #timer: string;
 
   constructor(node: ChangeSource, options: Options) {
     this.#node = node;
-    this.#timer = `keep ${options.dataOf === undefined ? 'keys' : 'actors'} alive`;
     this.#options = options;
     this.#history = new ChangeHistory(node.status().appliedIndex, options.historyBytes);
     this.#subscription = node.changes.subscribe((change) => {
       if (change === null) return this.#restart();
       const recorded = this.#history.add(change);
-      for (const stream of this.#byKey.get(change.key) ?? []) stream.offer(recorded);
-      for (const stream of this.#byPrefix) stream.offer(recorded);
+      this.#changesByKey.get(change.key)?.next(recorded);
+      this.#changes.next(recorded);
     });
-    this.#keepAlive();
+    // A keep-alive shows the clients that their connections work, and finds those that are dead. A node that has had no
+    // leader since the last one ends its streams, because other nodes may have changes that it does not get.
+    const name = `keep ${options.dataOf === undefined ? 'keys' : 'actors'} alive`;
+    const leadership = timerOf(options.timers, name, options.keepAliveMs).pipe(
+      repeat(),
+      map(() => node.status().leader !== null),
+      startWith(true),
+      pairwise(),
+    );
+    this.#subscription.add(
+      leadership.subscribe(([before, now]) => (before || now ? this.#keepAlives : this.#ends).next()),
+    );
   }
 
   /** The number of clients that watch. */
@@ -72,7 +97,7 @@ export class ChangeStreams {
   }
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#subscription.closed;
   }
 
   /** Whether a client that has all changes up to `index` can get all later ones. */
@@ -95,51 +120,37 @@ export class ChangeStreams {
       Math.max(index, this.#history.floor),
       this.#options.dataOf ?? dataOfKey,
     );
-    const streams = 'key' in watched ? (this.#byKey.get(watched.key) ?? new Set()) : this.#byPrefix;
-    if ('key' in watched) this.#byKey.set(watched.key, streams);
-    streams.add(stream);
+    const closed = new Subject<void>();
+    response.on('close', () => closed.next());
     this.#size += 1;
-    response.on('close', () => {
-      if (streams.delete(stream)) this.#size -= 1;
-      if ('key' in watched && streams.size === 0 && this.#byKey.get(watched.key) === streams) {
-        this.#byKey.delete(watched.key);
-      }
-    });
+    merge(
+      this.#changesOf(watched).pipe(tap((change) => stream.offer(change))),
+      this.#keepAlives.pipe(tap(() => stream.keepAlive())),
+      this.#ends.pipe(tap(() => stream.end())),
+    )
+      .pipe(takeUntil(closed))
+      .subscribe({ complete: () => (this.#size -= 1) });
     stream.start();
   }
 
   /** Ends all streams, and opens no more. The clients can resume at another node. */
   close(): void {
-    this.#isClosed = true;
     this.#subscription.unsubscribe();
-    this.#options.timers.clear(this.#timer);
-    for (const stream of this.#all()) stream.end();
+    this.#ends.next();
   }
 
   /** After a snapshot of the leader, the changes that it contains are unknown. */
   #restart(): void {
     this.#history.reset(this.#node.status().appliedIndex);
-    for (const stream of this.#all()) stream.end();
+    this.#ends.next();
   }
 
-  /**
-   * Shows the clients that their connections work, and finds those that are dead. A node that has had no leader since
-   * the last time ends its streams, because other nodes may have changes that it does not get.
-   */
-  #keepAlive(): void {
-    this.#options.timers.set(this.#timer, this.#options.keepAliveMs, () => {
-      const hadLeader = this.#hasLeader;
-      this.#hasLeader = this.#node.status().leader !== null;
-      for (const stream of this.#all()) {
-        if (hadLeader || this.#hasLeader) stream.keepAlive();
-        else stream.end();
-      }
-      this.#keepAlive();
-    });
-  }
-
-  #all(): ChangeStream[] {
-    return [...this.#byPrefix, ...[...this.#byKey.values()].flatMap((streams) => [...streams])];
+  /** The changes that may concern a stream. */
+  #changesOf(watched: Watched): Observable<RecordedChange> {
+    if (!('key' in watched)) return this.#changes;
+    const changes = this.#changesByKey.get(watched.key) ?? new Subject();
+    this.#changesByKey.set(watched.key, changes);
+    return changes.pipe(finalize(() => changes.observed || this.#changesByKey.delete(watched.key)));
   }
 }
 

@@ -1,3 +1,4 @@
+import { audit, merge, Subject, share, startWith } from 'rxjs';
 import type { TraceHeader, TraceRecord } from './format.ts';
 import { apply, emptyWorld, worldToJson } from './world.ts';
 
@@ -35,9 +36,12 @@ type Viewer = {
 export class Feed {
   readonly header: TraceHeader;
   readonly ring: Ring;
-  readonly #viewers = new Set<Viewer>();
+  readonly #pushes = new Subject<void>();
+  readonly #ends = new Subject<void>();
+  /** Emits when viewers have more to read. All records of one turn of the event loop are sent together. */
+  readonly #news = merge(this.#pushes.pipe(audit(() => Promise.resolve())), this.#ends).pipe(share());
+  #viewers = 0;
   #ended = false;
-  #scheduled = false;
 
   constructor(header: TraceHeader, limits?: RingLimits) {
     this.header = header;
@@ -45,7 +49,7 @@ export class Feed {
   }
 
   get viewers(): number {
-    return this.#viewers.size;
+    return this.#viewers;
   }
 
   push(record: TraceRecord): boolean {
@@ -56,13 +60,7 @@ export class Feed {
   /** Adds a record as a line of JSON. */
   pushLine(line: string): void {
     this.ring.push(line);
-    if (this.#viewers.size === 0 || this.#scheduled) return;
-    // All records of one turn of the event loop are sent together.
-    this.#scheduled = true;
-    queueMicrotask(() => {
-      this.#scheduled = false;
-      for (const viewer of this.#viewers) this.#serve(viewer);
-    });
+    this.#pushes.next();
   }
 
   /**
@@ -71,19 +69,18 @@ export class Feed {
    */
   attach(stream: ViewerStream): () => void {
     const viewer: Viewer = { stream, seq: 1, blocked: false, told: false };
-    this.#viewers.add(viewer);
+    this.#viewers += 1;
     // The page plays a finished run from its beginning, and follows a running one.
     stream.write(line({ ...this.header, isLive: !this.#ended }));
-    this.#serve(viewer);
-    return () => {
-      this.#viewers.delete(viewer);
-    };
+    const subscription = this.#news.pipe(startWith(null)).subscribe(() => this.#serve(viewer));
+    subscription.add(() => (this.#viewers -= 1));
+    return () => subscription.unsubscribe();
   }
 
   /** Marks the run as ended. Each viewer is told after its last record. */
   end(): void {
     this.#ended = true;
-    for (const viewer of this.#viewers) this.#serve(viewer);
+    this.#ends.next();
   }
 
   #serve(viewer: Viewer): void {

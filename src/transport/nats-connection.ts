@@ -1,5 +1,7 @@
 import { type ConnectionOptions, connect, errors, type NatsConnection } from '@nats-io/transport-node';
+import { defer, repeat, Subscription, startWith, takeWhile } from 'rxjs';
 import type { NamedTimers } from '../host/clock.ts';
+import { timerOf } from '../runtime/ports.ts';
 import { cut } from './parts.ts';
 import { QUEUE_LIMIT_BYTES } from './peer-transport.ts';
 
@@ -44,7 +46,9 @@ export class NatsLane {
   readonly #timers: NamedTimers;
   #connection: NatsConnection | null = null;
   #isUp = false;
-  #isClosed = false;
+  /** The attempts to connect. They end when the lane is closed. */
+  readonly #attempts = new Subscription();
+  #pings = Subscription.EMPTY;
   #queue: Item[] = [];
   #queueBytes = 0;
   #unconfirmedBytes = 0;
@@ -73,7 +77,13 @@ export class NatsLane {
       timeout: 1500,
       ...options,
     };
-    this.#connect();
+    // The first server may start later than this node.
+    const pause = () => timerOf(timers, name, RETRY_MS);
+    this.#attempts.add(
+      defer(() => this.#connect())
+        .pipe(repeat({ delay: pause }))
+        .subscribe(),
+    );
   }
 
   get isUp(): boolean {
@@ -106,8 +116,8 @@ export class NatsLane {
 
   /** Sends what waits, for a moment, and closes the connection. */
   async close(withinMs: number): Promise<void> {
-    this.#isClosed = true;
-    this.#timers.clear(this.#name);
+    this.#attempts.unsubscribe();
+    this.#pings.unsubscribe();
     const connection = this.#connection;
     if (connection === null) return;
     if (this.#isUp) {
@@ -123,7 +133,7 @@ export class NatsLane {
   async #connect(): Promise<void> {
     try {
       const connection = await connect({ ...this.#options, servers: [...this.#servers] });
-      if (this.#isClosed) return await connection.close();
+      if (this.#attempts.closed) return await connection.close();
       this.#connection = connection;
       // The client has forgotten the servers that did not answer at first.
       const pool = (connection as NatsConnection & Internals).protocol.servers;
@@ -141,26 +151,29 @@ export class NatsLane {
       this.#up(connection);
       await this.#watch(connection);
     } catch (error) {
-      if (this.#isClosed) return;
+      if (this.#attempts.closed) return;
       this.#handlers.onDown(reasonOf(error));
     }
-    // The first server may start later than this node.
-    if (!this.#isClosed) this.#timers.set(this.#name, RETRY_MS, () => this.#connect());
   }
 
   #up(connection: NatsConnection): void {
     this.#isUp = true;
     this.#silentPings = 0;
     this.#handlers.onUp(connection.getServer());
-    this.#ping(connection);
+    this.#pings.unsubscribe();
+    this.#pings = timerOf(this.#timers, `${this.#name} ping`, PING_MS)
+      .pipe(
+        repeat(),
+        startWith(null),
+        takeWhile(() => this.#isUp && !this.#attempts.closed),
+      )
+      .subscribe(() => this.#ping(connection));
   }
 
   #ping(connection: NatsConnection): void {
-    if (!this.#isUp || this.#isClosed) return;
     this.#silentPings += 1;
     if (this.#silentPings > SILENT_PINGS) void connection.reconnect();
     else this.#confirm(connection);
-    this.#timers.set(this.#name, PING_MS, () => this.#ping(connection));
   }
 
   #down(reason: string): void {
@@ -168,7 +181,7 @@ export class NatsLane {
     this.#queue = [];
     this.#queueBytes = 0;
     this.#unconfirmedBytes = 0;
-    if (!this.#isClosed) this.#handlers.onDown(reason);
+    if (!this.#attempts.closed) this.#handlers.onDown(reason);
   }
 
   /** Ends when the connection is closed for good. */

@@ -167,7 +167,7 @@ export class FakeCluster {
 
 /** Replaces timers and random numbers, until `vi.useRealTimers()`. */
 export function virtualTime(seed = 1): Prng {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
   const prng = new Prng(seed);
   vi.spyOn(crypto, 'getRandomValues').mockImplementation((bits) => {
     if (bits instanceof Uint32Array) bits[0] = prng.below(2 ** 32);

@@ -179,3 +179,22 @@ test.each(Array.from({ length: 50 }, (_, i) => i))(
     }
   },
 );
+
+test('a slow loop sets the pace, keeps its connection, and can leave while it waits', async () => {
+  const cluster = client();
+  const loop = cluster.watch('x', { since: 0 })[Symbol.asyncIterator]();
+  const first = loop.next();
+  await vi.advanceTimersByTimeAsync(100);
+  nodes.write('x', 1);
+  expect((await settled(first)).value).toMatchObject({ value: 1 });
+  const [stream] = nodes.streams;
+  nodes.write('x', 2);
+  await vi.advanceTimersByTimeAsync(60_000);
+  // The client has not read the second write, and the pause was no silence of the node.
+  expect([cluster.index, ...nodes.streams]).toEqual([1, stream]);
+  expect((await settled(loop.next())).value).toMatchObject({ value: 2 });
+  const waiting = loop.next();
+  await vi.advanceTimersByTimeAsync(100);
+  await settled(loop.return?.() as Promise<unknown>);
+  expect([(await waiting).done, nodes.streams.size]).toEqual([true, 0]);
+});

@@ -1,4 +1,6 @@
-import { monotonicMs, monotonicOriginMs, pause } from '../../host/clock.ts';
+import { catchError, EMPTY, lastValueFrom, merge, type Observable, repeat, takeUntil, tap } from 'rxjs';
+import { abortable, aborts } from '../../client/abort.ts';
+import { monotonicMs, monotonicOriginMs } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
 import { openRequest, requestJson } from '../../host/request-json.ts';
 import { RunTrace } from '../../testing/processes/run-trace.ts';
@@ -55,47 +57,39 @@ export async function findNodes(addresses: readonly HttpAddress[]): Promise<Foll
       const startMs = monotonicMs();
       const host = { sink: joinMessages(sink, names), originMs: monotonicOriginMs() };
       const trace = new RunTrace(host, startMs, () => monotonicMs() - startMs);
-      await Promise.all(
-        addresses.map((address, place) => followNode(trace, address, names[place] as string, signal)),
-      );
+      const nodes = addresses.map((address, place) => followNode(trace, address, names[place] as string));
+      await lastValueFrom(merge(...nodes).pipe(takeUntil(aborts(signal))), { defaultValue: null });
     },
   };
 }
 
 /** Reads the trace of one node, again and again when the connection ends. */
-async function followNode(
-  trace: RunTrace,
-  address: HttpAddress,
-  node: string,
-  signal: AbortSignal,
-): Promise<void> {
+function followNode(trace: RunTrace, address: HttpAddress, node: string): Observable<void> {
   let isDown = false;
-  while (!signal.aborted) {
+  const read = async (signal: AbortSignal) => {
     const askedMs = monotonicMs();
-    const answer = await openRequest(`${address.url}/trace`, address).catch(() => null);
-    if (answer?.statusCode === 200) {
-      if (isDown) trace.fault('restart', [node], `${node} answers again`, []);
-      isDown = false;
-      const stop = () => answer.destroy();
-      signal.addEventListener('abort', stop);
-      trace.started(node);
-      const span = { from: monotonicOriginMs() + askedMs, to: monotonicOriginMs() + monotonicMs() };
-      try {
-        let isFirst = true;
-        for await (const line of linesOf(answer)) {
-          trace.takeLine(node, isFirst ? inOurTime(line, span) : line);
-          isFirst = false;
-        }
-      } catch {
-        // The connection was cut.
-      }
-      signal.removeEventListener('abort', stop);
-    } else answer?.destroy();
-    if (signal.aborted) return;
+    const answer = await openRequest(`${address.url}/trace`, address);
+    if (answer.statusCode !== 200 || signal.aborted) return void answer.destroy();
+    if (isDown) trace.fault('restart', [node], `${node} answers again`, []);
+    isDown = false;
+    signal.addEventListener('abort', () => answer.destroy());
+    trace.started(node);
+    const span = { from: monotonicOriginMs() + askedMs, to: monotonicOriginMs() + monotonicMs() };
+    let isFirst = true;
+    for await (const line of linesOf(answer)) {
+      trace.takeLine(node, isFirst ? inOurTime(line, span) : line);
+      isFirst = false;
+    }
+  };
+  const ended = () => {
     if (!isDown) trace.fault('crash', [node], `${node} does not answer`, []);
     isDown = true;
-    await pause(RETRY_MS);
-  }
+  };
+  return abortable(read).pipe(
+    catchError(() => EMPTY),
+    tap({ complete: ended }),
+    repeat({ delay: RETRY_MS }),
+  );
 }
 
 async function* linesOf(chunks: AsyncIterable<Buffer>): AsyncGenerator<string, void> {

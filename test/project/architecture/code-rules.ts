@@ -60,11 +60,10 @@ export const CODE_RULES: readonly CodeRule[] = [
     except: {
       'src/host/': 'it uses the operating system',
       'src/actors/values.ts': 'it stores dates',
-      'src/client/platform.ts': 'it has the clock and the timers of a library for other programs',
+      'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/testing/processes/': 'it runs real processes in real time',
       'src/testing/paths/coverage.ts': 'it has a clock that stands still',
       'src/trace/xstate-actors.ts': 'it records other programs in real time',
-      'src/ui/inspect/page/source.ts': 'it waits for a server',
     },
   },
   {

@@ -1,4 +1,5 @@
 import { render } from 'preact';
+import { Subscription } from 'rxjs';
 import { ActorRecorder, actorsHeader } from '../../../trace/xstate-actors.ts';
 import { App } from './app.tsx';
 import { whenDrawn } from './charts.ts';
@@ -18,15 +19,15 @@ whenDrawn(() => {
   player.version += 1;
 });
 const embedded = document.getElementById('trace')?.textContent ?? '';
-const listening = new AbortController();
+const listening = new Subscription();
 if (embedded.trim() !== '') readEmbedded(embedded, recording);
-else if (location.protocol.startsWith('http')) void listenTo('events', recording, listening.signal);
+else if (location.protocol.startsWith('http')) listening.add(listenTo('events', recording));
 const other = window.opener ?? (parent === window ? null : parent);
-if (other !== null) hearWindow(other, recording, () => listening.abort());
+if (other !== null) hearWindow(other, recording, () => listening.unsubscribe());
 
 const root = document.getElementById('root');
 if (root !== null)
-  render(<App recording={recording} player={player} stopListening={() => listening.abort()} />, root);
+  render(<App recording={recording} player={player} stopListening={() => listening.unsubscribe()} />, root);
 
 /**
  * Receives messages from the window that has opened this page: from `actorum/inspect`, or from the inspector of

@@ -1,3 +1,5 @@
+import { catchError, of, repeat, type Subscription, takeWhile } from 'rxjs';
+import { abortable } from '../../../client/abort.ts';
 import { parseHeader, parseRecord } from '../../../trace/reader.ts';
 import { type WorldJson, worldFromJson } from '../../../trace/world.ts';
 import type { Recording } from './recording.ts';
@@ -11,16 +13,22 @@ import type { Recording } from './recording.ts';
 const RETRY_MS = 1000;
 
 /** Receives records from the program that served this page. When it has ended and is started again, it continues. */
-export async function listenTo(url: string, recording: Recording, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
-    const response = await fetch(url, { signal }).catch(() => null);
-    if (response?.ok && response.body) {
-      await readAll(response.body, new LineReader(recording, 'live')).catch(() => {});
-      if (recording.ended || signal.aborted) return;
-      recording.finish();
-    }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-  }
+export function listenTo(url: string, recording: Recording): Subscription {
+  const read = async (signal: AbortSignal) => {
+    const response = await fetch(url, { signal });
+    if (!response.ok || response.body === null) return false;
+    await readAll(response.body, new LineReader(recording, 'live')).catch(() => {});
+    if (recording.ended || signal.aborted) return true;
+    recording.finish();
+    return false;
+  };
+  return abortable(read)
+    .pipe(
+      catchError(() => of(false)),
+      repeat({ delay: RETRY_MS }),
+      takeWhile((isOver) => !isOver),
+    )
+    .subscribe();
 }
 
 /** Reads a trace file that the user has selected, in pieces. */
