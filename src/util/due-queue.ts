@@ -22,7 +22,7 @@ export class DueQueue<T> {
 
   /** Undefined when the queue is empty. */
   get first(): T | undefined {
-    return this.#heap[0]?.item;
+    return this.#heap.peek()?.item;
   }
 
   /** The due time of the first item; undefined when the queue is empty. */
