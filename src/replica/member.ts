@@ -78,12 +78,12 @@ export class Member implements NodeCore {
     replica.deliver(messages.filter((message) => this.#isOfCluster(message)));
   }
 
-  #isOfCluster(message: NodeMessage): boolean {
+  #isOfCluster(message: NodeMessage & { readonly cluster?: string }): boolean {
     if (this.#identity.includes(message)) return true;
     // One log line for each such sender is enough. A node that joins ignores all messages until a leader adds it.
     if (this.#identity.isKnown && message.from !== this.#stranger) {
       this.#stranger = message.from;
-      emit(this.#streams.notices, strangerNotice(message.from));
+      emit(this.#streams.notices, strangerNotice(message.from, message.cluster));
     }
     return false;
   }

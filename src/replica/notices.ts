@@ -15,6 +15,8 @@ export type Notice = {
     | 'actor log'
     | 'clock skew';
   readonly text: string;
+  /** The sender of a foreign message, and the identity of its cluster. */
+  readonly stranger?: { readonly from: string; readonly cluster: string };
 };
 
 /** `node` has lost log entries that it had acknowledged, or has them again. */
@@ -50,12 +52,12 @@ export function recoveryHint(context: RaftContext): string {
 }
 
 /** The notice for an ignored message from another cluster. */
-export function strangerNotice(from: string): Notice {
+export function strangerNotice(from: string, cluster = ''): Notice {
   const text =
     `ignored a message from ${JSON.stringify(from)}, which belongs to another cluster; ` +
     'carry messages only between nodes of one cluster. If that cluster has replaced this one, or the other way round, ' +
     'start the old node with an empty data directory and --join';
-  return { kind: 'foreign message', text };
+  return { kind: 'foreign message', text, stranger: { from, cluster } };
 }
 
 /** The notice for an ignored message that no correct node can have sent. */

@@ -1,6 +1,5 @@
 import { type JsonRequest, requestJson } from '../host/request-json.ts';
-import { type Change, changeMembers, everyone, fetchMembers } from '../maelstrom/admin/changes.ts';
-import { httpTransport } from '../maelstrom/admin/http-transport.ts';
+import { changeMembers, everyone, fetchMembers, type Transport } from '../maelstrom/admin/changes.ts';
 import { isFields } from '../protocol/values.ts';
 import type { Addresses } from '../transport/peer-transport.ts';
 import { UsageError } from '../util/usage.ts';
@@ -33,30 +32,55 @@ export async function fetchInvitation(url: string, access: Access, nameOf: NameO
   throw new UsageError(`${join}: ${text}`, 'name the HTTP address of a running member');
 }
 
+/** The cluster has not answered at the address of `--join` for too long. */
+export class NoAnswer extends Error {}
+
+export type JoinOptions = {
+  readonly id: string;
+  /** The node has entries of the log, so the cluster has added it before. */
+  readonly wasAdded: boolean;
+  readonly tell: (text: string) => void;
+  /** Aborted when the node stops. */
+  readonly signal: AbortSignal;
+};
+
+/** Longer than a restart or an election takes. */
+const ANSWER_MS = 30_000;
+/** A learner may have to copy a large state. */
+const CATCH_UP_MS = 24 * 60 * 60 * 1000;
+
 /**
  * Makes a node a learner, waits until it has caught up, and makes it a voter.
- * @param wasAdded the node has entries of the log, so the cluster has added it before
- * @throws Error if an operator has removed the node since then
+ * @throws NoAnswer if no leader has answered through `url` for 30 seconds
+ * @throws Error if an operator has removed the node
  */
 export async function joinCluster(
   url: string,
-  id: string,
-  access: Access,
-  tell: (text: string) => void,
-  wasAdded: boolean,
-): Promise<unknown> {
-  const transport = httpTransport({ url, ...access });
+  http: Transport,
+  { id, wasAdded, tell, signal }: JoinOptions,
+): Promise<void> {
+  let answeredMs = http.nowMs();
+  const transport: Transport = {
+    ...http,
+    async request(to, body) {
+      signal.throwIfAborted();
+      const reply = await http.request(to, body);
+      if (reply?.type === 'members_ok' && body.local !== true) answeredMs = http.nowMs();
+      if (http.nowMs() - answeredMs < ANSWER_MS) return reply;
+      const advice = 'start the node again with the address of a running member';
+      throw new NoAnswer(`no leader has answered there for ${ANSWER_MS / 1000} s; ${advice}`);
+    },
+  };
   while (wasAdded) {
     const members = await fetchMembers(transport);
     if (typeof members === 'string') {
       tell(`joining through ${url}: ${members}; trying again`);
-      await transport.sleep(5000);
+      await transport.sleep(1000);
     } else if (everyone(members).includes(id)) break;
     else
       throw new Error(
         `${id} was removed; stop it, or add it again: npx actorum admin add ${id} --via ${url}`,
       );
   }
-  const change: Change = { add: [id] };
-  return changeMembers(transport, change, { deadlineMs: 24 * 60 * 60 * 1000, tell });
+  await changeMembers(transport, { add: [id] }, { deadlineMs: CATCH_UP_MS, tell });
 }

@@ -1,6 +1,7 @@
 import { type Observable, Subject } from 'rxjs';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation } from '../../machines/operations.ts';
+import { isMember } from '../../machines/raft/membership.ts';
 import type { RaftSettings } from '../../machines/raft/settings.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Sandbox } from '../actors/ports.ts';
@@ -40,6 +41,8 @@ const LONGEST_TRANSFER_DELAYS = 1000;
 /** A node of `actorum serve`: the clocks of its process, its connections to the other nodes, and requests as promises. */
 export class NetworkNode extends ClusterNode implements ServedNode {
   readonly syncs: Observable<number>;
+  /** Emits when entries of the log were applied. */
+  readonly applied: Observable<unknown>;
   readonly #options: NetworkNodeOptions;
   readonly #streams: Streams;
   readonly #tracers: Set<Tracer>;
@@ -84,6 +87,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#tracers = tracers;
     this.#timers = timers;
     this.syncs = syncs.asObservable();
+    this.applied = streams.applied.asObservable();
     listen(streams.applied, ({ index }) => {
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
@@ -137,7 +141,13 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   peers(): readonly PeerState[] {
-    return this.#options.transport.peers();
+    return this.#options.transport.peers().filter(({ id, isConnected }) => isConnected || this.needs(id));
+  }
+
+  /** Whether this node needs a connection to another one. Until it is a member, it cannot know which nodes are. */
+  needs(node: string): boolean {
+    const { membership } = this.replica.raft.snapshot.context;
+    return isMember(membership, node) || !isMember(membership, this.id);
   }
 
   invitation(): Invitation {

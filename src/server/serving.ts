@@ -1,24 +1,27 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { filter, take } from 'rxjs';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import { openSandbox } from '../actors/user-code.ts';
-import { pause } from '../host/clock.ts';
+import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
+import { httpTransport } from '../maelstrom/admin/http-transport.ts';
 import { type NodeStorage, openStorage } from '../maelstrom/open-disk.ts';
+import { identityOf } from '../replica/cluster-identity.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
 import { openHttp } from './http.ts';
-import { fetchInvitation, joinCluster } from './joining.ts';
+import { fetchInvitation, joinCluster, NoAnswer } from './joining.ts';
 import { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
 import type { Invitation } from './served-node.ts';
 
 /** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
 const FILE = 'addresses.json';
-/** Longer than a leader needs to connect again and to send a heartbeat. */
+/** Longer than a member needs to connect again, and a leader to send a heartbeat. */
 const LISTENING_MS = 1000;
 
 /** A node with its HTTP server. */
@@ -65,6 +68,7 @@ export async function serve(
       id,
       cluster: clusterName,
       onMessages: (lines, from) => node?.receive(lines, from),
+      isMember: (name) => node?.needs(name) ?? isNew,
       onWarning: log.warn,
       onInfo: log.info,
     },
@@ -100,12 +104,16 @@ export async function serve(
   running.notices.subscribe(({ kind, text }) =>
     (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text),
   );
+  const stopping = new AbortController();
   const stop = async () => {
+    stopping.abort();
     await running.close();
     await transport.close();
     await storage.close();
     sandbox.close();
   };
+  if (joinUrl === null && namesOf(members, id).length === 1 && voters.length === 1)
+    await guardFounder(running, options, log);
   if (running.failure !== null) {
     log.error(running.failure);
     await stop();
@@ -121,9 +129,16 @@ export async function serve(
     },
   );
   if (joinUrl !== null && !isMember(running)) {
-    joinCluster(joinUrl, id, access, log.info, running.status().lastIndex > 0).then(
+    const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal: stopping.signal };
+    joinCluster(joinUrl, httpTransport({ url: joinUrl, ...access }), joining).then(
       () => log.info('this node is a member of the cluster'),
-      (error: Error) => log.error(`${nameOf('join')} ${joinUrl}: ${error.message}`),
+      (error: Error) => {
+        const text = `${nameOf('join')} ${joinUrl}: ${error.message}`;
+        if (stopping.signal.aborted) return;
+        // A learner goes on, because its leader needs no address.
+        if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
+        else log.error(text);
+      },
     );
   }
   return {
@@ -139,25 +154,58 @@ export async function serve(
 }
 
 /**
- * Whether a running cluster sends messages to a node that would start a cluster alone. Then the node was its first
+ * Whether a running node calls a node that would start a cluster alone. Then the node was its first
  * member and has lost its directory. Alone, it would acknowledge writes that the others never get.
  */
 async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
   const { id, members, clusterName, listen, nats } = options;
   const hasNewAddress = nats === null && listen.endsWith(':0');
   if (namesOf(members, id).length > 1 || hasNewAddress) return false;
-  let isCalled = false;
   const transport = await openTransport(options, members, {
     id,
     cluster: clusterName,
-    onMessages() {
-      isCalled = true;
-    },
+    onMessages() {},
     onWarning: log.warn,
   });
   await pause(LISTENING_MS);
+  // Members connect over TCP also while they have nothing to send. Over NATS, all nodes hear each other.
+  const isCalled = transport
+    .peers()
+    .some(({ received, silentMs }) => (nats ? received > 0 : silentMs !== null));
   await transport.close();
   return isCalled;
+}
+
+/**
+ * Watches a node whose options mean "start a cluster alone". With an empty directory and no caller, it cannot know whether
+ * it is new. So it stops when a cluster calls that a node of its name has founded, unless its own has ever had other members.
+ */
+async function guardFounder(
+  node: NetworkNode,
+  { id, dataDir, nameOf }: ServeOptions,
+  log: Logger,
+): Promise<void> {
+  // `admin recover` changes the members, too.
+  const isAlone = () => node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0;
+  node.notices.subscribe(({ stranger }) => {
+    if (stranger?.cluster.split('.')[0] !== identityOf([id]) || !isAlone()) return;
+    const text =
+      `${id} has started a second cluster: ${stranger.from} belongs to another one that a node ${id} has founded. To return ` +
+      `to that, move ${dataDir} away, and start ${id} with ${nameOf('join')}; it lacks all writes in that directory. To keep ` +
+      'the new cluster, stop the nodes of the other one, and start this node again';
+    afterThisTurn(() => node.replica.halt(text));
+  });
+  const hasGrown = () => node.status().membership.voters.length > 1;
+  node.applied
+    .pipe(filter(hasGrown), take(1))
+    .subscribe(() =>
+      log.warn(
+        `${id} has founded this cluster, and might found another one after the loss of ${dataDir}; ` +
+          `add ${nameOf('join')} with the address of another member to its options`,
+      ),
+    );
+  // A node that has stopped for this reason knows its callers.
+  if (isAlone() && Object.keys(invitationIn(dataDir)?.addresses ?? {}).length > 0) await sleep(LISTENING_MS);
 }
 
 function namesOf(members: Addresses, id: string): readonly string[] {

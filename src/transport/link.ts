@@ -11,6 +11,7 @@ export type LinkHost = {
   readonly tls: Credentials;
   /** The address of the other node; null if it is unknown. */
   addressOf(node: string): string | null;
+  isMember(node: string): boolean;
   sendHandshake(connection: Connection, to: string, lane: Lane): void;
   /** Takes the answer to the handshake. Returns why the connection cannot be used, or null. */
   accept(value: unknown, from: string): string | null;
@@ -26,11 +27,8 @@ export type LinkHost = {
 };
 
 const FIRST_PAUSE_MS = 20;
-/** So that a node is found soon after its network works again, */
+/** So that a node is found soon after its network works again. */
 const LONGEST_PAUSE_MS = 500;
-/** and this is enough for a node that gets no messages. It may be gone for good. */
-const LONGEST_IDLE_PAUSE_MS = 5000;
-const IDLE_TICKS = 60_000 / TICK_MS;
 /** A connection that is not open after so many ticks is tried again, because its first packet may be lost. */
 const OPENING_TICKS = 4;
 const HANDSHAKE_TICKS = 12;
@@ -50,7 +48,6 @@ export class Link {
   #failures = 0;
   /** Since the attempt to connect began. */
   #ticks = 0;
-  #unusedTicks = 0;
   #reason: string | null = null;
 
   constructor(to: string, lane: Lane, host: LinkHost) {
@@ -73,7 +70,6 @@ export class Link {
 
   /** @returns false if the message was dropped */
   send(message: Message): boolean {
-    this.#unusedTicks = 0;
     const length = lengthOf(message);
     const waiting = this.waitingBytes;
     if (this.#state === 'closed' || (waiting > 0 && waiting + length > QUEUE_LIMIT_BYTES)) return false;
@@ -131,7 +127,7 @@ export class Link {
 
   tick(): void {
     this.#ticks += 1;
-    this.#unusedTicks += 1;
+    if (this.#state === 'idle' && this.#lane === 'main') this.#connectIfNeeded();
     if (this.#state === 'open') this.#connection?.tick();
     const limit = this.#state === 'opening' ? OPENING_TICKS : HANDSHAKE_TICKS;
     const isConnecting = this.#state === 'opening' || this.#state === 'greeting';
@@ -198,13 +194,17 @@ export class Link {
     this.#forget();
     this.#state = 'waiting';
     this.#failures += 1;
-    const longest = this.#unusedTicks > IDLE_TICKS ? LONGEST_IDLE_PAUSE_MS : LONGEST_PAUSE_MS;
-    const pauseMs = Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(this.#failures - 1, 20));
+    const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(this.#failures - 1, 20));
     // Nodes that were cut off together do not come back at the same moment.
     const jitter = 0.5 + freshSeed() / 2 ** 33;
     // An attempt that has taken long needs no further pause.
     const restMs = Math.max(FIRST_PAUSE_MS, pauseMs - this.#ticks * TICK_MS);
-    this.#host.timers.set(this.#timer, restMs * jitter, () => this.connect());
+    this.#host.timers.set(this.#timer, restMs * jitter, () => this.#connectIfNeeded());
+  }
+
+  #connectIfNeeded(): void {
+    if (this.#queue.length > 0 || this.#host.isMember(this.#to)) this.connect();
+    else this.#state = 'idle';
   }
 
   #forget(): void {

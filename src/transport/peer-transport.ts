@@ -57,6 +57,8 @@ export type TransportOptions = {
   readonly cluster: string;
   /** Takes messages that arrived together from one node. */
   readonly onMessages: (lines: readonly Line[], from: string) => void;
+  /** The transport keeps connections to members, and dials other nodes only for a message. Default: all are members. */
+  readonly isMember?: (node: string) => boolean;
   /** Takes one sentence for the log. The same sentence comes at most once a minute. */
   readonly onWarning: (text: string) => void;
   readonly onInfo?: (text: string) => void;

@@ -58,7 +58,8 @@ const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 /** @throws Error when `listen` cannot be used; the message says only why */
 export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
-  const { id, cluster, tls, onMessages, onInfo = () => {}, onAddresses = () => {} } = options;
+  const { id, cluster, tls, onMessages } = options;
+  const { onInfo = () => {}, onAddresses = () => {}, isMember = () => true } = options;
   const warn = rarely(options.onWarning);
   const start = randomId();
   const timers = new NamedTimers();
@@ -95,6 +96,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
     return new Link(name, lane, {
       timers,
       tls,
+      isMember,
       addressOf: (node) => book.of(node),
       sendHandshake: (connection, to) => connection.say('greeting', handshakeTo(to, lane)),
       accept: (value, from) => {
@@ -131,7 +133,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
     if (peer.downSinceMs === null) onInfo(`lost the connection to ${name}: ${reason ?? 'it has closed it'}`);
     peer.downSinceMs ??= monotonicMs();
     const isLong = monotonicMs() - peer.downSinceMs >= WARN_AFTER_MS;
-    if (!needsHelp && (peer.hasWarned || !isLong)) return;
+    if (!isMember(name) || (!needsHelp && (peer.hasWarned || !isLong))) return;
     peer.hasWarned = true;
     warn(`cannot reach ${name} at ${book.of(name)}: ${reason ?? 'it closes the connection'}`);
   }
@@ -251,7 +253,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
   }
 
   learn(options.peers);
-  for (const name of Object.keys(book.others)) peerOf(name).main.connect();
+  for (const name of Object.keys(book.others)) peerOf(name);
   tick();
 
   return {

@@ -237,6 +237,11 @@ export class RaftReplica {
   }
 
   /** All events of a turn have the same time. */
+  /** Stops for good, as after a failure of the disk. @param text why, and what to do */
+  halt(text: string): void {
+    this.#core.fail({ kind: 'damaged', text });
+  }
+
   #nowMs(): number {
     this.#turnMs ??= this.#ports.nowMs();
     return this.#turnMs;
