@@ -53,7 +53,9 @@ export type ActorOperation = Change &
   (
     | { readonly type: 'send'; readonly event: string }
     | { readonly type: 'create'; readonly input?: string }
-    | { readonly type: 'retry' | 'remove' }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }
+    /** `state` is `{ value, context }`; one of them may be left out. */
+    | { readonly type: 'replace'; readonly state: string }
   );
 
 /** Reads which events the actors got between two indexes. Only clusters under test keep them. */
@@ -71,13 +73,16 @@ export type ReadActorOperation = OfActor & { readonly type: 'look' };
 export type ActorView = {
   readonly value: Json;
   readonly context: Json;
-  readonly status: 'active' | 'done' | 'error' | 'stopped';
+  readonly status: 'active' | 'paused' | 'done' | 'error' | 'stopped';
   /** The output of a machine that is done, or the reason for the status `error`; otherwise null. */
   readonly output: Json;
 };
 
-/** Forgets the names (`once`) that no request after this index has. The leader asks for it when they are old. */
-export type ForgetOperation = { readonly type: 'forget'; readonly through: number };
+/**
+ * Lets idempotency records expire. The leader sends it once a minute, and again while a sweep is under way.
+ * `minute` is the next number of the replicated clock, which counts these minutes.
+ */
+export type ForgetOperation = { readonly type: 'forget'; readonly minute: number };
 /** A request of a workload that is not a key-value store. The handler of the workload interprets the body. */
 export type CallOperation = { readonly type: 'call'; readonly body: JsonEvent };
 /** The outcome of a call: the body of its reply, or an error. */
@@ -156,7 +161,15 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'forget',
 ]);
 
-const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>(['send', 'create', 'retry', 'remove']);
+const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>([
+  'send',
+  'create',
+  'retry',
+  'pause',
+  'resume',
+  'replace',
+  'remove',
+]);
 
 const LEADERS: ReadonlySet<string> = new Set([
   ...LOGGED,
@@ -238,6 +251,8 @@ export type Outcome =
       readonly view: string | null;
       /** The types of events that it takes now. */
       readonly takes: readonly string[];
+      /** JSON fields that explain the state: since when it lasts, timers, invocations and the error. */
+      readonly details?: string;
       /** The index of its latest event; left out for an actor that does not exist. */
       readonly written?: number;
     }

@@ -551,9 +551,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'changes discarded before the checkpoint contains them',
-    file: 'src/replica/raft/state-machine.ts',
-    search: 'this.#changed.add(name);',
-    replace: 'if (this.#changed.size === 0) this.#changed.add(name);',
+    file: 'src/replica/raft/state-items.ts',
+    search: 'if (!isNew || value !== undefined) changes.push(',
+    replace: 'if (changes.length === 0) changes.push(',
     test: 'test/replica/raft/applied-state.property.test.ts',
     title: 'restored from a checkpoint is the same, and applies later entries alike',
   },
@@ -844,8 +844,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'disk: parts of an incomplete checkpoint kept',
     file: 'src/storage/recovery.ts',
-    search: 'if (batchOf(key) > (isState ? state.batch : batch)) torn.push(key);',
-    replace: 'if (batchOf(key) > batch) torn.push(key);',
+    search: 'if (withState) sort(range, state);',
+    replace: 'if (withState) sort(range, { batch });',
     test: 'test/storage/checkpoints.test.ts',
     title: 'and is interrupted by a crash does not mix with the next one',
   },
@@ -868,7 +868,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'disk: a reader sees items that were written after its checkpoint',
     file: 'src/storage/table.ts',
-    search: 'if (batchOf(key) <= batch) latest = record;',
+    search: 'if (isValid(batchOf(key), validity)) latest = record;',
     replace: 'latest = record;',
     test: 'test/storage/checkpoints.test.ts',
     title: 'becomes visible only when it is complete',
@@ -1056,9 +1056,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a restart loses the timers of actors in the checkpoint',
-    file: 'src/replica/raft/state-machine.ts',
-    search: 'restore(repeats);\n    this.actors?.onRestore();',
-    replace: 'restore(repeats);',
+    file: 'src/replica/raft/state-items.ts',
+    search: '...(checkpoint === null ? [] : [checkpoint])',
+    replace: "...(checkpoint === null || prefix === 'timers/' ? [] : [checkpoint])",
     test: 'test/testing/simulator/actor-run.test.ts',
     title: 'orders survive a minute of kills and partitions, and subscribers see every state',
   },
@@ -1088,9 +1088,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a deposed owner's batch is committed in its next term",
     file: 'src/actors/raft-actors.ts',
-    search: 'this.#ownership = { term, owner, unappended: [], callbacks: [], next: 0 };',
+    search: 'this.#ownership = { term, owner, timers, unappended: [], callbacks: [], next: 0 };',
     replace:
-      'const unappended = ((this as any).old?.unappended ?? []).map((entry: Entry) => ({ ...entry, term })); this.#ownership = (this as any).old = { term, owner, unappended, callbacks: unappended.map(() => () => {}), next: 0 };',
+      'const unappended = ((this as any).old?.unappended ?? []).map((entry: Entry) => ({ ...entry, term })); this.#ownership = (this as any).old = { term, owner, timers, unappended, callbacks: unappended.map(() => () => {}), next: 0 };',
     ...DEPLOYS,
   },
   {
@@ -1102,8 +1102,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an event of the outbox is delivered again by the next owner',
-    file: 'src/actors/raft-actors.ts',
-    search: 'for (const id of taken) this.#outbox.delete(id);',
+    file: 'src/replica/raft/actor-tables.ts',
+    search: 'for (const id of taken) this.#items.set(OUTBOX + id, undefined);',
     replace: '',
     ...DEPLOYS,
   },

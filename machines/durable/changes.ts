@@ -1,6 +1,7 @@
-import type { Once, Outcome } from '../operations.ts';
+import { canonical } from '../json.ts';
+import type { ActorView, Once, Outcome } from '../operations.ts';
 
-/** What the owner of durable actors commits to its store. A store copies these data and never interprets the texts. */
+/** What the owner of durable actors commits to its store. A store copies these data. It reads only the `summaryOf` a row. */
 
 /** A durable actor with its children, between two steps. `src/actors/record.ts` describes the texts. */
 export type ActorRow = readonly [
@@ -13,6 +14,16 @@ export type ActorRow = readonly [
   /** A new owner must load the actor, because it has open invocations or is suspended. */
   needsRecovery: boolean,
 ];
+
+/** What lists select actors by. `value` is the canonical JSON of the state value; `version` is empty without one. */
+export type ActorSummary = {
+  readonly value: string;
+  readonly status: ActorView['status'];
+  readonly version: string;
+};
+
+/** A step in the history of an actor: the JSON fields of its time and its cause, and what it has led to. */
+export type StoredStep = readonly [cause: string, view: string, emitted: string];
 
 /** An event in the outbox: one top-level actor has sent it, and another one has not taken it yet. */
 export type OutboxMessage = {
@@ -37,6 +48,8 @@ export type ActorChange = {
   readonly row?: ActorRow | null;
   /** The events that the step has emitted, as a JSON list. A row without it is no step: the actor keeps its index. */
   readonly emitted?: string;
+  /** For the history: the `cause` of a `StoredStep`, and how many steps to keep. Present with `emitted`. */
+  readonly step?: readonly [cause: string, limit: number];
   /** Messages to add to the outbox, in order. */
   readonly sent?: readonly OutboxMessage[];
   /** The ids of messages to remove from the outbox. */
@@ -55,9 +68,38 @@ export function outcomeOf({ request, row, emitted = '[]' }: ActorChange): Outcom
   return request?.outcome ?? { type: 'send_ok', view: row?.[0] ?? '', emitted };
 }
 
+/** The state value and the status of a view. They come first, so the context is not parsed. */
+export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
+  const [, name, known] = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view) ?? [];
+  if (name !== undefined) return { value: name, status: known as ActorView['status'] };
+  try {
+    const head = JSON.parse(`${view.slice(0, view.indexOf(',"context":'))}}`);
+    if (head.status !== undefined) return head;
+  } catch {
+    // A state has the name "context".
+  }
+  const { value, status } = JSON.parse(view) as ActorView;
+  return { value, status };
+}
+
+/** Every node calls this for each row, so a malformed one must not throw. */
+export function summaryOf([view, details]: ActorRow): ActorSummary {
+  try {
+    const { value = null, status } = headOf(view);
+    const version = /^\{"version":("(?:[^"\\]|\\.)*")/.exec(details)?.[1];
+    return { value: canonical(value), status: `${status}`, version: version ? JSON.parse(version) : '' };
+  } catch {
+    return { value: 'null', status: 'error', version: '' };
+  }
+}
+
+/** A deletion removes a whole history. It counts as so many bytes, so that checkpoints follow in time. */
+const DELETION_BYTES = 2000;
+
 /** About how many bytes a change takes in a message. */
-export function bytesOf({ name, row, emitted = '', sent = [], cause = '' }: ActorChange): number {
-  let bytes = 200 + name.length + emitted.length + cause.length;
+export function bytesOf({ name, row, emitted = '', step, sent = [], cause = '' }: ActorChange): number {
+  let bytes = 200 + name.length + emitted.length + (step?.[0].length ?? 0) + cause.length;
   for (const { from, to, event } of sent) bytes += 60 + from.length + to.length + event.length;
-  return row == null ? bytes : bytes + row[0].length + row[1].length;
+  if (row === null) return bytes + DELETION_BYTES;
+  return row === undefined ? bytes : bytes + row[0].length + row[1].length;
 }

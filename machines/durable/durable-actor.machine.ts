@@ -12,6 +12,9 @@ export type CauseType =
   | 'create'
   | 'send'
   | 'retry'
+  | 'pause'
+  | 'resume'
+  | 'replace'
   | 'remove'
   /** An event of another actor. It stays in the outbox until this actor can take it. */
   | 'message'
@@ -29,12 +32,15 @@ export type DurableActorContext = {
 };
 
 /** The states that a store can hold. */
-export type Resting = 'absent' | 'active' | 'done' | 'suspended';
+export type Resting = 'absent' | 'active' | 'paused' | 'done' | 'suspended';
 
 export type DurableActorEvent =
   | { readonly type: 'create' }
   | { readonly type: 'send' }
   | { readonly type: 'retry' }
+  | { readonly type: 'pause' }
+  | { readonly type: 'resume' }
+  | { readonly type: 'replace' }
   | { readonly type: 'remove' }
   | { readonly type: 'message' }
   | { readonly type: 'timer' }
@@ -57,6 +63,8 @@ export type DurableActorEffect =
   | { readonly type: 'write' }
   /** Commit the stored state again, marked as suspended, with the reason. */
   | { readonly type: 'suspend' }
+  /** Commit the state, marked as paused. */
+  | { readonly type: 'pause' }
   /** Commit the deletion of the actor and of the events that wait for it. */
   | { readonly type: 'erase' }
   /** Answer the client with an error. The actor stays as it is. */
@@ -69,7 +77,7 @@ const { update, effects, guard } = chartActions<DurableActorContext, DurableActo
 const begin = (from: Resting) =>
   update((_context, { type }) => ({ step: { cause: type as CauseType, from } }));
 const cameFrom = (from: Resting) => guard(({ step }) => step?.from === from);
-const REQUESTS: readonly (CauseType | undefined)[] = ['create', 'send', 'retry'];
+const REQUESTS: readonly (CauseType | undefined)[] = ['create', 'send', 'retry', 'resume', 'replace'];
 
 export const durableActorMachine = setup({
   types: {
@@ -82,10 +90,13 @@ export const durableActorMachine = setup({
     beginFirstStep: begin('absent'),
     beginStep: begin('active'),
     beginRetry: begin('suspended'),
+    beginPausedStep: begin('paused'),
+    beginRevival: begin('done'),
     endStep: update(() => ({ step: null })),
     run: effects(() => [{ type: 'run' }]),
     write: effects(() => [{ type: 'write' }]),
     suspend: effects(() => [{ type: 'suspend' }]),
+    pause: effects(() => [{ type: 'pause' }]),
     erase: effects(() => [{ type: 'erase' }]),
     refuse: effects(() => [{ type: 'refuse' }]),
     hold: effects(() => [{ type: 'hold' }]),
@@ -98,6 +109,9 @@ export const durableActorMachine = setup({
     isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
     /** No client waits for this step of an active actor, so a refusal would lose its cause. */
     hasNoClient: guard(({ step }) => step?.from === 'active' && !REQUESTS.includes(step.cause)),
+    staysPaused: guard(({ step }) => step?.from === 'paused' && step.cause === 'replace'),
+    wasPaused: cameFrom('paused'),
+    wasDone: cameFrom('done'),
     wasAbsent: cameFrom('absent'),
     wasSuspended: cameFrom('suspended'),
   },
@@ -110,6 +124,9 @@ export const durableActorMachine = setup({
     create: { actions: 'refuse' },
     send: { actions: 'refuse' },
     retry: { actions: 'refuse' },
+    pause: { actions: 'refuse' },
+    resume: { actions: 'refuse' },
+    replace: { actions: 'refuse' },
     remove: { target: '.absent', actions: 'erase' },
   },
   states: {
@@ -132,6 +149,18 @@ export const durableActorMachine = setup({
         timer: { target: 'stepping', actions: 'beginStep' },
         invocation: { target: 'stepping', actions: 'beginStep' },
         recover: { target: 'stepping', actions: 'beginStep' },
+        pause: { target: 'paused', actions: 'pause' },
+        resume: { target: 'stepping', actions: 'beginStep' },
+        replace: { target: 'stepping', actions: 'beginStep' },
+      },
+    },
+    paused: {
+      description: 'An operator has stopped it. It refuses events, and its work waits.',
+      on: {
+        pause: { actions: 'pause' },
+        resume: { target: 'stepping', actions: 'beginPausedStep' },
+        replace: { target: 'stepping', actions: 'beginPausedStep' },
+        message: { actions: 'hold' },
       },
     },
     stepping: {
@@ -140,6 +169,7 @@ export const durableActorMachine = setup({
       on: {
         'step.taken': [
           { guard: 'isFinal', target: 'done', actions: ['write', 'endStep'] },
+          { guard: 'staysPaused', target: 'paused', actions: ['write', 'pause', 'endStep'] },
           { target: 'active', actions: ['write', 'endStep'] },
         ],
         'step.ignored': { target: 'unchanged', actions: 'refuseRequest' },
@@ -165,6 +195,8 @@ export const durableActorMachine = setup({
       always: [
         { guard: 'wasAbsent', target: 'absent' },
         { guard: 'wasSuspended', target: 'suspended' },
+        { guard: 'wasPaused', target: 'paused' },
+        { guard: 'wasDone', target: 'done' },
         { target: 'active' },
       ],
     },
@@ -172,6 +204,8 @@ export const durableActorMachine = setup({
       description: 'A step has failed. The actor keeps its state before that step, and its work waits.',
       on: {
         retry: { target: 'stepping', actions: 'beginRetry' },
+        resume: { target: 'stepping', actions: 'beginRetry' },
+        replace: { target: 'stepping', actions: 'beginRetry' },
         recover: { guard: 'isOutdated', target: 'stepping', actions: 'beginRetry' },
         message: { actions: 'hold' },
       },
@@ -179,6 +213,7 @@ export const durableActorMachine = setup({
     done: {
       description:
         'The machine has reached its final state. As in XState, it ignores events of other actors.',
+      on: { replace: { target: 'stepping', actions: 'beginRevival' } },
     },
   },
 });

@@ -1,6 +1,7 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
+import { DURATIONS, durationOf } from '../util/duration.ts';
 import { UsageError } from '../util/usage.ts';
 import { type Chain, chainOf, isLater, type Migrate } from './migration.ts';
 import { type ChildRecord, detailsOf, nameOf, partsOf } from './record.ts';
@@ -19,6 +20,10 @@ export type DurableMeta = {
   readonly creation?: 'implicit' | 'explicit';
   /** The migration from the version before, or one from each earlier version. */
   readonly migrate?: Migrate | { readonly [from: string]: Migrate };
+  /** How many steps the history of each actor keeps, from 0 to 100,000. Default: 100, or fewer if they exceed 4 MB. */
+  readonly history?: number;
+  /** Finished actors are deleted after this time: milliseconds, or a text such as `30 days`. Default: they stay. */
+  readonly retention?: number | string;
   readonly classes?: { readonly [name: string]: StoredClass };
   /** Options for promises, by their names in `setup({ actors })`, or by the `id` of an `invoke` that has one in place. */
   readonly sources?: { readonly [name: string]: SourceOptions };
@@ -34,6 +39,10 @@ export type ActorType = {
   readonly chain: Chain;
   /** An event for an unknown id does not create an actor. */
   readonly isExplicit: boolean;
+  /** How many steps each history keeps; null for the default. */
+  readonly historySteps: number | null;
+  /** How long finished actors stay; null for ever. */
+  readonly retentionMs: number | null;
 };
 
 /** How an invocation ends. */
@@ -61,6 +70,8 @@ export type StandIns = {
 
 type Named = { readonly name: string; readonly machine: AnyStateMachine };
 
+/** A deletion removes a whole history in one turn. */
+const MAX_HISTORY = 100_000;
 /** Begins the `src` of a child whose logic was given in place, and not by a name of `setup({ actors })`. */
 const IN_PLACE = '#';
 /** The loader of a module sets this field of its machines: all machines that the module has created. */
@@ -183,14 +194,26 @@ function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
     throw new UsageError(`there are two machines "${name}"`, advice);
   }
   const machine = versions.at(-1) as AnyStateMachine;
-  const { creation = 'implicit' } = (machine.config.meta ?? {}) as DurableMeta;
+  const { creation = 'implicit', history, retention } = (machine.config.meta ?? {}) as DurableMeta;
   if (creation !== 'implicit' && creation !== 'explicit') {
     const text = `meta.creation of ${name} is ${JSON.stringify(creation)}`;
     throw new UsageError(text, 'it takes "implicit" or "explicit"');
   }
+  if (history !== undefined && !(Number.isInteger(history) && history >= 0 && history <= MAX_HISTORY)) {
+    const text = `meta.history of ${name} is ${JSON.stringify(history)}`;
+    throw new UsageError(text, `it takes a number of steps from 0 to ${MAX_HISTORY}`);
+  }
+  const retentionMs = retention === undefined ? null : durationOf(retention);
+  if (retention !== undefined && retentionMs === null)
+    throw new UsageError(
+      `meta.retention of ${name} is ${JSON.stringify(retention)}`,
+      `it takes ${DURATIONS}`,
+    );
   return {
     name,
     machine,
+    historySteps: history ?? null,
+    retentionMs,
     version: machine.version ?? '',
     chain: chainOf(versions),
     isExplicit: creation === 'explicit',

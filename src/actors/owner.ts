@@ -9,6 +9,7 @@ import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machi
 import { hash } from '../replica/cluster-identity.ts';
 import { reusedKey } from '../replica/raft/idempotency.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
+import { historyOf } from './history.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
@@ -59,6 +60,7 @@ type Done = {
   readonly context: StepContext;
   readonly before: ActorRow | null;
   readonly result: StepResult;
+  readonly history: ActorChange['step'];
 };
 type Pending = Done & { readonly change: ActorChange; readonly bytes: number };
 
@@ -71,6 +73,8 @@ const MAX_JOBS = 100_000;
 const MAX_BATCH = 1000;
 /** The owner looks at its clock at least so often, in case the clock was corrected. */
 const POLL_MS = 500;
+/** The owner deletes at most so many expired actors of a type at a time, and then pauses for so long. */
+const EXPIRY = { actors: 200, busyMs: 20, idleMs: 1000 } as const;
 /** After a step has blocked the process until its deadline, no other step runs for so long. */
 const REST_MS = 50;
 
@@ -118,6 +122,8 @@ export class Owner {
       this.#outbox.add(messages);
     });
     this.#pollAt(host.wallMs());
+    // Under test, the checker expects a client behind each deletion.
+    if (host.types.standIns === null) this.#expireAfter(EXPIRY.idleMs);
   }
 
   /** Whether all work so far is committed. */
@@ -136,7 +142,8 @@ export class Owner {
     if (copies !== undefined) return void copies.push(() => this.request(op, once, reply));
     this.#copies.set(id, []);
     const name = nameOf(op.actor, op.id);
-    const content = op.type === 'send' ? op.event : op.type === 'create' ? op.input : '';
+    const content =
+      op.type === 'send' ? op.event : op.type === 'create' ? op.input : op.type === 'replace' ? op.state : '';
     this.#submit(name, op, {
       once,
       hash: hash(0, `${op.type} ${op.ifIndex} ${name} ${content}`),
@@ -190,7 +197,7 @@ export class Owner {
   /** Ends the ownership, and stops all invocations. Call `work` until `hasWork` of the result is false. */
   close(): Pick<Invocations, 'work' | 'hasWork'> {
     this.#isClosed = true;
-    for (const timer of ['actor timers', 'actor rest']) this.#host.timers.clear(timer);
+    for (const timer of ['actor timers', 'actor expiry', 'actor rest']) this.#host.timers.clear(timer);
     this.#invocations.close();
     return this.#invocations;
   }
@@ -261,6 +268,23 @@ export class Owner {
     });
   }
 
+  /** Deletes the finished actors whose retention has passed. */
+  #expireAfter(delayMs: number): void {
+    const { timers, types, wallMs } = this.#host;
+    const expiring = types.all.filter(({ retentionMs }) => retentionMs !== null);
+    if (expiring.length === 0) return;
+    timers.set('actor expiry', delayMs, () => {
+      this.#expireAfter(EXPIRY.idleMs);
+      for (const { name: type, retentionMs } of expiring) {
+        this.#store.finished(type, wallMs() - (retentionMs as number), EXPIRY.actors, (found) => {
+          for (const [name, index] of found)
+            if (!this.#actors.has(name)) this.#submit(name, { type: 'expire', index });
+          if (found.length === EXPIRY.actors) this.#expireAfter(EXPIRY.busyMs);
+        });
+      }
+    });
+  }
+
   /**
    * Runs steps under one deadline. The sandbox can interrupt the loop anywhere, so the loop changes nothing but its own
    * variables, and a step counts only when its result is in the list.
@@ -300,7 +324,11 @@ export class Owner {
     const { name } = actor;
     const context = this.context();
     let { cause } = job;
-    const ended = (result: StepResult): Done => ({ job, cause, context, before: row, result });
+    const ended = (result: StepResult): Done => {
+      const history =
+        result.emitted === undefined ? undefined : historyOf(types, name, cause, row, result, context.nowMs);
+      return { job, cause, context, before: row, result, history };
+    };
     if (request !== undefined && request.first !== null) return ended({});
     if (request?.ifIndex !== undefined && request.ifIndex !== index) {
       const text = `${titleOf(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
@@ -312,6 +340,10 @@ export class Owner {
       const timer = row?.[2] != null && row[2] <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
       if (timer === undefined) return ended({});
       cause = { type: 'timer', key: timer.key };
+    }
+    if (cause.type === 'expire') {
+      if (cause.index !== index) return ended({});
+      cause = { type: 'remove' };
     }
     if (cause.type === 'attempt' || cause.type === 'suspend')
       return ended(row === null ? {} : edited(row, cause));
@@ -357,7 +389,7 @@ export class Owner {
   }
 
   /** What a step has to commit; null for nothing. */
-  #changeOf({ job: { actor, request }, cause, context, before, result }: Done): ActorChange | null {
+  #changeOf({ job: { actor, request }, cause, context, before, result, history }: Done): ActorChange | null {
     const { name } = actor;
     const { row, emitted, sent = [], refusal, isHeld } = result;
     const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
@@ -368,6 +400,7 @@ export class Owner {
     if (request !== undefined && request.first !== null) return change;
     if (row !== undefined) change.row = row;
     if (emitted !== undefined) change.emitted = emitted;
+    if (history !== undefined) change.step = history;
     if (sent.length > 0) change.sent = sent;
     let taken: readonly OutboxMessage[] = [];
     if (cause.type === 'message') taken = this.#outbox.settle(cause.message, isHeld === true);
@@ -425,7 +458,7 @@ export class Owner {
     const { outcome } = first;
     if (first.hash !== hash) return reply(reusedKey(once), index);
     if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, first.index);
-    // The record of a large actor lacks its state. Only the index and the emitted events are those of the first time.
+    // The record of a large actor lacks its state, and the history no longer has it. Only the index and the emitted events are those of the first time.
     this.#store.load(name, null, ({ row }) =>
       reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW }, first.index),
     );

@@ -166,12 +166,17 @@ function recordOf(live: LiveActor, child: Actor, runs: (actor: Actor) => boolean
   } as ChildRecord;
 }
 
+/** The state that an operator gives an actor. What is left out stays as it is. */
+export type Replacement = { readonly value?: unknown; readonly context?: unknown };
+
 /**
  * Loads a row into a new live actor, and fits it to the present code. A suspended actor gets its state before the failure.
+ * @param replacement takes the place of the stored state. States that it leaves lose their timers and invocations, and
+ * states that it enters start theirs. No action runs
  * @returns whether a migration has run
  * @throws Error when the code cannot read the row; the message says why
  */
-export function load(live: LiveActor, row: ActorRow): boolean {
+export function load(live: LiveActor, row: ActorRow, replacement?: Replacement): boolean {
   live.phase = 'loading';
   const { value, context, status } = viewOf(row);
   const details = detailsOf(row);
@@ -190,11 +195,11 @@ export function load(live: LiveActor, row: ActorRow): boolean {
 
   const fitting = new Fitting(live, children);
   const own = {
-    status: status === 'error' ? 'active' : status,
+    status: status === 'error' || status === 'paused' || replacement ? 'active' : status,
     context: data.context ?? context,
-    output: data.output,
+    output: replacement ? undefined : data.output,
   };
-  fitting.machine(live.root, live.type.machine, { ...details, value }, own);
+  fitting.machine(live.root, live.type.machine, { ...details, value }, own, replacement, status === 'done');
   for (const [place, record] of children.entries())
     fitting.child(actors.get(record.key) as Actor, record, data.children?.[place] as Snapshot);
   for (const actor of actors.values()) if (!fitting.ended.has(actor)) actor.start();
@@ -218,24 +223,28 @@ class Fitting {
     this.#records = records;
   }
 
+  /** @param wasDone none of its states has timers or invocations */
   machine(
     actor: Actor,
     logic: AnyActorLogic,
     record: MachineRecord & { value?: Json },
     data: Snapshot,
+    replacement?: Replacement,
+    wasDone = false,
   ): void {
     const live = this.#live;
     const machine = xstate.machineOf(logic) as AnyStateMachine;
     const { version, chain } = actor === live.root ? live.type : live.types.versionsOf(machine);
     const isOutdated = (record.version ?? '') !== version;
     let fitted = { value: record.value as unknown, context: data.context };
-    if (isOutdated) {
+    if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
       fitted = migrated(chain, fitted, record.version ?? '', version);
       this.hasMigrated = true;
     }
-    const resolved = resolve(machine, fitted.value);
+    if (replacement !== undefined) fitted = { ...fitted, ...replacement };
+    const resolved = resolve(machine, fitted.value, replacement?.value !== undefined);
     const status = data.status === 'active' ? resolved.status : data.status;
-    const historyValue = historyIn(machine, record, isOutdated);
+    const historyValue = historyIn(machine, record, isOutdated || replacement !== undefined);
     const snapshot = { ...resolved, ...data, status, context: fitted.context, children: {}, historyValue };
     xstate.assume(actor, logic, snapshot);
     if (status !== 'active') this.#end(actor);
@@ -243,13 +252,16 @@ class Fitting {
 
     const key = live.keyOf(actor);
     const nodes = xstate.activeNodes(resolved);
-    const entered = nodes.filter(({ path }) => !isActiveIn(record.value, path));
+    const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
     for (const node of entered) this.entered.push([actor, node]);
-    if (live.timers.length > 0) this.#rebindTimers(key, nodes, entered);
+    if (live.timers.length > 0) this.#rebindTimers(key, nodes, replacement ? [] : entered);
     const invoked = this.#records.filter(({ parent, isInvoked }) => isInvoked && parent === key);
     if (invoked.length === 0) return;
-    for (const pair of reboundInvokes(nodes, invoked, isOutdated && entered.length > 0))
-      this.#invokes.set(...pair);
+    const invokes = nodes.flatMap(({ invoke }) => invoke);
+    const pairs = replacement
+      ? invoked.map((child) => [child, invokes.find(({ id }) => id === child.id) ?? null] as const)
+      : reboundInvokes(nodes, invoked, isOutdated && entered.length > 0);
+    for (const [child, invoke] of pairs) this.#invokes.set(child, invoke);
   }
 
   child(actor: Actor, record: ChildRecord, { $lost, ...data }: Snapshot): void {
@@ -316,10 +328,16 @@ class Fitting {
   }
 }
 
-function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
+function resolve(machine: AnyStateMachine, value: unknown, isGiven: boolean): Snapshot {
   try {
     return xstate.resolveValue(machine, value) as unknown as Snapshot;
   } catch {
+    if (isGiven) {
+      const names = Object.keys(machine.states).join(', ');
+      throw new Error(
+        `the machine ${machine.id} has no state ${JSON.stringify(value)}; its states are ${names}`,
+      );
+    }
     const advice = `bring the state back, or give ${machine.id} a later version with meta.migrate`;
     throw new Error(
       `it is in the state ${JSON.stringify(value)}, which the machine ${machine.id} lacks: ${advice}`,

@@ -1,27 +1,27 @@
+import { Subject } from 'rxjs';
 import {
   type ActorChange,
   type ActorRow,
   bytesOf,
   type CommitOperation,
-  type OutboxMessage,
 } from '../../machines/durable/changes.ts';
 import type { Once, Outcome, ReadActorOperation, TrailOperation } from '../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../machines/raft/events.ts';
 import type { Result } from '../../machines/requests/events.ts';
+import { type ActorTables, timeField } from '../replica/raft/actor-tables.ts';
+import { scoped } from '../replica/raft/idempotency.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
-import { ACTOR, type ActorHooks, OUTBOX, TRAIL } from '../replica/raft/state-machine.ts';
+import { unlessDamaged } from '../replica/raft/state-items.ts';
+import { type ActorHooks, TRAIL } from '../replica/raft/state-machine.ts';
 import type { Streams } from '../replica/replica.ts';
-import { listen } from '../runtime/chart-actor.ts';
-import { DueQueue } from '../util/due-queue.ts';
+import { emit, listen } from '../runtime/chart-actor.ts';
 import { Owner } from './owner.ts';
 import type { OwnerHost } from './ports.ts';
 import type { TrailPage } from './recent-steps.ts';
-import { detailsOf, failedView, nameOf } from './record.ts';
-import { type Shown, show, showAsStored, titleOf } from './step.ts';
-import type { ActorStore } from './store.ts';
+import { detailsOf, explanationOf, nameOf } from './record.ts';
+import { type Shown, show, showAsStored, titleOf, unreadable } from './step.ts';
+import type { ActorStore, Loaded } from './store.ts';
 
-/** The queue of timers is rebuilt when its outdated items exceed the others by this many. */
-const MAX_OUTDATED = 10_000;
 /** The most requests that wait while a new leader commits the entries of earlier terms. Nodes repeat the others. */
 const MAX_EARLY = 20_000;
 
@@ -29,6 +29,7 @@ const MAX_EARLY = 20_000;
 type Ownership = {
   readonly term: number;
   readonly owner: Owner;
+  readonly timers: DueTimers;
   /** Entries that the log has not taken yet, because the leader is handing over. */
   unappended: Entry[];
   /** The callback for each entry that is not committed yet, from `next` on. */
@@ -41,16 +42,11 @@ type Ownership = {
  * entry of that term, and Raft commits a prefix of these entries, or none. All nodes copy the committed changes.
  */
 export class RaftActors implements ActorHooks {
+  /** The committed changes of all actors, on every node. */
+  readonly commits = new Subject<{ readonly change: ActorChange; readonly index: number }>();
   readonly #replica: RaftReplica;
   readonly #host: OwnerHost;
   readonly #nonce: string;
-  /** Every node knows the timers and the unfinished work, so the next leader need not read all actors. */
-  readonly #dueMs = new Map<string, number>();
-  readonly #timers = new DueQueue<string>();
-  /** The actors that have left `#timers`, and were not written since. */
-  readonly #reported = new Set<string>();
-  readonly #unfinished = new Set<string>();
-  readonly #outbox = new Map<string, OutboxMessage>();
   /** The term that this node leads; null if it does not lead. */
   #ledTerm: number | null = null;
   #early: OwnerRequest[] = [];
@@ -113,27 +109,14 @@ export class RaftActors implements ActorHooks {
     if (term === this.#ledTerm) this.#host.wake();
   }
 
-  onCommit({ name, row, sent = [], taken = [] }: CommitOperation, index: number, term: number): void {
-    if (row !== undefined) this.#index(name, row);
-    for (const message of sent) this.#outbox.set(message.id, message);
-    for (const id of taken) this.#outbox.delete(id);
+  onCommit(change: CommitOperation, index: number, term: number): void {
+    if (this.commits.observed) emit(this.commits, { change, index });
     const ownership = this.#ownership;
     if (ownership?.term !== term) return;
+    if (change.row !== undefined) ownership.timers.follow(change.name, change.row?.[2] ?? null);
     ownership.callbacks[ownership.next++]?.(index);
     if (2 * ownership.next >= ownership.callbacks.length)
       Object.assign(ownership, { callbacks: ownership.callbacks.slice(ownership.next), next: 0 });
-  }
-
-  onRestore(): void {
-    for (const part of [this.#dueMs, this.#timers, this.#reported, this.#unfinished, this.#outbox])
-      part.clear();
-    const messages: (readonly [index: number, place: number, message: OutboxMessage])[] = [];
-    for (const [name, [index, value]] of this.#replica.registers.entries()) {
-      if (name.startsWith(ACTOR)) this.#index(name.slice(ACTOR.length), value as ActorRow);
-      else if (name.startsWith(OUTBOX)) messages.push([index, ...(value as [number, OutboxMessage])]);
-    }
-    for (const [, , message] of messages.sort((a, b) => a[0] - b[0] || a[1] - b[1]))
-      this.#outbox.set(message.id, message);
   }
 
   /** Serves a read that this node has confirmed as the leader. */
@@ -149,7 +132,7 @@ export class RaftActors implements ActorHooks {
       sandbox.run(() => {
         shown = sandbox.as(name, () => show(types, name, row, context));
       });
-      return shown ?? { view: failedView(row[0], reason), takes: [] };
+      return shown ?? unreadable(row, reason);
     }) as Outcome;
   }
 
@@ -159,10 +142,12 @@ export class RaftActors implements ActorHooks {
     present = (name: string, row: ActorRow) => showAsStored(this.#host.types, name, row),
   ): Outcome | null {
     const name = nameOf(actor, id);
-    const stored = this.#replica.registers.entries().get(ACTOR + name);
-    if (stored === undefined) return { type: 'look_ok', view: null, takes: [] };
-    const shown = present(name, stored[1] as ActorRow);
-    return shown && { type: 'look_ok', ...shown, written: stored[0] };
+    const stored = this.#replica.registers.tables.get(name);
+    if (stored === null) return { type: 'look_ok', view: null, takes: [] };
+    const shown = present(name, stored.row);
+    if (shown === null) return null;
+    const details = explanationOf(shown.row, stored.sinceMs, this.#host.wallMs());
+    return { type: 'look_ok', view: shown.row[0], takes: shown.takes, details, written: stored.index };
   }
 
   #trail({ from, to, nowMs }: TrailOperation): TrailPage {
@@ -170,8 +155,8 @@ export class RaftActors implements ActorHooks {
     const through = Math.min(to, registers.appliedIndex);
     const entries: string[] = [];
     for (let index = from; index <= through; index += 1) {
-      const stored = registers.entries().get(TRAIL + index);
-      if (stored !== undefined) entries.push(stored[1] as string);
+      const stored = registers.items.get<readonly [number, string]>(TRAIL + index);
+      if (stored !== undefined) entries.push(stored[1]);
     }
     return { entries, through, nowMs };
   }
@@ -186,10 +171,9 @@ export class RaftActors implements ActorHooks {
   }
 
   #own(term: number): void {
-    for (const name of this.#reported) this.#timers.add(this.#dueMs.get(name) as number, name);
-    this.#reported.clear();
-    const owner = new Owner(this.#storeFor(term), this.#host);
-    this.#ownership = { term, owner, unappended: [], callbacks: [], next: 0 };
+    const timers = new DueTimers(this.#replica.registers.tables);
+    const owner = new Owner(this.#storeFor(term, timers), this.#host);
+    this.#ownership = { term, owner, timers, unappended: [], callbacks: [], next: 0 };
     this.#take(owner, this.#early.splice(0));
   }
 
@@ -205,17 +189,25 @@ export class RaftActors implements ActorHooks {
     if (this.#results.length > 0) this.#replica.report(this.#results.splice(0));
   }
 
-  #storeFor(term: number): ActorStore {
+  /** A read that meets damaged data never calls back, because the node has stopped. */
+  #storeFor(term: number, timers: DueTimers): ActorStore {
     const { registers } = this.#replica;
+    const { tables } = registers;
+    const firstOf = (name: string, once: Once | null): Loaded['first'] => {
+      const found = once && registers.idempotency.find(once);
+      if (found === null || found === 'expired') return found;
+      const [index, outcome, hash] = found;
+      if (outcome.type !== 'send_ok' || outcome.view !== '') return { index, outcome, hash };
+      const [entry] = tables.history(name, index - 1).steps();
+      return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step[1] : '' }, hash };
+    };
     return {
       epoch: `${this.#nonce}${term.toString(36)}`,
-      load(name, once, done) {
-        const [index = 0, row = null] = registers.entries().get(ACTOR + name) ?? [];
-        const found = once && registers.repeats.find(once);
-        const first =
-          typeof found === 'object' && found ? { index: found[0], outcome: found[1], hash: found[2] } : found;
-        done({ row: row as ActorRow | null, index, first });
-      },
+      load: (name, once, done) =>
+        unlessDamaged(() => {
+          const { row = null, index = 0 } = tables.get(name) ?? {};
+          done({ row, index, first: firstOf(name, once) });
+        }),
       commit: (changes, done) => {
         const { unappended, callbacks } = this.#ownership as Ownership;
         for (const change of changes) {
@@ -223,37 +215,59 @@ export class RaftActors implements ActorHooks {
           callbacks.push(done);
         }
       },
-      scan: (done) => done([...this.#unfinished], [...this.#outbox.values()]),
-      dueTimers: (nowMs, limit, done) => {
-        const names: string[] = [];
-        for (
-          let ms = this.#timers.firstDueMs;
-          ms !== undefined && ms <= nowMs;
-          ms = this.#timers.firstDueMs
-        ) {
-          if (names.length >= limit) break;
-          const name = this.#timers.takeFirst() as string;
-          if (this.#dueMs.get(name) !== ms || this.#reported.has(name)) continue;
-          this.#reported.add(name);
-          names.push(name);
-        }
-        done(names, this.#timers.firstDueMs ?? null);
-      },
+      scan: (done) => unlessDamaged(() => done(tables.toRecover(), tables.outbox())),
+      dueTimers: (nowMs, limit, done) => unlessDamaged(() => done(...timers.take(nowMs, limit))),
+      finished: (type, beforeMs, limit, done) =>
+        unlessDamaged(() => {
+          const groups = tables.groups(nameOf(type, '')).filter(({ status }) => status === 'done');
+          // An earlier format has not recorded when its actors finished, so they stay.
+          const oldest = tables
+            .oldest(groups, timeField(1), limit)
+            .filter(({ sinceMs }) => sinceMs <= beforeMs);
+          done(oldest.map(({ id }) => [nameOf(type, id), tables.get(nameOf(type, id))?.index ?? 0]));
+        }),
     };
   }
+}
 
-  #index(name: string, row: ActorRow | null): void {
-    if (row?.[3]) this.#unfinished.add(name);
-    else this.#unfinished.delete(name);
-    const dueMs = row?.[2] ?? null;
-    const wasReported = this.#reported.delete(name);
-    if (dueMs === null) this.#dueMs.delete(name);
-    else if (wasReported || dueMs !== this.#dueMs.get(name)) {
-      this.#dueMs.set(name, dueMs);
-      this.#timers.add(dueMs, name);
+/** Reads the index of timers for one ownership. It reports an actor once, until its row is written again. */
+class DueTimers {
+  readonly #tables: ActorTables;
+  /** All timers up to this position of the index are reported, or in `#passed`. */
+  #position: string | null = null;
+  /** The time of that position. */
+  #positionMs = -1;
+  /** Actors that were written with a timer before the position, with its time. */
+  readonly #passed = new Map<string, number>();
+
+  constructor(tables: ActorTables) {
+    this.#tables = tables;
+  }
+
+  /** Takes the time of an actor's next timer, after a commit; null for none. */
+  follow(name: string, dueMs: number | null): void {
+    if (dueMs !== null && dueMs <= this.#positionMs) this.#passed.set(name, dueMs);
+    else this.#passed.delete(name);
+  }
+
+  /** @see ActorStore.dueTimers */
+  take(nowMs: number, limit: number): [names: readonly string[], nextMs: number | null] {
+    const names = new Set<string>();
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const [name, dueMs] of this.#passed) {
+      if (dueMs > nowMs || names.size >= limit) nextMs = Math.min(nextMs, dueMs);
+      else if (this.#passed.delete(name)) names.add(name);
     }
-    if (this.#timers.size > 2 * this.#dueMs.size + MAX_OUTDATED)
-      this.#timers.retain((one, ms) => this.#dueMs.get(one) === ms);
+    for (const { name, dueMs, position } of this.#tables.timers(this.#position)) {
+      if (dueMs > nowMs || names.size >= limit) {
+        nextMs = Math.min(nextMs, dueMs);
+        break;
+      }
+      names.add(name);
+      this.#passed.delete(name);
+      [this.#position, this.#positionMs] = [position, dueMs];
+    }
+    return [[...names], nextMs === Number.POSITIVE_INFINITY ? null : nextMs];
   }
 }
 
@@ -269,8 +283,5 @@ function keyOf({ origin, number, op }: OwnerRequest): Once {
   const { once } = op;
   if (once === undefined)
     return { series: `${origin.node}\n${origin.incarnation}`, number, floor: origin.floor };
-  // A client numbers its requests across all actors. Any other key belongs to its actor.
-  return once.number === 0 && once.floor === 0
-    ? { ...once, series: `${nameOf(op.actor, op.id)}\n${once.series}` }
-    : once;
+  return scoped(once, nameOf(op.actor, op.id));
 }

@@ -1,4 +1,4 @@
-import type { ActorRow } from '../../machines/durable/changes.ts';
+import { type ActorRow, headOf } from '../../machines/durable/changes.ts';
 import type { Resting } from '../../machines/durable/durable-actor.machine.ts';
 import type { Json } from '../../machines/json.ts';
 import type { ActorView } from '../../machines/operations.ts';
@@ -88,6 +88,9 @@ export type Details = MachineRecord & {
   readonly spawned?: number;
   /** Why the actor is suspended. */
   readonly suspended?: string;
+  /** The stack of the error that has suspended it. */
+  readonly stack?: string;
+  readonly isPaused?: true;
   /** `Data`, encoded. It lacks the context if the view has that exactly. */
   readonly data?: string;
 };
@@ -114,8 +117,9 @@ export function detailsOf(row: ActorRow): Details {
 export function rowOf(view: string, details: Details): ActorRow {
   const text = JSON.stringify(details);
   const isSuspended = details.suspended !== undefined;
-  const dueMs = isSuspended ? null : (details.timers?.[0]?.dueMs ?? null);
-  const isInvoking = details.children?.some(({ invocation }) => invocation !== undefined) ?? false;
+  const runs = !isSuspended && details.isPaused === undefined;
+  const dueMs = (runs ? details.timers?.[0]?.dueMs : null) ?? null;
+  const isInvoking = runs && (details.children ?? []).some(({ invocation }) => invocation !== undefined);
   return [view, text === '{}' ? '' : text, dueMs, isSuspended || isInvoking];
 }
 
@@ -133,32 +137,59 @@ export function answerText(index: number, view: string, field: string, value: st
   return ['{"index":', index, ',', view.slice(1, -1), ',"', field, '":', value, '}'].join('');
 }
 
-/** The state value and the status of a view. */
-export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
-  const [, name, known] = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view) ?? [];
-  if (name !== undefined) return { value: name, status: known as ActorView['status'] };
-  try {
-    return JSON.parse(`${view.slice(0, view.indexOf(',"context":'))}}`);
-  } catch {
-    // A state has the name "context".
-  }
-  const { value, status } = JSON.parse(view) as ActorView;
-  return { value, status };
-}
-
 /** The view with the status `error`, and the reason as its output. */
 export function failedView(view: string, reason: string): string {
   const { value, context } = JSON.parse(view) as ActorView;
   return viewText(value, 'error', JSON.stringify(context), JSON.stringify(reason));
 }
 
-const RESTING = { active: 'active', done: 'done', stopped: 'done', error: 'suspended' } as const;
+/** The row with the status `paused`. */
+export function pausedRow(row: ActorRow): ActorRow {
+  const { value, context } = viewOf(row);
+  return rowOf(viewText(value, 'paused', JSON.stringify(context)), { ...detailsOf(row), isPaused: true });
+}
+
+/**
+ * What an operator needs to see why an actor is in its state, as JSON fields: see docs/http.md.
+ * @param sinceMs when it got its state value; 0 if that is not known
+ */
+export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): string {
+  const { version = null, timers = [], children = [], suspended, stack = null, data = '' } = detailsOf(row);
+  // Other encodings run the user's code when they are read.
+  const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
+  const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
+  const { status } = headOf(row[0]);
+  return JSON.stringify({
+    version,
+    since: sinceMs || null,
+    timers: timers.map(({ id, dueMs, from }, place) => ({
+      event: (events?.[place] as { type?: string } | undefined)?.type ?? id ?? null,
+      due: dueMs,
+      child: idOf(from),
+    })),
+    invocations: children.flatMap(({ id, src, key, invocation }) => {
+      if (invocation === undefined) return [];
+      const { kind, sinceMs: since, attempts, isWaiting = false, error = null, retryMs = null } = invocation;
+      const ageMs = Math.max(0, Math.round(nowMs - since));
+      return { id, src, kind, key, since, ageMs, attempts, waiting: isWaiting, error, retryAt: retryMs };
+    }),
+    error: status === 'error' ? { message: suspended ?? viewOf(row).output, stack } : null,
+  }).slice(1, -1);
+}
+
+const RESTING = {
+  active: 'active',
+  paused: 'paused',
+  done: 'done',
+  stopped: 'done',
+  error: 'suspended',
+} as const;
 
 export function restingStateOf(row: ActorRow | null): Resting {
   return row === null ? 'absent' : RESTING[headOf(row[0]).status];
 }
 
-/** The children whose work should run. A suspended actor has none. */
+/** The children whose work should run. A suspended or paused actor has none. */
 export function invocationsOf(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
   if (row === null || !row[3]) return [];
   const { children = [], suspended } = detailsOf(row);

@@ -1,5 +1,5 @@
 import type { AnyEventObject, SnapshotFrom } from 'xstate';
-import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
+import { type ActorRow, headOf, type OutboxMessage } from '../../machines/durable/changes.ts';
 import {
   type CauseType,
   type DurableActorEvent,
@@ -12,14 +12,14 @@ import { createStepper } from '../runtime/step.ts';
 import { type ActorType, type ActorTypes, takenBy } from './actor-types.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { isLater } from './migration.ts';
-import { load, MAX_ROW_LENGTH, save } from './persistence.ts';
+import { load, MAX_ROW_LENGTH, type Replacement, save } from './persistence.ts';
 import {
   detailsOf,
   failedView,
-  headOf,
   type Invocation,
   invocationsOf,
   partsOf,
+  pausedRow,
   restingStateOf,
   rowOf,
   viewOf,
@@ -36,7 +36,9 @@ import { isRunning, nodesOf, REJECTED, RESOLVED } from './xstate-internals.ts';
 export type Cause =
   | { readonly type: 'create'; readonly input?: string | undefined }
   | { readonly type: 'send'; readonly event: string }
-  | { readonly type: 'retry' | 'remove' | 'recover' }
+  | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' | 'recover' }
+  /** `state` is an encoded `Replacement`. */
+  | { readonly type: 'replace'; readonly state: string }
   | { readonly type: 'message'; readonly message: OutboxMessage }
   | { readonly type: 'timer'; readonly key: string }
   /** @see StepContext.sendLater */
@@ -51,6 +53,8 @@ export type Cause =
 export type Edit =
   /** Fires the first timer, if it is due at this time. It then becomes the cause `timer`. */
   | { readonly type: 'due'; readonly untilMs: number }
+  /** Deletes a finished actor, unless it has had a step after `index`. It then becomes the cause `remove`. */
+  | { readonly type: 'expire'; readonly index: number }
   /** Records the attempts of invocations, by their keys. */
   | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
   | { readonly type: 'suspend'; readonly reason: string };
@@ -83,7 +87,7 @@ type Ran = Pick<StepResult, 'event' | 'sent' | 'forCallbacks' | 'live' | 'row' |
 
 const stepper = createStepper(durableActorMachine);
 const RESTING = new Map(
-  (['absent', 'active', 'done', 'suspended'] satisfies Resting[]).map((value) => [
+  (['absent', 'active', 'paused', 'done', 'suspended'] satisfies Resting[]).map((value) => [
     value,
     stepper.machine.resolveState({ value, context: { isExplicit: false, step: null } }),
   ]),
@@ -131,15 +135,22 @@ export function step(
     else if (effect.type === 'hold') result.isHeld = true;
     else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
     else if (effect.type === 'suspend')
-      Object.assign(result, suspended(row as ActorRow, ran?.failure?.text ?? ''));
+      Object.assign(result, suspended(row as ActorRow, ran?.failure?.text ?? '', ran?.failure?.stack));
+    else if (effect.type === 'pause')
+      Object.assign(result, { row: pausedRow(result.row ?? (row as ActorRow)), emitted: '[]' });
     else if (effect.type === 'refuse') result.refusal = refusalOf(type, name, row, cause.type, ran);
   }
   return result;
 }
 
 /** The actor as it was, with the status `error`. */
-function suspended(row: ActorRow, reason: string): Pick<StepResult, 'row' | 'emitted'> {
-  return { row: rowOf(failedView(row[0], reason), { ...detailsOf(row), suspended: reason }), emitted: '[]' };
+function suspended(row: ActorRow, reason: string, stack?: string): Pick<StepResult, 'row' | 'emitted'> {
+  const details = {
+    ...detailsOf(row),
+    suspended: reason,
+    ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }),
+  };
+  return { row: rowOf(failedView(row[0], reason), details), emitted: '[]' };
 }
 
 /** An actor in messages: `order o-17`. */
@@ -156,6 +167,7 @@ function withoutType(name: string, cause: Cause): StepResult {
 
 const IGNORED = { type: 'step.ignored' } as const;
 const MAX_REASON_LENGTH = 2000;
+const MAX_STACK_LENGTH = 8000;
 /** HTTP could neither read nor delete an actor with a longer id. */
 const MAX_ID_BYTES = 1024;
 
@@ -184,14 +196,17 @@ function runMachine(
     }
     if (cause.type !== 'create') {
       const live = begin(context);
-      isReading = true;
-      const hasMigrated = load(live, row);
+      const replacement =
+        cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
+      isReading = replacement === undefined;
+      const hasMigrated = load(live, row, replacement);
       isReading = false;
       const delivery = deliveryOf(live, cause);
       event = delivery?.event;
-      const isResumed = restingStateOf(stored) === 'suspended';
+      const isResumed = ['suspended', 'paused'].includes(restingStateOf(stored));
       if (isResumed) restartInvocations(live, context);
-      if (!(delivery?.run() ?? (isResumed || (hasMigrated && cause.type === 'recover'))))
+      const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
+      if (!(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover'))))
         return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
       row = save(live);
     }
@@ -261,7 +276,7 @@ function deliveryOf(
   return { event, run: () => live.deliver(to, event) };
 }
 
-/** After a suspension, the invocations start again under their keys. */
+/** After a suspension or a pause, the invocations start again under their keys. */
 function restartInvocations(live: LiveActor, { epoch }: StepContext): void {
   for (const child of live.children.values()) {
     if (child.invocation === undefined) continue;
@@ -303,7 +318,9 @@ function nameOfCause(row: ActorRow | null, cause: Cause): string {
   }
   const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
   const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
-  return type ?? (row === null ? 'its creation' : `a ${cause.type}`);
+  return (
+    type ?? (row === null ? 'its creation' : cause.type === 'replace' ? 'its new state' : `a ${cause.type}`)
+  );
 }
 
 function refusalOf(
@@ -325,9 +342,14 @@ function refusalOf(
     ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
   if (ran?.failure !== undefined) return refused(ran.failure.text);
   if (cause === 'create') return refused(`${title} exists already`);
+  if (status === 'paused') return refused(`${title} is paused; resume it first`);
   if (cause === 'retry') return refused(`${title} is not suspended, so there is nothing to retry`);
+  if (status === 'done' && cause !== 'send')
+    return refused(`${title} is done, so there is nothing to ${cause}`);
   if (status === 'error')
-    return refused(`${viewOf(shown as ActorRow).output}. It is suspended until it is retried or deleted`);
+    return refused(
+      `${viewOf(shown as ActorRow).output}. It is suspended until it is retried, replaced or deleted`,
+    );
   const event = String(ran?.event?.type);
   const where = status === 'active' ? stateText(value) || status : status;
   const why = takes.includes(event)
@@ -339,7 +361,7 @@ function refusalOf(
 }
 
 /** An actor as a read shows it, and the types of events that it takes. */
-export type Shown = { readonly view: string; readonly takes: readonly string[] };
+export type Shown = { readonly row: ActorRow; readonly takes: readonly string[] };
 
 /** Shows an actor without running the user's code; null if the row has another version, or an unknown state. */
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
@@ -347,32 +369,35 @@ export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Sh
   const { value, status } = headOf(row[0]);
   if (type === undefined || (detailsOf(row).version ?? '') !== type.version) return null;
   if (nodesOf(type.machine, value) === null) return null;
-  return { view: row[0], takes: status === 'active' ? takenBy(type.machine, value) : [] };
+  return { row, takes: status === 'active' ? takenBy(type.machine, value) : [] };
 }
 
 /** Shows an actor after its migrations. If the code cannot read it, it has the status `error` and the reason. Nothing is stored. */
 export function show(types: ActorTypes, name: string, row: ActorRow, context: StepContext): Shown {
   const type = types.get(partsOf(name)[0]);
-  if (type === undefined) return { view: row[0], takes: [] };
+  if (type === undefined) return { row, takes: [] };
   const live = new LiveActor(types, type, name, context);
   try {
-    const view = load(live, row) && restingStateOf(row) !== 'suspended' ? save(live)[0] : row[0];
-    const { value, status } = headOf(view);
-    return { view, takes: status === 'active' ? takenBy(type.machine, value) : [] };
+    const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
+    const shown = load(live, row) && !isHalted ? save(live) : row;
+    const { value, status } = headOf(shown[0]);
+    return { row: shown, takes: status === 'active' ? takenBy(type.machine, value) : [] };
   } catch (error) {
-    return {
-      view: failedView(row[0], `${titleOf(name)} cannot be read by this code: ${reasonOf(error)}`),
-      takes: [],
-    };
+    return unreadable(row, `${titleOf(name)} cannot be read by this code: ${reasonOf(error)}`);
   } finally {
     live.phase = 'discarded';
   }
 }
 
-/** Carries out an edit. A suspended actor stays as it is. */
-export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' }>): StepResult {
+/** Shows an actor that the code cannot read. */
+export function unreadable([view, ...rest]: ActorRow, reason: string): Shown {
+  return { row: [failedView(view, reason), ...rest], takes: [] };
+}
+
+/** Carries out an edit. A suspended or paused actor stays as it is. */
+export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
   const details = detailsOf(row);
-  if (details.suspended !== undefined) return {};
+  if (details.suspended !== undefined || details.isPaused) return {};
   if (edit.type === 'suspend') {
     const failure = { text: edit.reason, isUnreadable: false };
     return row[3] ? { ...suspended(row, edit.reason), failure } : {};

@@ -29,6 +29,13 @@ export type ActorStore = {
     limit: number,
     done: (names: readonly string[], nextMs: number | null) => void,
   ): void;
+  /** Finds at most `limit` actors of a type that have finished before `beforeMs`, each with the index of its latest step. */
+  finished(
+    type: string,
+    beforeMs: number,
+    limit: number,
+    done: (actors: readonly (readonly [name: string, index: number])[]) => void,
+  ): void;
 };
 
 export type Loaded = {

@@ -1,10 +1,10 @@
 import type { Workload } from '../../machines/operations.ts';
-import { wallMs } from '../host/clock.ts';
+import { pause, wallMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { partOfPackage } from '../host/package.ts';
 import type { NodeOptions } from '../replica/replica.ts';
 import type { Disk, DiskFailure } from '../runtime/ports.ts';
-import { openDisk } from '../storage/durable-disk.ts';
+import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
 import { openDirectory } from '../storage/files/durable-directory.ts';
 import { CheckedRecords } from '../storage/records.ts';
 import { type Found, recover } from '../storage/recovery.ts';
@@ -13,6 +13,9 @@ import type { Superblock } from '../storage/superblock.ts';
 import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { UsageError } from '../util/usage.ts';
 import { HANDLERS } from './handlers/index.ts';
+
+/** The scrubber verifies about 20,000 records a second, which takes a tenth of a core. */
+const SCRUB = { records: 500, pauseMs: 20 } as const;
 
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
 export type NodeStorage = {
@@ -57,6 +60,15 @@ export async function directoryStorage(
   }
   for (const copy of found.repaired) warn(`${path}: ${copy} was damaged; restored from its other copy`);
   let disk: Disk | null = null;
+  let isClosed = false;
+  async function scrub(opened: DurableDisk<Uint8Array>): Promise<void> {
+    let result: boolean | DiskFailure = true;
+    while (result === true) {
+      await pause(SCRUB.pauseMs);
+      result = !isClosed && opened.scrub(SCRUB.records);
+    }
+    if (result !== false) warn(`${path}: ${result.text}`);
+  }
   return {
     identity: found.superblock?.identity ?? null,
     open(node, cluster, opened) {
@@ -68,12 +80,14 @@ export async function directoryStorage(
           // Writes keep their order, so the name is durable before any data of the workload.
           if (workload in HANDLERS) disk.write({ type: 'store', changes: [], counters: { workload } });
           opened({ disk, restored: result.restored, isDurable: true });
+          void scrub(result.disk);
         });
       } catch (error) {
         opened(asRefusal(error));
       }
     },
     async close() {
+      isClosed = true;
       if (disk !== null) await synced(disk);
       await close();
     },

@@ -188,7 +188,7 @@ function isSet(value: unknown): value is readonly string[] {
 function isLoggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'call') return isBody(value.body);
-  if (value.type === 'forget') return isCount(value.through);
+  if (value.type === 'forget') return isOptionalCount(value.minute);
   if (!hasValidConditions(value)) return false;
   if (!isStorable(value.key)) return false;
   if (value.type === 'cas') {
@@ -207,15 +207,18 @@ function isOwnerRequest(value: unknown, src: string): boolean {
   const { op } = value;
   if (!isCount(value.number) || !isFields(op) || !isActor(op) || !hasValidConditions(op)) return false;
   if (op.type === 'send') return isText(op.event);
-  return op.type === 'create' ? isText(op.input ?? '') : op.type === 'retry' || op.type === 'remove';
+  if (op.type === 'create') return isText(op.input ?? '');
+  if (op.type === 'replace') return isText(op.state);
+  return op.type === 'retry' || op.type === 'pause' || op.type === 'resume' || op.type === 'remove';
 }
 
-function isActorChange({ name, timeMs, row, emitted, sent, taken, request, cause }: Fields): boolean {
+function isActorChange({ name, timeMs, row, emitted, step, sent, taken, request, cause }: Fields): boolean {
   return (
     isText(name) &&
     isClock(timeMs) &&
     (row == null || isActorRow(row)) &&
     isText(emitted ?? '') &&
+    (step === undefined || (Array.isArray(step) && isText(step[0]) && isCount(step[1]))) &&
     isText(cause ?? '') &&
     (sent === undefined || isListOf(sent, isOutboxMessage)) &&
     (taken === undefined || isListOf(taken, isText)) &&
@@ -274,7 +277,12 @@ function isOutcome(value: unknown): boolean {
     case 'send_ok':
       return isText(value.view) && isText(value.emitted);
     case 'look_ok':
-      return isNullOr(value.view, isText) && isListOf(value.takes, isText) && isOptionalCount(value.written);
+      return (
+        isNullOr(value.view, isText) &&
+        isListOf(value.takes, isText) &&
+        isText(value.details ?? '') &&
+        isOptionalCount(value.written)
+      );
     case 'write_ok':
     case 'cas_ok':
     case 'delete_ok':

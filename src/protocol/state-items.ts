@@ -2,6 +2,7 @@ import * as v from 'valibot';
 import { isCount, isFields, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);
+const summary = v.object({ value: v.string(), status: v.string(), version: v.string() });
 const typed = v.object({ type: v.string() });
 
 /** Whether this is an `ActorRow`. Nodes copy its texts without parsing them. */
@@ -18,11 +19,19 @@ export function isOutboxMessage(value: unknown): boolean {
   return [id, from, to, event, child].every((field) => typeof field === 'string');
 }
 
+/** The name of a string key up to storage format 4: its JSON, which the receiver parses. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: JSON has none of them unescaped.
+const OLD_STRING_KEY = /^key\/"(?:[^"\\\0-\x1f]|\\["\\bfnrt]|\\u[\da-f]{4})*"$/;
+
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, v.array(v.tuple([count, v.tuple([count, typed, v.number()])]))])],
   ['actor/', v.tuple([count, v.custom(isActorRow)])],
+  ['actors/', v.tuple([count, v.tuple([v.custom(isActorRow), v.number(), count, count])])],
+  ['history/', v.tuple([count, v.tuple([count, v.string(), v.string(), v.string()])])],
+  ['count/', v.tuple([count, v.tuple([count, summary])])],
+  ['minutes', v.tuple([count, v.tuple([count, v.array(count), v.nullable(v.string())])])],
   ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
 ];
 
@@ -33,7 +42,7 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
 export function isStateItem(value: unknown): boolean {
   if (!isPair(value)) return false;
   const [name, item] = value;
-  if (typeof name !== 'string') return false;
+  if (typeof name !== 'string' || (name.startsWith('key/"') && !OLD_STRING_KEY.test(name))) return false;
   // A key is stored with its index around its value, which may use all levels.
   const isStored = isPair(item) && isCount(item[0]) && isStorable(item[1]);
   const shape = SHAPES.find(([prefix]) => name.startsWith(prefix))?.[1];

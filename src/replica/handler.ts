@@ -73,7 +73,7 @@ export function reply(body: JsonEvent): CallOutcome {
 }
 
 /** The prefix of a handler's values in the replicated state. */
-const VALUE = 'value/';
+export const VALUE = 'value/';
 
 /** Applies the calls in the log by a handler. */
 export function handlerActors(

@@ -48,8 +48,11 @@ export type DiskWrite =
 /** The id of an item and its text; null for a deleted item. */
 export type StoreChange = readonly [id: string, text: string | null];
 
-/** An item of the replicated state that has changed; undefined for a removed one. */
-export type StateChange = readonly [key: string, value: Json | undefined];
+/**
+ * An item of the replicated state that has changed; undefined for a removed one. `isNew` promises that the previous
+ * checkpoint lacks the item, which saves the search for it.
+ */
+export type StateChange = readonly [key: string, value: Json | undefined, isNew?: boolean];
 
 /** The failure of a disk. It is final: no later write becomes durable. */
 export type DiskFailure = {
@@ -92,9 +95,17 @@ export type Disk = {
   openSnapshot(): SnapshotReader | null;
 };
 
-/** Reads a checkpoint in chunks. The disk keeps the checkpoint until the reader is closed. */
+/** Reads a checkpoint. The disk keeps the checkpoint until the reader is closed. */
 export type SnapshotReader = {
   readonly checkpoint: Checkpoint;
+  /** The value of one item; undefined if it does not exist. @throws StorageError when its record is damaged */
+  get(key: string): Json | undefined;
+  /**
+   * The items whose keys begin with `prefix`, from the key `from` on, in the order of their code units. The caller must
+   * end the iteration within its turn.
+   * @throws StorageError when a record is damaged
+   */
+  scan(prefix: string, from: string): Iterable<StateItem>;
   /**
    * Reads about `maxBytes` of items, and at least one, in ascending order of their keys. Keys above 400 bytes with
    * the same beginning have another order, which is the same on all nodes.

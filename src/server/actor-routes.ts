@@ -1,11 +1,24 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type ActorOperation, ERROR } from '../../machines/operations.ts';
+import { historyText } from '../actors/history.ts';
 import { answerText, nameOf } from '../actors/record.ts';
+import { eventsHeard, wallMs } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
+import { DURATIONS, durationOf } from '../util/duration.ts';
 import type { ChangeStreams } from './change-streams.ts';
 import { HttpError, malformed } from './errors.ts';
-import { checkKey, etag, indexIn, jsonIn, keyIn, repetitionIn, wantsEvents } from './headers.ts';
-import { catchUp, conditionIn, ENVELOPE_BYTES, failure, latestIndex, pageOf, watch } from './key-routes.ts';
+import { checkKey, etag, indexIn, jsonIn, keyIn, queryIn, repetitionIn, wantsEvents } from './headers.ts';
+import {
+  catchUp,
+  conditionIn,
+  ENVELOPE_BYTES,
+  failure,
+  latestIndex,
+  pageFrom,
+  pageOf,
+  watch,
+} from './key-routes.ts';
+import type { ActorFilter } from './node-actors.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 import type { ServedNode } from './served-node.ts';
 
@@ -13,8 +26,9 @@ import type { ServedNode } from './served-node.ts';
 
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
-const RETRY = '/retry';
-const STATUSES = ['active', 'done', 'stopped', 'error'];
+const REPAIRS = ['retry', 'pause', 'resume', 'replace'] as const;
+const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'];
+const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 /** As long as the body of a request. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
 
@@ -23,7 +37,8 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
   (
     | { readonly type: 'send'; readonly event: unknown }
     | { readonly type: 'create'; readonly input?: unknown }
-    | { readonly type: 'retry' | 'remove' }
+    | { readonly type: 'replace'; readonly state: unknown }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }
   );
 
 /**
@@ -36,7 +51,8 @@ export async function callActor(node: ServedNode, call: ActorCall): Promise<{ in
   if (typeof call.id !== 'string') throw malformed(`the id is ${typeof call.id}; it must be a string`);
   checkKey(call.id, 'id');
   if (call.type === 'send') checkEvent(call.event);
-  const field = call.type === 'send' ? 'event' : 'input';
+  if (call.type === 'replace') checkState(call.state);
+  const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encoded(node, call[field as keyof ActorCall], field) : null;
   const op = (text === null ? call : { ...call, [field]: text }) as ActorOperation;
   const { outcome, index } = await node.request(op, (text?.length ?? 0) + ENVELOPE_BYTES);
@@ -51,6 +67,15 @@ function checkEvent(event: unknown): void {
   // These come from the machine itself, when a delay or a promise ends. `xstate.route` goes to a state with a `route`.
   if (event.type.startsWith('xstate.') && event.type !== 'xstate.route')
     throw malformed(`${event.type} is an event that only XState may send`);
+}
+
+function checkState(state: unknown): void {
+  const names = isFields(state) ? Object.keys(state) : [];
+  if (!isFields(state) || names.length === 0 || names.some((name) => name !== 'value' && name !== 'context'))
+    throw malformed('the new state must be {"value": …, "context": {…}}; one of the two may be left out');
+  if ('value' in state && typeof state.value !== 'string' && !isFields(state.value))
+    throw malformed('value must be a state value, such as "paid" or {"shipping": "packed"}');
+  if ('context' in state && !isFields(state.context)) throw malformed('context must be an object');
 }
 
 function encoded({ actors }: ServedNode, value: unknown, field: string): string {
@@ -70,19 +95,24 @@ export function addActorRoutes(routes: RouteContext, streams: ChangeStreams): vo
   const { node } = routes;
   addResource(routes, `${PREFIX}:type/*`, {
     GET: (request, reply) => {
+      if (suffixIn(request, ['history']) !== null) return history(node, request, reply);
       const { actor, id } = actorIn(node, request);
+      queryIn(request, ['since']);
       if (wantsEvents(request))
         return watch({ ...routes, streams }, request, reply, { key: nameOf(actor, id) });
       return readActor(node, actor, id, request, reply);
     },
     POST: (request, reply) => {
-      const { actor, id } = actorIn(node, request);
-      const event = jsonIn(request);
-      // An id may end with these letters, too. An event always has a type.
-      const isRetry = id.endsWith(RETRY) && isFields(event) && event.type === undefined;
-      if (isRetry)
-        return change(node, { type: 'retry', actor, id: id.slice(0, -RETRY.length) }, request, reply);
-      return change(node, { type: 'send', actor, id, event }, request, reply);
+      const body = jsonIn(request);
+      // An id may end with the name of a repair, too. An event always has a type.
+      const type = isFields(body) && body.type === undefined ? suffixIn(request, REPAIRS) : null;
+      const target = actorIn(node, request, type);
+      return change(
+        node,
+        type === null ? { type: 'send', ...target, event: body } : repairOf(type, target, body as object),
+        request,
+        reply,
+      );
     },
     PUT: (request, reply) => {
       const target = actorIn(node, request);
@@ -93,7 +123,10 @@ export function addActorRoutes(routes: RouteContext, streams: ChangeStreams): vo
     },
     DELETE: (request, reply) => change(node, { type: 'remove', ...actorIn(node, request) }, request, reply),
   });
-  addResource(routes, `${PREFIX}:type`, { GET: (request, reply) => list(node, request, reply) });
+  addResource(routes, `${PREFIX}:type`, {
+    GET: (request, reply) => list(node, request, reply),
+    POST: (request) => repairAll(node, request),
+  });
   addResource(routes, '/actors', { GET: () => ({ types: node.actors.types.names }) });
 }
 
@@ -112,11 +145,27 @@ function typeIn(node: ServedNode, request: FastifyRequest): string {
   return checkType(node, (request.params as { readonly type: string }).type);
 }
 
-function actorIn(node: ServedNode, request: FastifyRequest): { readonly actor: string; readonly id: string } {
+/** The last part of the path, if it follows an id and is one of these. An id that ends alike must encode its slash. */
+function suffixIn<const T extends string>({ url }: FastifyRequest, suffixes: readonly T[]): T | null {
+  const [path = ''] = url.split('?', 1);
+  const parts = path.slice(PREFIX.length).split('/');
+  return suffixes.find((suffix) => parts.length > 2 && parts.at(-1) === suffix) ?? null;
+}
+
+type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex'>;
+
+function actorIn(node: ServedNode, request: FastifyRequest, suffix: string | null = null): Target {
   const actor = typeIn(node, request);
   // The type may be percent-encoded.
-  const [encoded = ''] = request.url.slice(PREFIX.length).split('/');
-  return { actor, id: keyIn(request, `${PREFIX}${encoded}/`) };
+  const [encodedType = ''] = request.url.slice(PREFIX.length).split('/');
+  return { actor, id: keyIn(request, `${PREFIX}${encodedType}/`, suffix === null ? '' : `/${suffix}`) };
+}
+
+function repairOf(type: (typeof REPAIRS)[number] | 'remove', target: Target, fields: object): ActorCall {
+  if (type === 'replace') return { type, ...target, state: fields };
+  const [field] = Object.keys(fields);
+  if (field === undefined) return { type, ...target };
+  throw malformed(`only replace takes more fields, and the body has ${JSON.stringify(field)}`);
 }
 
 async function change(
@@ -125,6 +174,7 @@ async function change(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<string> {
+  queryIn(request, []);
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);
   const { index, body } = await callActor(node, {
@@ -155,26 +205,133 @@ async function readActor(
       : { outcome: own, index: node.status().appliedIndex };
   if (outcome.type !== 'look_ok') throw failure(outcome);
   reply.header('actorum-index', index ?? 0);
-  const { view, takes, written = 0 } = outcome;
+  const { view, takes, details, written = 0 } = outcome;
   if (view === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   reply.header('etag', etag(written)).type(JSON_TYPE);
-  return answerText(written, view, 'takes', JSON.stringify(takes));
+  return answerText(
+    written,
+    view,
+    'takes',
+    JSON.stringify(takes) + (details === undefined ? '' : `,${details}`),
+  );
 }
 
-async function list(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<object> {
-  const type = typeIn(node, request);
-  const { state, status } = request.query as { readonly state?: unknown; readonly status?: string };
-  if (state !== undefined && typeof state !== 'string') throw malformed('state is given twice');
+/** Waits until this node has all that the client has seen, or by default all that is committed. */
+async function catchUpFor(node: ServedNode, { headers }: FastifyRequest): Promise<void> {
+  await catchUp(node, indexIn(headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)));
+}
+
+/** The body of a page. @param more further JSON fields, each after a comma */
+function pageText(
+  node: ServedNode,
+  reply: FastifyReply,
+  { items, next }: ReturnType<typeof pageFrom>,
+  more = '',
+): string {
+  const { appliedIndex } = node.status();
+  reply.header('actorum-index', appliedIndex).type(JSON_TYPE);
+  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${appliedIndex}}`;
+}
+
+async function history(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<string> {
+  const { actor, id } = actorIn(node, request, 'history');
+  const after = indexIn(queryIn(request, ['limit', 'after']).after, 'after') ?? 0;
+  const { limit } = pageOf(request);
+  await catchUpFor(node, request);
+  const found = node.actors.history(actor, id, after);
+  if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
+  const page = pageFrom(found.steps(), limit, ({ index, step }) => [historyText(index, step), index]);
+  return pageText(node, reply, page, `,"truncated":${found.isTruncated}`);
+}
+
+function filterIn({
+  state,
+  status,
+  version,
+  olderThan,
+}: { readonly [name in (typeof FILTERS)[number]]?: string }): ActorFilter {
   if (status !== undefined && !STATUSES.includes(status))
     throw malformed(`status is ${JSON.stringify(status)}; it takes ${STATUSES.join(', ')}`);
+  const ageMs = olderThan === undefined ? undefined : durationOf(olderThan);
+  if (ageMs === null) throw malformed(`olderThan is ${JSON.stringify(olderThan)}; it takes ${DURATIONS}`);
+  return { state, status, version, beforeMs: ageMs === undefined ? undefined : wallMs() - ageMs };
+}
+
+function flagIn(text: string | undefined, name: string): boolean {
+  if (text === undefined || text === 'true' || text === 'false') return text === 'true';
+  throw malformed(`${name} is ${JSON.stringify(text)}; it takes true or false`);
+}
+
+async function list(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<unknown> {
+  const type = typeIn(node, request);
+  const query = queryIn(request, [...FILTERS, 'limit', 'after', 'count', 'stored']);
+  const [filter, isCount, isStored] = [
+    filterIn(query),
+    flagIn(query.count, 'count'),
+    flagIn(query.stored, 'stored'),
+  ];
   const { limit, after } = pageOf(request);
-  await catchUp(
-    node,
-    indexIn(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
+  await catchUpFor(node, request);
+  if (!isCount) {
+    const page = pageFrom(
+      node.actors.list(type, filter, after, limit + 1),
+      limit,
+      ({ actor, row, position }) => [JSON.stringify(isStored ? { ...actor, stored: row } : actor), position],
+    );
+    return pageText(node, reply, page);
+  }
+  const { beforeMs } = filter;
+  const groups =
+    beforeMs === undefined
+      ? node.actors.counts(type, filter)
+      : await node.actors.countOlder(type, { ...filter, beforeMs }, eventsHeard);
+  const { appliedIndex: index } = node.status();
+  reply.header('actorum-index', index);
+  return { count: groups.reduce((sum, { count }) => sum + count, 0), groups, index };
+}
+
+/** Repairs or deletes one page of the actors that match a filter. Each has its own step. */
+async function repairAll(node: ServedNode, request: FastifyRequest): Promise<object> {
+  const actor = typeIn(node, request);
+  const query = queryIn(request, [...FILTERS, 'all', 'limit', 'after']);
+  const { limit, after } = pageOf(request);
+  const body = jsonIn(request);
+  const { action, ...fields } = isFields(body) ? body : { action: null };
+  const type = action === 'delete' ? 'remove' : REPAIRS.find((name) => name === action);
+  if (type === undefined)
+    throw malformed(
+      `the body must be {"action": …} with ${REPAIRS.join(', ')} or delete; an event needs an id in the path`,
+    );
+  const isFiltered = FILTERS.some((name) => name in query);
+  if (!isFiltered && !flagIn(query.all, 'all'))
+    throw malformed(`this would ${action} every ${actor}; add one of ${FILTERS.join(', ')}, or all=true`);
+  const filter = filterIn(query);
+  repairOf(type, { actor, id: '' }, fields);
+  if (type === 'replace') checkState(fields);
+  await catchUpFor(node, request);
+  const found = Array.from(node.actors.list(actor, filter, after, limit + 1), ({ actor, position }) => ({
+    ...actor,
+    position,
+  }));
+  const page = found.slice(0, limit);
+  // An actor that has had a step since the list may no longer match, and these two cannot be undone.
+  const isConditional = isFiltered && (type === 'remove' || type === 'replace');
+  const results = await Promise.allSettled(
+    page.map(({ id, index }) =>
+      callActor(node, repairOf(type, { actor, id, ...(isConditional && { ifIndex: index }) }, fields)),
+    ),
   );
-  const found = node.actors.list(type, after, limit + 1, { state, status });
-  const { appliedIndex } = node.status();
-  reply.header('actorum-index', appliedIndex);
-  const items = found.slice(0, limit);
-  return { items, next: found.length > limit ? (items.at(-1)?.id ?? null) : null, index: appliedIndex };
+  const refused = results.flatMap((result, place) => {
+    if (result.status === 'fulfilled') return [];
+    if (!(result.reason instanceof HttpError)) throw result.reason;
+    const { status, message } = result.reason;
+    if (status < 429) return { id: page[place]?.id, text: message };
+    throw new HttpError(
+      504,
+      ERROR.timeout,
+      `some of the actors may have changed, and others not: ${message}`,
+    );
+  });
+  const next = found.length > limit ? page.at(-1)?.position : null;
+  return { changed: page.length - refused.length, refused, next };
 }

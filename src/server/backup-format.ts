@@ -1,4 +1,6 @@
 import { isFields } from '../protocol/values.ts';
+import type { Stored } from '../replica/actor-type.ts';
+import { keyOf, STRING_KEYS } from '../replica/raft/key-registers.ts';
 import type { ServedNode, StoredItem } from './served-node.ts';
 
 /**
@@ -14,7 +16,13 @@ const PIECE_LENGTH = 64 * 1024;
 
 /** The backup of a node's present state, in pieces. */
 export function* backupOf(node: ServedNode): Generator<string, void> {
-  const { index, items } = node.snapshot();
+  const { index, items: frozen } = node.snapshot();
+  const items = Array.from(frozen.scan(STRING_KEYS), ([name, stored]) => ({
+    key: keyOf(name),
+    index: (stored as Stored)[0],
+    value: (stored as Stored)[1],
+  }));
+  frozen.close();
   let piece = `${JSON.stringify({ ...FORMAT, cluster: node.invitation().cluster, index })}\n`;
   let keys = 0;
   for (const { key, value, index: written } of items) {

@@ -11,6 +11,7 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
+import { unlessDamaged } from '../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../runtime/ports.ts';
 import { ChangeHistory, type RecordedChange } from './change-history.ts';
 import type { NodeStatus, ServedNode } from './served-node.ts';
@@ -18,9 +19,28 @@ import type { NodeStatus, ServedNode } from './served-node.ts';
 /** Where the changes come from: the keys of a node, or its actors. */
 export type ChangeSource = Pick<ServedNode, 'changes'> & {
   status(): Pick<NodeStatus, 'appliedIndex' | 'leader'>;
-  /** The latest state of a key; null if it does not exist. */
-  get(key: string): { readonly index: number } | null;
+  /** All changes of a key after an index, from the disk; null if they are not all known. */
+  past(key: string, after: number): Iterable<RecordedChange> | null;
 };
+
+/** The keys of a node. Their earlier values are not stored, so their past is known only if nothing has happened. */
+export function keySource(node: Pick<ServedNode, 'changes' | 'status' | 'get'>): ChangeSource {
+  return {
+    changes: node.changes,
+    status: () => node.status(),
+    past: (key, after) => ((node.get(key)?.index ?? Number.POSITIVE_INFINITY) <= after ? [] : null),
+  };
+}
+
+/** The actors of a node. Their past is in their histories. */
+export function actorSource(node: Pick<ServedNode, 'actors' | 'status'>): ChangeSource {
+  const { actors } = node;
+  return {
+    changes: actors.changes,
+    status: () => node.status(),
+    past: (key, after) => actors.past(key, after),
+  };
+}
 
 /** The changes that a client wants: those of one key, or of all keys that start with `prefix`. */
 export type Watched = { readonly key: string } | { readonly prefix: string };
@@ -102,10 +122,7 @@ export class ChangeStreams {
 
   /** Whether a client that has all changes up to `index` can get all later ones. */
   reachesBack(watched: Watched, index: number): boolean {
-    if (index >= this.#history.floor) return true;
-    // Without a later write, there was no later change.
-    const item = 'key' in watched ? this.#node.get(watched.key) : null;
-    return item !== null && item.index <= index;
+    return index >= this.#history.floor || this.#past(watched, index) !== null;
   }
 
   /**
@@ -117,7 +134,8 @@ export class ChangeStreams {
       response,
       this.#history,
       watched,
-      Math.max(index, this.#history.floor),
+      index,
+      (after) => this.#past(watched, after),
       this.#options.dataOf ?? dataOfKey,
     );
     const closed = new Subject<void>();
@@ -137,6 +155,10 @@ export class ChangeStreams {
   close(): void {
     this.#subscription.unsubscribe();
     this.#ends.next();
+  }
+
+  #past(watched: Watched, after: number): Iterable<RecordedChange> | null {
+    return 'key' in watched ? this.#node.past(watched.key, after) : null;
   }
 
   /** After a snapshot of the leader, the changes that it contains are unknown. */
@@ -164,6 +186,7 @@ class ChangeStream {
   readonly #response: EventSink;
   readonly #history: ChangeHistory;
   readonly #watched: Watched;
+  readonly #past: (after: number) => Iterable<RecordedChange> | null;
   readonly #dataOf: NonNullable<Options['dataOf']>;
   /** The client has every change up to this index, and if it is not behind, all later ones. */
   #index: number;
@@ -177,8 +200,10 @@ class ChangeStream {
     history: ChangeHistory,
     watched: Watched,
     index: number,
+    past: (after: number) => Iterable<RecordedChange> | null,
     dataOf: NonNullable<Options['dataOf']>,
   ) {
+    this.#past = past;
     this.#dataOf = dataOf;
     this.#response = response;
     this.#history = history;
@@ -190,7 +215,7 @@ class ChangeStream {
     this.#response.on('drain', () => {
       this.#isBehind = false;
       this.#isStuck = false;
-      this.#catchUp();
+      unlessDamaged(() => this.#catchUp());
     });
     // An event without data is not shown to the application. It tells a browser from where to resume.
     this.#write(`retry: ${RECONNECT_MS}\nid: ${this.#index}\n\n`);
@@ -222,8 +247,13 @@ class ChangeStream {
   /** Sends changes from the history until there are no more, or the client must read first. */
   #catchUp(): void {
     if (this.#index < this.#history.floor) {
-      this.#response.destroy();
-      return;
+      const past = this.#past(this.#index);
+      if (past === null) return void this.#response.destroy();
+      for (const change of past) {
+        this.#send(change);
+        if (this.#isBehind) return;
+      }
+      this.#index = Math.max(this.#index, this.#history.floor);
     }
     for (const change of this.#history.after(this.#index)) {
       if (this.#isWatched(change.key)) this.#send(change);

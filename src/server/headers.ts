@@ -11,13 +11,13 @@ export const KEY_LIMIT_BYTES = 1024;
 
 const IDEMPOTENCY_KEY_LIMIT = 255;
 
-/** The part of the path after `prefix`, decoded. Slashes in it need no encoding. */
-export function keyIn(request: FastifyRequest, prefix: string): string {
+/** The part of the path between `prefix` and `suffix`, decoded. Slashes in it need no encoding. */
+export function keyIn(request: FastifyRequest, prefix: string, suffix = ''): string {
   const { url } = request;
   const end = url.indexOf('?');
   if (!url.startsWith(prefix))
     throw malformed(`write the path as ${prefix}…, without a host and without escapes in it`);
-  const encoded = url.slice(prefix.length, end < 0 ? undefined : end);
+  const encoded = url.slice(prefix.length, (end < 0 ? url.length : end) - suffix.length);
   let key: string;
   try {
     key = decodeURIComponent(encoded);
@@ -60,6 +60,22 @@ export function jsonIn({ body }: FastifyRequest): Json {
     );
   }
   return value as Json;
+}
+
+/** The parameters of the query. A misspelled filter must not select everything, so all others are refused. */
+export function queryIn<const Name extends string>(
+  { query }: FastifyRequest,
+  names: readonly Name[],
+): { readonly [name in Name]?: string } {
+  for (const [name, value] of Object.entries(query as object)) {
+    if (!names.includes(name as Name)) {
+      const allowed =
+        names.length === 0 ? 'this request takes none' : `the parameters are ${names.join(', ')}`;
+      throw malformed(`there is no parameter ${JSON.stringify(name)}; ${allowed}`);
+    }
+    if (typeof value !== 'string') throw malformed(`${name} is given twice`);
+  }
+  return query as never;
 }
 
 /** The index in a header or a parameter; null if it is not given. */

@@ -11,7 +11,7 @@ import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { type AccessOptions, checkToken, createRateLimit, originCheck } from './access.ts';
 import { addActorRoutes } from './actor-routes.ts';
-import { ChangeStreams } from './change-streams.ts';
+import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
 import { addKeyRoutes } from './key-routes.ts';
@@ -88,11 +88,12 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const { node, host, port, log, tls = null, tokens = null, hosts = [] } = options;
   const limits = { ...LIMITS, ...options.limits };
   const timers: Timers & { clearAll(): void } = new NamedTimers();
-  const streams = new ChangeStreams(node, { ...limits, timers });
-  const actorStreams = new ChangeStreams(
-    { changes: node.actors.changes, status: () => node.status(), get: (name) => node.actors.get(name) },
-    { ...limits, timers, dataOf: ({ value }) => value ?? 'null' },
-  );
+  const streams = new ChangeStreams(keySource(node), { ...limits, timers });
+  const actorStreams = new ChangeStreams(actorSource(node), {
+    ...limits,
+    timers,
+    dataOf: ({ value }) => value ?? 'null',
+  });
   const metrics = createMetrics(node, () => streams.size + actorStreams.size);
   const access: AccessOptions = { tokens, hosts, host, certificate: tls?.cert ?? null };
   const checkOrigin = originCheck(access);

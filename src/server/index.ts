@@ -1,5 +1,6 @@
 import type { ActorView, JsonEvent } from '../../machines/operations.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
+import type { Replacement } from '../actors/persistence.ts';
 import { createLogger } from '../host/log.ts';
 import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-routes.ts';
@@ -73,6 +74,12 @@ export type EmbeddedNode = {
   create(type: string, id: string, options?: CallOptions & { readonly input?: unknown }): Promise<SentEvent>;
   /** Lets a suspended actor go on. */
   retry(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  /** Stops an actor: it refuses events, and its timers, invocations and messages wait. */
+  pause(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  /** Lets a paused actor go on. */
+  resume(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  /** Gives an actor another state value, another context, or both. No action runs. */
+  replace(type: string, id: string, state: Replacement, options?: CallOptions): Promise<SentEvent>;
   /** Deletes an actor, and ends its timers and invocations. */
   delete(type: string, id: string, options?: CallOptions): Promise<{ readonly index: number }>;
   /** Hands the leadership over, finishes the open requests, and stops. */
@@ -118,6 +125,9 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
     create: (actor, id, given = {}) =>
       call(node, { type: 'create', actor, id, ...('input' in given ? { input: given.input } : {}) }, given),
     retry: (actor, id, given) => call(node, { type: 'retry', actor, id }, given),
+    pause: (actor, id, given) => call(node, { type: 'pause', actor, id }, given),
+    resume: (actor, id, given) => call(node, { type: 'resume', actor, id }, given),
+    replace: (actor, id, state, given) => call(node, { type: 'replace', actor, id, state }, given),
     delete: (actor, id, given) => call(node, { type: 'remove', actor, id }, given),
     stop: close,
   };

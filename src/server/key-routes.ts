@@ -5,10 +5,11 @@ import {
   ERROR,
   type WriteOperation,
 } from '../../machines/operations.ts';
+import { scoped } from '../replica/raft/idempotency.ts';
 import { HttpError, malformed, operationFailed, preconditionFailed, unavailable } from './errors.ts';
-import { checkKey, etag, indexIn, jsonIn, keyIn, repetitionIn, versionsIn, wantsEvents } from './headers.ts';
+import { etag, indexIn, jsonIn, keyIn, queryIn, repetitionIn, versionsIn, wantsEvents } from './headers.ts';
 import { addResource, type RouteContext } from './route-context.ts';
-import type { Answer, ServedNode, StoredItem } from './served-node.ts';
+import type { Answer, ServedNode } from './served-node.ts';
 
 /** `/kv`: the keys of the store and their changes. */
 
@@ -28,6 +29,7 @@ export function addKeyRoutes(routes: RouteContext): void {
   addResource(routes, `${PREFIX}*`, {
     GET: (request, reply) => {
       const key = keyIn(request, PREFIX);
+      queryIn(request, ['since']);
       return wantsEvents(request) ? watch(routes, request, reply, { key }) : read(node, key, request, reply);
     },
     PUT: (request, reply) => {
@@ -39,8 +41,7 @@ export function addKeyRoutes(routes: RouteContext): void {
 
   addResource(routes, '/kv', {
     GET: (request, reply) => {
-      const { prefix = '' } = request.query as Query;
-      if (typeof prefix !== 'string') throw malformed('prefix is given twice');
+      const { prefix = '' } = queryIn(request, ['prefix', 'limit', 'after', 'since']);
       return wantsEvents(request)
         ? watch(routes, request, reply, { prefix })
         : list(node, prefix, request, reply);
@@ -48,7 +49,7 @@ export function addKeyRoutes(routes: RouteContext): void {
   });
 }
 
-type Query = { readonly [name: string]: string | readonly string[] | undefined };
+type Query = { readonly [name: string]: string | undefined };
 
 async function read(
   node: ServedNode,
@@ -88,9 +89,14 @@ async function change(
 ): Promise<{ readonly index: number }> {
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);
+  queryIn(request, []);
   const length = typeof request.body === 'string' ? request.body.length : 0;
   const { outcome, index } = await node.request(
-    { ...op, ...(ifIndex === null ? {} : { ifIndex }), ...(once === null ? {} : { once }) },
+    {
+      ...op,
+      ...(ifIndex === null ? {} : { ifIndex }),
+      ...(once === null ? {} : { once: scoped(once, PREFIX + op.key) }),
+    },
     length + ENVELOPE_BYTES,
   );
   if (index === null || outcome.type === 'error') throw failure(outcome);
@@ -129,21 +135,35 @@ async function list(
     node,
     indexIn(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
   );
-  const found = node.list(prefix, after, limit + 1);
-  const items: string[] = [];
-  let characters = 0;
-  let last: StoredItem | undefined;
-  for (const item of found.slice(0, limit)) {
-    if (characters > PAGE_CHARACTERS) break;
-    const text = JSON.stringify({ key: item.key, value: item.value, index: item.index });
-    characters += text.length;
-    items.push(text);
-    last = item;
-  }
-  const next = items.length < found.length ? (last?.key ?? null) : null;
+  const { items, next } = pageFrom(node.list(prefix, after, limit + 1), limit, ({ key, value, index }) => [
+    JSON.stringify({ key, value, index }),
+    key,
+  ]);
   const { appliedIndex } = node.status();
   reply.header('actorum-index', appliedIndex).type('application/json');
   return reply.send(`{"items":[${items.join()}],"next":${JSON.stringify(next)},"index":${appliedIndex}}`);
+}
+
+/**
+ * The first items of a sequence as JSON, at most `limit` and about `PAGE_CHARACTERS`.
+ * @param format gives the JSON of an item, and its position
+ * @returns `next`: the position of the last item; null if no other follows
+ */
+export function pageFrom<T, P>(
+  all: Iterable<T>,
+  limit: number,
+  format: (item: T) => readonly [text: string, position: P],
+): { readonly items: readonly string[]; readonly next: P | null } {
+  const items: string[] = [];
+  let [characters, last] = [0, null as P | null];
+  for (const item of all) {
+    if (items.length === limit || characters > PAGE_CHARACTERS) return { items, next: last };
+    const [text, position] = format(item);
+    items.push(text);
+    characters += text.length;
+    last = position;
+  }
+  return { items, next: null };
 }
 
 /** The page that a client wants: how many items, and after which one. */
@@ -153,8 +173,7 @@ export function pageOf(request: FastifyRequest): { readonly limit: number; reado
   if (!Number.isInteger(limit) || limit < 1 || limit > LONGEST_PAGE) {
     throw malformed(`limit is ${JSON.stringify(wanted)}; it must be a number from 1 to ${LONGEST_PAGE}`);
   }
-  if (after !== undefined && typeof after !== 'string') throw malformed('after is given twice');
-  return { limit, after: after === undefined || after === '' ? null : checkKey(after, 'after') };
+  return { limit, after: after || null };
 }
 
 /** Sends the changes of keys as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */

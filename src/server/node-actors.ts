@@ -1,93 +1,157 @@
-import { filter, map, type Observable } from 'rxjs';
-import type { ActorRow } from '../../machines/durable/changes.ts';
-import type { Outcome } from '../../machines/operations.ts';
+import { filter, map, merge, type Observable } from 'rxjs';
+import { type ActorChange, type ActorRow, summaryOf } from '../../machines/durable/changes.ts';
+import type { Json } from '../../machines/json.ts';
+import type { ActorView, Outcome } from '../../machines/operations.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import { isActiveIn } from '../actors/migration.ts';
 import type { RaftActors } from '../actors/raft-actors.ts';
-import { answerText, DELETED_VIEW, headOf, nameOf } from '../actors/record.ts';
-import { ACTOR, type RegisterChange, type ReplicatedState } from '../replica/raft/state-machine.ts';
-import { KeyIndex } from './key-index.ts';
-import type { Change, ListedActor, ServedActors, StoredItem } from './served-node.ts';
+import { answerText, DELETED_VIEW, nameOf } from '../actors/record.ts';
+import type { ActorGroup, ActorTables, StoredActor } from '../replica/raft/actor-tables.ts';
+import type { RecordedChange } from './change-history.ts';
+import type { Change } from './served-node.ts';
+
+/** Selects actors of a type. All given conditions must hold. */
+export type ActorFilter = {
+  /** An active state, such as `paid` or `shipping.packed`. */
+  readonly state?: string | undefined;
+  readonly status?: string | undefined;
+  /** Empty for actors without a version. */
+  readonly version?: string | undefined;
+  /** They have got their state value at this time or before, in milliseconds since 1970. */
+  readonly beforeMs?: number | undefined;
+};
+
+/** What lists and counts show of a stored actor. `since` is in milliseconds since 1970; null if it is not known. */
+type Summary = {
+  readonly value: Json;
+  readonly status: ActorView['status'];
+  readonly version: string | null;
+  readonly since: number | null;
+};
+
+export type ListedActor = Summary & { readonly id: string; readonly index: number };
+/** `since` is that of the actor which has been in the state longest. */
+export type ActorCount = Summary & { readonly count: number };
 
 /** The committed actors in the state of a node. Nothing here runs the user's code. */
-export class NodeActors implements ServedActors {
+export class NodeActors {
   readonly types: ActorTypes;
+  /** The steps of all actors, as `ServedNode.changes` for keys. A key is `type/id`, and a text is the answer to the step. */
   readonly changes: Observable<Change | null>;
-  readonly #registers: ReplicatedState;
+  readonly #tables: ActorTables;
   readonly #durable: RaftActors;
-  /** The actors of each type that was listed. */
-  readonly #indexes = new Map<string, KeyIndex>();
 
-  /** @param changes all changes of the state; null when a checkpoint has replaced it */
-  constructor(
-    types: ActorTypes,
-    registers: ReplicatedState,
-    durable: RaftActors,
-    changes: Observable<RegisterChange | null>,
-  ) {
+  /** @param snapshots emits when a snapshot of the leader has replaced the state */
+  constructor(types: ActorTypes, tables: ActorTables, durable: RaftActors, snapshots: Observable<null>) {
     this.types = types;
-    this.#registers = registers;
+    this.#tables = tables;
     this.#durable = durable;
-    this.changes = changes.pipe(
-      filter((change) => change === null || isStep(change)),
-      map((change) => change && changeOf(change)),
+    const steps = durable.commits.pipe(
+      filter(({ change: { row, emitted } }) => row === null || emitted !== undefined),
+      map(({ change, index }) => changeOf(change, index)),
     );
+    this.changes = merge(steps, snapshots);
   }
 
+  /** Null if only the owner can show the actor, because that takes a migration. */
   readActor(type: string, id: string): Outcome | null {
     return this.#durable.readActor({ type: 'look', actor: type, id });
   }
 
-  get(name: string): { readonly index: number } | null {
-    const stored = this.#registers.entries().get(ACTOR + name);
-    return stored === undefined ? null : { index: stored[0] };
+  /** The history of an actor after an index; null if the actor does not exist. */
+  history(type: string, id: string, after: number): ReturnType<ActorTables['history']> | null {
+    const name = nameOf(type, id);
+    return this.#tables.get(name) === null ? null : this.#tables.history(name, after);
   }
 
-  list(
+  /** @see ChangeSource.past */
+  past(key: string, after: number): Iterable<RecordedChange> | null {
+    const history = this.#tables.history(key, after);
+    function* changes() {
+      for (const { index, step } of history.steps())
+        yield { index, key, value: answerText(index, step[1], 'emitted', step[2]) };
+    }
+    return history.isComplete ? changes() : null;
+  }
+
+  /**
+   * Actors of a type, by the UTF-8 bytes of their ids. With `beforeMs`, the oldest come first. Rows are read one at a time.
+   * @param after the `position` of the last actor of the previous page
+   */
+  *list(
     type: string,
+    filter: ActorFilter,
     after: string | null,
     limit: number,
-    { state, status }: Parameters<ServedActors['list']>[3],
-  ): readonly ListedActor[] {
-    const prefix = ACTOR + nameOf(type, '');
-    let index = this.#indexes.get(type);
-    if (index === undefined) {
-      const idOf = (name: string) => (name.startsWith(prefix) ? name.slice(prefix.length) : null);
-      index = new KeyIndex(this.#registers.entries(), idOf);
-      this.#indexes.set(type, index);
+  ): Iterable<{ readonly actor: ListedActor; readonly row: ActorRow; readonly position: string }> {
+    const { state, status, version, beforeMs } = filter;
+    const groups = () => this.#groups(type, filter);
+    const found =
+      beforeMs === undefined
+        ? this.#tables
+            .ids(nameOf(type, ''), (state ?? status ?? version) === undefined ? null : groups(), after, limit)
+            .map((id) => ({ id, position: id }))
+        : this.#tables.oldest(groups(), after, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
+    for (const { id, position } of found) {
+      const { row, index, sinceMs } = this.#tables.get(nameOf(type, id)) as StoredActor;
+      yield { actor: { id, ...shown(summaryOf(row), sinceMs), index }, row, position };
     }
-    const head = ({ value }: StoredItem) => headOf((value as ActorRow)[0]);
-    const path = state?.split('.');
-    return index
-      .page(
-        '',
-        after,
-        limit,
-        (item) =>
-          (path === undefined || isActiveIn(head(item).value, path)) &&
-          (status === undefined || head(item).status === status),
-      )
-      .map((item) => ({ id: item.key, ...head(item), index: item.index }));
   }
 
-  /** Follows a change, so that lists are complete; null when a checkpoint has replaced the state. */
-  follow(change: RegisterChange | null): void {
-    if (change === null) this.#indexes.clear();
-    else for (const index of this.#indexes.values()) index.change(change);
+  /** The number of actors for each state value, status and version. It takes time only for the number of these groups. */
+  counts(type: string, filter: Omit<ActorFilter, 'beforeMs'> = {}): readonly ActorCount[] {
+    return this.#groups(type, filter).map((group) => this.#countOf(group, group.count));
+  }
+
+  /**
+   * The same with `beforeMs`. It reads the index of each actor that counts.
+   * @param rest lets the node do its other work between two pages
+   */
+  async countOlder(
+    type: string,
+    filter: ActorFilter & { readonly beforeMs: number },
+    rest: () => Promise<void>,
+  ): Promise<readonly ActorCount[]> {
+    const counts: ActorCount[] = [];
+    for (const group of this.#groups(type, filter)) {
+      let count = 0;
+      for (let after: string | null | undefined = null; after !== undefined; await rest()) {
+        const page: readonly { readonly position: string }[] = this.#tables
+          .oldest([group], after, COUNTED)
+          .filter(({ sinceMs }) => sinceMs <= filter.beforeMs);
+        count += page.length;
+        after = page[COUNTED - 1]?.position;
+      }
+      if (count > 0) counts.push(this.#countOf(group, count));
+    }
+    return counts;
+  }
+
+  #countOf(group: ActorGroup, count: number): ActorCount {
+    return { ...shown(group, this.#tables.oldest([group], null, 1)[0]?.sinceMs ?? 0), count };
+  }
+
+  #groups(type: string, { state, status, version }: ActorFilter): readonly ActorGroup[] {
+    return this.#tables
+      .groups(nameOf(type, ''))
+      .filter(
+        (group) =>
+          group.status === (status ?? group.status) &&
+          group.version === (version ?? group.version) &&
+          (state === undefined || isActiveIn(JSON.parse(group.value), state.split('.'))),
+      );
   }
 }
 
-function isStep({ name, stored, emitted }: RegisterChange): boolean {
-  return emitted !== undefined || (stored === undefined && name.startsWith(ACTOR));
+/** How many actors a count reads at a time. */
+const COUNTED = 2000;
+
+function shown({ value, status, version }: ReturnType<typeof summaryOf>, sinceMs: number): Summary {
+  return { value: JSON.parse(value), status, version: version || null, since: sinceMs || null };
 }
 
 /** A change as a client sees it: the actor after the step, and what it has emitted. */
-function changeOf({ name, index, stored, emitted = '[]' }: RegisterChange): Change {
-  const view = (stored?.[1] as ActorRow | undefined)?.[0] ?? DELETED_VIEW;
-  return {
-    key: name.slice(ACTOR.length),
-    index,
-    value: null,
-    text: answerText(index, view, 'emitted', emitted),
-  };
+function changeOf({ name, row, emitted = '[]' }: ActorChange, index: number): Change {
+  const text = answerText(index, row?.[0] ?? DELETED_VIEW, 'emitted', emitted);
+  return { key: name, index, value: null, text };
 }

@@ -8,16 +8,19 @@ import type { ActorTypes } from '../actors/actor-types.ts';
 import type { OwnerHost, Sandbox } from '../actors/ports.ts';
 import { RaftActors } from '../actors/raft-actors.ts';
 import { titleOf } from '../actors/step.ts';
+import type { Stored } from '../replica/actor-type.ts';
 import { Member } from '../replica/member.ts';
 import type { Notice } from '../replica/notices.ts';
-import { KEY } from '../replica/raft/key-registers.ts';
+import { SWEPT_SERIES } from '../replica/raft/idempotency.ts';
+import { keyOf, nameOfKey, STRING_KEYS, sortable } from '../replica/raft/key-registers.ts';
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
+import { type FrozenItems, unlessDamaged } from '../replica/raft/state-items.ts';
 import type { RegisterChange } from '../replica/raft/state-machine.ts';
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { ClockSkew } from './clock-skew.ts';
-import { copyOfItems, itemOf, KeyIndex, keyOf } from './key-index.ts';
+import { unavailable } from './errors.ts';
 import { NodeActors } from './node-actors.ts';
 import type { Answer, Change, NodeStatus, StoredItem } from './served-node.ts';
 
@@ -31,9 +34,10 @@ export type ClusterPorts = Omit<Ports, 'disk'> &
 
 export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
 
-/** How long the first outcomes of repeatable requests are kept, at least. */
-const REPEATS_MS = 60 * 60 * 1000;
 const MINUTE_MS = 60 * 1000;
+/** How often a node checks whether idempotency records should expire, and its pause between two parts of a sweep. */
+const EXPIRY_MS = 10_000;
+const SWEEP_MS = 10;
 /** How long a leader that stops waits for its open commits, and then for its successor. */
 const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
@@ -60,6 +64,7 @@ export class ClusterNode implements NodeCore {
   readonly #ports: ClusterPorts;
   readonly #changes = new Subject<RegisterChange | null>();
   readonly #notify: (notice: Notice) => void;
+  readonly #disk: OpenedDisk['disk'];
   readonly #member: Member;
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
@@ -70,9 +75,8 @@ export class ClusterNode implements NodeCore {
   #isTurnDue = false;
   #isStopped = false;
   #lastId = 0;
-  #keys = new KeyIndex(new Map(), keyOf);
-  /** What was applied at the end of each of the last minutes. */
-  readonly #minutes: { readonly ms: number; readonly index: number }[] = [];
+  /** The minute of the replicated clock, and when this node has first seen it. */
+  #minute = { number: -1, sinceMs: 0 };
 
   /** @param voters the first members of the cluster */
   constructor(
@@ -88,6 +92,7 @@ export class ClusterNode implements NodeCore {
     this.id = id;
     this.#ports = ports;
     this.#notify = notify;
+    this.#disk = storage.disk;
     this.#skew = new ClockSkew(ports, notify);
     const send: Ports['wire']['send'] = (src, to, body) =>
       ports.wire.send(src, to, this.#skew.stamp(to, body));
@@ -110,13 +115,12 @@ export class ClusterNode implements NodeCore {
           change && { key: keyOf(change.name) ?? '', index: change.index, value: change.stored?.[1] },
       ),
     );
-    this.actors = new NodeActors(types, replica.registers, this.#durable, this.#changes);
+    const snapshots = this.#changes.pipe(filter((change) => change === null));
+    this.actors = new NodeActors(types, replica.registers.tables, this.#durable, snapshots);
     replica.registers.onChange = (change) => {
-      this.#keys.change(change);
-      this.actors.follow(change);
       if (this.#changes.observed) emit(this.#changes, change);
     };
-    listen(streams.applied, ({ entries }) => (entries.length === 0 ? this.#followSnapshot() : undefined));
+    listen(streams.applied, ({ entries }) => (entries.length === 0 ? emit(this.#changes, null) : undefined));
     listen(replica.answers, (answers) => this.#answer(answers));
     listen(replica.failures, ({ text }) => {
       this.failure = text;
@@ -125,9 +129,7 @@ export class ClusterNode implements NodeCore {
 
   start(): void {
     this.#member.start();
-    // A million keys take seconds, so this happens before the first election, and never at a leader.
-    this.#keys = new KeyIndex(this.replica.registers.entries(), keyOf);
-    this.#endMinute();
+    this.#expireRecords();
   }
 
   get openRequests(): number {
@@ -166,18 +168,34 @@ export class ClusterNode implements NodeCore {
   /** This node ends its turns by itself. */
   endTurn(): void {}
 
-  list(prefix: string, after: string | null, limit: number): readonly StoredItem[] {
-    return this.#keys.page(prefix, after, limit);
+  *list(prefix: string, after: string | null, limit: number): Iterable<StoredItem> {
+    const [start, last] = [STRING_KEYS + sortable(prefix), nameOfKey(after ?? '')];
+    const isWithin = after !== null && last.startsWith(start);
+    if (!isWithin && last > start) return;
+    let left = limit;
+    for (const [name, [index, value]] of this.replica.registers.items.scan<Stored>(
+      start,
+      isWithin ? last.slice(start.length) : null,
+    )) {
+      if (left-- === 0) return;
+      yield { key: keyOf(name) as string, index, value };
+    }
   }
 
   get(key: string): StoredItem | null {
-    const name = KEY + JSON.stringify(key);
-    return itemOf(name, this.replica.registers.entries().get(name));
+    const stored = this.replica.registers.items.get<Stored>(nameOfKey(key));
+    return stored === undefined ? null : { key, index: stored[0], value: stored[1] };
   }
 
-  snapshot(): { readonly index: number; readonly items: Iterable<StoredItem> } {
-    const { registers } = this.replica;
-    return { index: registers.appliedIndex, items: copyOfItems(registers.entries()) };
+  snapshot(): { readonly index: number; readonly items: FrozenItems } {
+    const { idempotency, items, appliedIndex } = this.replica.registers;
+    const checkpoint = this.#disk.openSnapshot();
+    if (checkpoint !== null && checkpoint.checkpoint.index > appliedIndex) {
+      checkpoint.close();
+      throw unavailable('this node is installing a snapshot of the leader');
+    }
+    idempotency.flush();
+    return { index: appliedIndex, items: items.freeze(checkpoint) };
   }
 
   status(): NodeStatus {
@@ -235,6 +253,7 @@ export class ClusterNode implements NodeCore {
     this.#durable.close();
     this.failure ??= 'it has stopped';
     this.#changes.complete();
+    this.#durable.commits.complete();
   }
 
   /** Messages and requests that arrive in the same moment share one turn, and so one sync. */
@@ -272,24 +291,22 @@ export class ClusterNode implements NodeCore {
     if (others !== null) emit(this.answers, others);
   }
 
-  /** A snapshot of the leader has replaced the state. */
-  #followSnapshot(): void {
-    this.#keys = new KeyIndex(this.replica.registers.entries(), keyOf);
-    this.actors.follow(null);
-    emit(this.#changes, null);
-  }
-
-  /**
-   * Once a minute, the leader makes the log forget the names of old requests. Each node measures their age with its own
-   * monotonic clock, so no wrong clock can shorten it.
-   */
-  #endMinute(): void {
-    this.#ports.timers.set('minute', MINUTE_MS, () => this.#endMinute());
-    const ms = this.#ports.nowMs();
-    this.#minutes.push({ ms, index: this.replica.registers.appliedIndex });
-    const old = this.#minutes.filter((minute) => minute.ms <= ms - REPEATS_MS);
-    this.#minutes.splice(0, old.length);
-    const through = old.at(-1)?.index ?? 0;
-    if (through > 0 && this.status().role === 'leader') this.ask({ type: 'forget', through }, 0, () => {});
+  /** The leader advances the replicated clock when its own monotonic clock has seen the same minute for a minute. */
+  #expireRecords(delayMs = EXPIRY_MS): void {
+    const { timers, nowMs } = this.#ports;
+    const expire = () => {
+      this.#expireRecords();
+      const { idempotency } = this.replica.registers;
+      const { minute, isSweeping } = idempotency.clock;
+      if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
+      const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !idempotency.isEmpty;
+      if (this.status().role !== 'leader' || !(isDue || isSweeping)) return;
+      // A sweep changes many items, which count towards the next checkpoint.
+      const op = { type: 'forget', minute: isDue ? minute + 1 : minute } as const;
+      this.ask(op, isSweeping ? 100 * SWEPT_SERIES : 0, ({ index }) =>
+        index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),
+      );
+    };
+    timers.set('idempotency', delayMs, () => (this.failure === null ? unlessDamaged(expire) : undefined));
   }
 }

@@ -2,10 +2,11 @@ import type { Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import type { Membership } from '../../machines/raft/types.ts';
-import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Notice } from '../replica/notices.ts';
+import type { FrozenItems } from '../replica/raft/state-items.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Addresses, PeerState } from '../transport/peer-transport.ts';
+import type { NodeActors } from './node-actors.ts';
 
 /** The outcome of an operation, and the index of the log at which it was applied or read; null without one. */
 export type Answer = { readonly outcome: ClientOutcome; readonly index: number | null };
@@ -43,38 +44,6 @@ export type NodeStatus = {
   readonly failure: string | null;
 };
 
-/** An actor in a list. */
-export type ListedActor = {
-  readonly id: string;
-  readonly value: Json;
-  readonly status: string;
-  readonly index: number;
-};
-
-/** The actors of the user's machines, in this node's own state. */
-export type ServedActors = {
-  readonly types: ActorTypes;
-  /** Null if only the owner can show the actor, because that takes a migration. */
-  readActor(type: string, id: string): ClientOutcome | null;
-  /** The latest event of an actor, by its name `type/id`; null if it never had one. */
-  get(name: string): { readonly index: number } | null;
-  /**
-   * A page of the actors of a type, by the UTF-8 bytes of their ids.
-   * @param only only actors in this state, such as `paid`, and with this status
-   */
-  list(
-    type: string,
-    after: string | null,
-    limit: number,
-    only: { readonly state?: string | undefined; readonly status?: string | undefined },
-  ): readonly ListedActor[];
-  /**
-   * The changes of all actors, as `changes` for keys. A key is `type/id`, and a value is the actor after the event, with
-   * what it has emitted.
-   */
-  readonly changes: Observable<Change | null>;
-};
-
 export type Invitation = { readonly cluster: string; readonly addresses: Addresses };
 
 /** A running node, as its routes see it. */
@@ -90,17 +59,17 @@ export type ServedNode = {
    * A page of this node's own state, by the UTF-8 bytes of the keys.
    * @param after the last key of the previous page; null for the first
    */
-  list(prefix: string, after: string | null, limit: number): readonly StoredItem[];
+  list(prefix: string, after: string | null, limit: number): Iterable<StoredItem>;
   /** One key of this node's own state; null if it does not exist. */
   get(key: string): StoredItem | null;
-  /** All keys as they are now. Later changes do not alter what this returns. */
-  snapshot(): { readonly index: number; readonly items: Iterable<StoredItem> };
+  /** The whole state as it is now. Later changes do not alter it. The caller must close its items. */
+  snapshot(): { readonly index: number; readonly items: FrozenItems };
   /**
    * The changes of all keys, in the order of the log. Emits null when a snapshot of the leader has replaced the
    * state, so that changes were skipped.
    */
   readonly changes: Observable<Change | null>;
-  readonly actors: ServedActors;
+  readonly actors: NodeActors;
   /** How far the clock of the leader is ahead of this node's, in milliseconds. */
   readonly clockSkewMs: number;
   readonly notices: Observable<Notice>;

@@ -12,9 +12,9 @@ import { Table } from './table.ts';
 
 type Write<T extends DiskWrite['type']> = Extract<DiskWrite, { type: T }>;
 
-/** The most items of a checkpoint in one commit. Larger commits would delay the writes behind them. */
+/** The usual number of a checkpoint's items in one commit. Larger commits would delay the writes behind them. */
 const SLICE_ITEMS = 128;
-/** The approximate limit for the bytes of these items. */
+/** The approximate limit for the bytes of so many items. */
 const SLICE_BYTES = 256 * 1024;
 
 /** A checkpoint that is being written. Each commit contains the next slice of it. */
@@ -42,6 +42,8 @@ export class Contents<V> {
   #damagedCopies: readonly Key[] = [];
   /** The checkpoint that is being written. */
   #job: CheckpointJob<V> | null = null;
+  /** How many items the latest checkpoint has changed for each entry of the log. */
+  #itemsPerEntry = 1;
 
   constructor(engine: Engine<V>, codec: Codec<V>, superblock: Superblock) {
     this.#engine = engine;
@@ -61,9 +63,21 @@ export class Contents<V> {
     return this.#job;
   }
 
-  beginIncarnation(incarnation: number, { nextGeneration, damagedCopies }: Found): void {
+  beginIncarnation(incarnation: number, { nextGeneration, damagedCopies, aborted }: Found): void {
     this.#damagedCopies = damagedCopies;
     this.#head = { ...this.#head, format: FORMAT, incarnation, nextGeneration };
+    if (aborted !== null) this.#head = { ...this.#head, state: { ...this.#head.state, aborted } };
+  }
+
+  /** Notes that the state has no records of aborted batches any more. */
+  endScrub(): void {
+    const { aborted: _, ...state } = this.#head.state;
+    this.#head = { ...this.#head, state };
+  }
+
+  /** How many slices of the usual size a batch needs, so that checkpoints and removals keep up with the log. */
+  slicesIn(draft: Draft<V>): number {
+    return Math.max(1, (2 * this.#itemsPerEntry * draft.entries) / SLICE_ITEMS);
   }
 
   /**
@@ -193,6 +207,7 @@ export class Contents<V> {
     const generation = isFirst ? nextGeneration : state.generation;
     if (isFirst) this.#head = { ...this.#head, nextGeneration: nextGeneration + 1 };
     const table = new Table(this.#engine, this.#codec, stateTable(generation), state);
+    this.#itemsPerEntry = changes.length / (checkpoint.index - (before?.index ?? 0));
     this.#job = { checkpoint, generation, table, changes, done, written: 0, replaced: [] };
   }
 
@@ -204,11 +219,15 @@ export class Contents<V> {
     const job = this.#job;
     if (job === null) return;
     const { checkpoint, generation, table, changes, done, replaced } = job;
+    const slices = this.slicesIn(draft);
     let bytes = 0;
-    for (const [name, value] of changes.slice(job.written, job.written + SLICE_ITEMS)) {
-      if (bytes >= SLICE_BYTES) break;
+    for (const [name, value, isNew] of changes.slice(job.written, job.written + slices * SLICE_ITEMS)) {
+      if (bytes >= slices * SLICE_BYTES) break;
       job.written += 1;
-      const { put, garbage } = table.change(name, value, draft.batch);
+      const { put, garbage } =
+        isNew && value !== undefined
+          ? { put: table.add(name, value, draft.batch), garbage: [] }
+          : table.change(name, value, draft.batch);
       draft.put(put);
       replaced.push(...garbage);
       bytes += this.#codec.bytes(put[1] as V);
@@ -218,7 +237,8 @@ export class Contents<V> {
     this.#job = null;
     draft.stateGarbage.push({ keys: replaced });
     draft.callbacks.push(done);
-    this.#head = { ...this.#head, checkpoint, state: { generation, batch: draft.batch, ...table.tally } };
+    const state = { ...this.#head.state, generation, batch: draft.batch, ...table.tally };
+    this.#head = { ...this.#head, checkpoint, state };
   }
 
   /**

@@ -65,6 +65,11 @@ export class Draft<V> {
     if (record !== null) this.#log.push(record);
   }
 
+  /** How many entries of the log the batch has. */
+  get entries(): number {
+    return this.#log.reduce((sum, { first, last }) => sum + last - first + 1, 0);
+  }
+
   dropLog(): void {
     this.#log = [];
   }

@@ -12,14 +12,15 @@ import { Contents } from './contents.ts';
 import { Callbacks, type Done, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type Garbage, GarbageQueue } from './garbage.ts';
-import { STORE } from './keys.ts';
+import { following, STORE } from './keys.ts';
 import type { Codec } from './records.ts';
 import type { Found } from './recovery.ts';
+import { Scrubber } from './scrubber.ts';
 import { StorageError } from './storage-error.ts';
 import { emptySuperblock, type Identity, type Superblock } from './superblock.ts';
 import { Audit, latestVersions, openState, readItemRecord } from './table.ts';
 
-/** The most garbage records that one commit removes. */
+/** The most garbage records that one commit removes, for each slice of a checkpoint that it has room for. */
 const REMOVALS_MAX = 256;
 
 /**
@@ -51,6 +52,9 @@ export class DurableDisk<V> implements Disk {
   #isFirst = true;
   /** Whether commits take place in the background. Then idle time is used for removing garbage. */
   #isSlow = false;
+  #scrubber: Scrubber<V> | null = null;
+  /** Tells whether the scrubber's garbage has been taken; null while it looks for more, and afterwards. */
+  #isScrubbed: (() => boolean) | null = null;
 
   /** @param superblock the one that `recover` found, or an empty one. Call `begin` next. */
   constructor(engine: Engine<V>, codec: Codec<V>, superblock: Superblock) {
@@ -67,6 +71,7 @@ export class DurableDisk<V> implements Disk {
   begin(found: Found, incarnation: number, done: Done): void {
     const { torn, garbage } = found;
     this.#contents.beginIncarnation(incarnation, found);
+    this.#scrubber = new Scrubber(this.#engine, this.#codec, this.#contents.head.state);
     const draft = this.#gather();
     for (const key of torn) draft.put([key, null]);
     draft.garbage.push(...garbage);
@@ -114,6 +119,24 @@ export class DurableDisk<V> implements Disk {
   }
 
   /**
+   * Verifies the next records of the state that the node has started with, and removes leftovers of crashes among them.
+   * A damaged record is a failure of the disk.
+   * @returns whether there are more; or the failure
+   */
+  scrub(records: number): boolean | DiskFailure {
+    const scrubber = this.#scrubber;
+    if (scrubber === null || scrubber.generation !== this.#contents.head.state.generation) return false;
+    this.#failing(() => this.#garbage.add([{ keys: scrubber.next(records) }]));
+    if (scrubber.isDone) {
+      this.#scrubber = null;
+      this.#isScrubbed = this.#garbage.mark();
+    }
+    this.#pump();
+    this.#callbacks.call();
+    return this.#failure ?? !scrubber.isDone;
+  }
+
+  /**
    * Reads and verifies the items of the conflict store. Must be called before the first write.
    * @throws StorageError when an item is damaged or missing
    */
@@ -121,7 +144,7 @@ export class DurableDisk<V> implements Disk {
     const audit = new Audit();
     const gone: Key[] = [];
     const { batch, store } = this.#durable;
-    for (const record of latestVersions(this.#engine, STORE, null, batch)) {
+    for (const record of latestVersions(this.#engine, following(STORE, null), { batch })) {
       const item = readItemRecord(this.#codec, record);
       if (item === null) {
         gone.push(record[0]);
@@ -162,7 +185,13 @@ export class DurableDisk<V> implements Disk {
     this.#committing = draft;
     this.#failing(() => this.#contents.slice(draft));
     if (this.#failure !== null) return;
-    const removals = Array.from(this.#garbage.take(REMOVALS_MAX), (key): Put<V> => [key, null]);
+    // Earlier commits are durable, and with them the removals that they have taken.
+    if (this.#isScrubbed?.()) {
+      this.#isScrubbed = null;
+      this.#contents.endScrub();
+    }
+    const taken = this.#garbage.take(REMOVALS_MAX * this.#contents.slicesIn(draft));
+    const removals = Array.from(taken, (key): Put<V> => [key, null]);
     const { puts, head } = this.#contents.close(draft, removals, this.#isFirst);
     this.#isFirst = false;
     let isOver = false;

@@ -29,6 +29,13 @@ export class GarbageQueue<V> {
     return this.#queue.length === 0;
   }
 
+  /** @returns a function that tells whether all garbage that was added before this call has been taken */
+  mark(): () => boolean {
+    const marker = { keys: [] };
+    this.#queue.push(marker);
+    return () => !this.#queue.includes(marker);
+  }
+
   /** Adds garbage, except for ranges without any. */
   add(garbage: readonly Garbage[]): void {
     for (const one of garbage) {

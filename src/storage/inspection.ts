@@ -1,11 +1,20 @@
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, Membership } from '../../machines/raft/types.ts';
 import type { Engine } from './engine.ts';
-import { batchOf, describeKey, generationOf, isKey, STORE, stateTable, type TableName } from './keys.ts';
+import {
+  batchOf,
+  describeKey,
+  following,
+  generationOf,
+  isKey,
+  STORE,
+  stateTable,
+  type TableName,
+} from './keys.ts';
 import type { Codec } from './records.ts';
 import { isOtherwiseEmpty, recover } from './recovery.ts';
 import { StorageError } from './storage-error.ts';
-import { readSuperblocks, type Superblock, type Tally } from './superblock.ts';
+import { isValid, readSuperblocks, type Superblock, type Tally, type Validity } from './superblock.ts';
 import { Audit, latestVersions, readItemRecord } from './table.ts';
 
 /** What a data directory contains, and which records are damaged. */
@@ -49,9 +58,9 @@ export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
   };
   const newest = noting(() => readSuperblocks(engine, codec, () => isOtherwiseEmpty(engine)).newest);
   const records = verify(engine, codec, newest, damage);
-  const found = noting(() => recover(engine, codec));
-  const part = (table: TableName, batch: number, what: string, tally: Tally): Part =>
-    noting(() => audit(engine, codec, table, batch, what, tally)) ?? { items: tally.count, bytes: 0 };
+  const found = noting(() => recover(engine, codec, Number.POSITIVE_INFINITY));
+  const part = (table: TableName, validity: Validity, what: string, tally: Tally): Part =>
+    noting(() => audit(engine, codec, table, validity, what, tally)) ?? { items: tally.count, bytes: 0 };
   const { state, incoming, store } = newest ?? {};
   const batch = newest?.batch ?? 0;
   return {
@@ -61,16 +70,21 @@ export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
     state:
       state === undefined || state.generation === 0
         ? null
-        : part(stateTable(state.generation), state.batch, 'the state', state),
+        : part(stateTable(state.generation), state, 'the state', state),
     incoming:
       incoming === undefined || incoming === null
         ? null
         : {
             checkpoint: incoming.checkpoint,
             after: incoming.after,
-            ...part(stateTable(incoming.generation), batch, 'the snapshot that is being received', incoming),
+            ...part(
+              stateTable(incoming.generation),
+              { batch },
+              'the snapshot that is being received',
+              incoming,
+            ),
           },
-    store: store === undefined ? { items: 0, bytes: 0 } : part(STORE, batch, 'the conflict store', store),
+    store: store === undefined ? { items: 0, bytes: 0 } : part(STORE, { batch }, 'the conflict store', store),
     records,
     torn: found?.torn.length ?? 0,
     replaced: (found?.garbage ?? []).reduce((sum, one) => sum + ('keys' in one ? one.keys.length : 0), 0),
@@ -103,7 +117,7 @@ function isTorn(key: string, newest: Superblock | null): boolean {
   if (newest === null) return false;
   const { state, batch } = newest;
   const isState = key[0] === 'S' && generationOf(key) === state.generation;
-  return batchOf(key) > (isState ? state.batch : batch);
+  return !isValid(batchOf(key), isState ? state : { batch });
 }
 
 /**
@@ -114,14 +128,14 @@ function audit<V>(
   engine: Engine<V>,
   codec: Codec<V>,
   table: TableName,
-  batch: number,
+  validity: Validity,
   what: string,
   tally: Tally,
 ): Part {
   const seen = new Audit();
   let items = 0;
   let bytes = 0;
-  for (const record of latestVersions(engine, table, null, batch)) {
+  for (const record of latestVersions(engine, following(table, null), validity)) {
     if (readItemRecord(codec, record) === null) continue;
     items += 1;
     bytes += codec.bytes(record[1]);

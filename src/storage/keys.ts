@@ -103,6 +103,21 @@ export function following(table: TableName, name: string | null): KeyRange {
   return { from: name === null ? table : versionsOf(table, name).to, to: `${table}\xff` };
 }
 
+/**
+ * A range with all names from `first` on that begin with `prefix`. It may have a few others, because long names are
+ * shortened.
+ */
+export function namesFrom(table: TableName, prefix: string, first: string): KeyRange {
+  const beginning = (name: string) => table + nameField(name).slice(0, KEPT_BYTES);
+  return { from: beginning(first), to: `${beginning(prefix)}\xff` };
+}
+
+/** The keys of a table are in the order of their names, except among those for which this returns the same text. */
+export function longBeginningOf(table: TableName, key: Key): string | null {
+  const length = table.length + KEPT_BYTES;
+  return key.length - DIGITS > length ? key.slice(0, length) : null;
+}
+
 /** The range of all records of one kind. */
 export function allOf(kind: 'B' | 'L' | 'S' | 'I'): KeyRange {
   return { from: kind, to: String.fromCharCode(kind.charCodeAt(0) + 1) };

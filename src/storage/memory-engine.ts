@@ -1,12 +1,9 @@
-import btree from 'sorted-btree';
+import { merged, sortedMap } from '../util/sorted-map.ts';
 import type { Engine, Key, Put } from './engine.ts';
-
-/** sorted-btree is CommonJS with `exports.default`. Node passes on its whole exports; other loaders unwrap them. */
-const BTree = btree.default ?? btree;
 
 /** Ordered records in memory. A commit is complete at once, and nothing survives the process. */
 export class MemoryEngine<V> implements Engine<V> {
-  readonly #records = new BTree<Key, V>(undefined, (a, b) => (a < b ? -1 : a === b ? 0 : 1));
+  readonly #records = sortedMap<V>();
 
   get size(): number {
     return this.#records.size;
@@ -109,14 +106,14 @@ export class Layered implements Reads {
     const [only, ...others] = layers;
     // Fast path: most ranges are only in the engine.
     if (only !== undefined && others.length === 0) return only.range(from, to);
-    return present(merged(layers.map((layer) => layer.range(from, to)[Symbol.iterator]())));
+    return present(merged(layers.map((layer) => layer.range(from, to))));
   }
 
   *keys(from: Key, to: Key): Iterable<Key> {
     const layers = this.#within(from, to);
     // Only the engine has no removals, and only there reading a value is expensive.
     const sources = layers.map((layer, i) =>
-      i < layers.length - 1 ? layer.range(from, to)[Symbol.iterator]() : valueless(layer.keys(from, to)),
+      i < layers.length - 1 ? layer.range(from, to) : valueless(layer.keys(from, to)),
     );
     for (const [key, value] of merged(sources)) if (value !== REMOVED) yield key;
   }
@@ -132,27 +129,6 @@ function* present(records: Iterable<readonly [Key, Bytes]>): Iterable<readonly [
   for (const record of records) if (record[1] !== REMOVED) yield record;
 }
 
-function* valueless(keys: Iterable<Key>): Iterator<readonly [Key, Bytes | null]> {
+function* valueless(keys: Iterable<Key>): Iterable<readonly [Key, Bytes | null]> {
   for (const key of keys) yield [key, null];
-}
-
-/** Merges ascending sequences into one. For equal keys, the record of the first source counts. */
-function* merged<T>(sources: readonly Iterator<readonly [Key, T]>[]): Iterable<readonly [Key, T]> {
-  const heads = sources.map((source) => source.next());
-  try {
-    for (;;) {
-      let least: readonly [Key, T] | null = null;
-      for (const head of heads) {
-        if (!head.done && (least === null || head.value[0] < least[0])) least = head.value;
-      }
-      if (least === null) return;
-      yield least;
-      for (const [i, head] of heads.entries()) {
-        if (!head.done && head.value[0] === least[0])
-          heads[i] = (sources[i] as Iterator<readonly [Key, T]>).next();
-      }
-    }
-  } finally {
-    for (const source of sources) source.return?.();
-  }
 }

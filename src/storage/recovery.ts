@@ -6,16 +6,25 @@ import {
   batchOf,
   describeKey,
   firstOf,
+  following,
   generationOf,
   isKey,
+  type KeyRange,
   lastOf,
   OUTSIDE,
   placeOf,
+  stateTable,
   wholeGeneration,
 } from './keys.ts';
 import type { Codec } from './records.ts';
 import { damaged, StorageError } from './storage-error.ts';
-import { FORMAT_WITH_EVENTS, readSuperblocks, type Superblock } from './superblock.ts';
+import {
+  FORMAT_WITH_EVENTS,
+  isValid,
+  readSuperblocks,
+  type Superblock,
+  type Validity,
+} from './superblock.ts';
 import { openState } from './table.ts';
 
 /** The state that `recover` has found in an engine. */
@@ -28,6 +37,8 @@ export type Found = {
   readonly torn: readonly Key[];
   /** Records that had not been removed yet when the node stopped. */
   readonly garbage: readonly Garbage[];
+  /** The batches of the state that do not count, if the state was too large to search; otherwise null. */
+  readonly aborted: NonNullable<Validity['aborted']> | null;
   /** Higher than all generations of the state that were ever used, even by unfinished batches. */
   readonly nextGeneration: number;
   /** Damaged copies of superblocks whose other copy is intact. */
@@ -36,6 +47,9 @@ export type Found = {
   readonly damagedCopies: readonly Key[];
 };
 
+/** The start searches a state with at most so many items for leftovers of a crash. `Scrubber` does it for larger ones. */
+const SEARCHED_ITEMS = 20_000;
+
 /**
  * Finds the acknowledged state. The newest superblock describes it. Records of later batches were written before a
  * crash, and were never acknowledged. Everything that the superblock describes must be there and intact, because Raft
@@ -43,7 +57,7 @@ export type Found = {
  *
  * @throws StorageError when a record is damaged or missing, or the format is unknown
  */
-export function recover<V>(engine: Engine<V>, codec: Codec<V>): Found {
+export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = SEARCHED_ITEMS): Found {
   for (const { from, to } of OUTSIDE) {
     for (const key of engine.keys(from, to)) throw damaged(`${describeKey(key)} is of no known kind`);
   }
@@ -58,18 +72,25 @@ export function recover<V>(engine: Engine<V>, codec: Codec<V>): Found {
       entries: [],
       torn: [],
       garbage: [],
+      aborted: null,
       nextGeneration: 1,
       repaired,
       damagedCopies,
     };
   const log = readLog(engine, codec, newest);
-  const items = sortItems(engine, newest);
+  const { state, batch } = newest;
+  const isSearched = state.count <= searchedItems;
+  const items = sortItems(engine, newest, isSearched);
   if (newest.format === FORMAT_WITH_EVENTS) refuseActors(engine, codec, newest, log.entries);
   return {
     superblock: newest,
     entries: log.entries,
     torn: [...log.torn, ...items.torn],
     garbage: [{ keys: [...log.garbage, ...items.garbage] }, ...items.generations],
+    // The batch after the last one may be incomplete. Its number is used again, but not for a checkpoint.
+    aborted: isSearched
+      ? null
+      : [...(state.aborted ?? []).filter(([first]) => first <= state.batch), [state.batch + 1, batch + 1]],
     nextGeneration: items.nextGeneration,
     repaired,
     damagedCopies,
@@ -152,31 +173,42 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last }: S
   return { entries, torn, garbage };
 }
 
-/** Reads the keys of all items, and finds those of unfinished batches and those that a later version replaces. */
-function sortItems<V>(engine: Engine<V>, superblock: Superblock) {
+/**
+ * Reads the keys of the items, and finds those of unfinished batches and those that a later version replaces.
+ * @param withState whether to read those of the state, too
+ */
+function sortItems<V>(engine: Engine<V>, superblock: Superblock, withState: boolean) {
   const { batch, state, incoming } = superblock;
   let { nextGeneration } = superblock;
   const torn: Key[] = [];
   const garbage: Key[] = [];
-  const abandoned = new Map<number, Garbage>();
-  let before: Key | null = null;
-  for (const kind of ['S', 'I'] as const) {
-    const { from, to } = allOf(kind);
+  const generations: Garbage[] = [];
+  const checked = (key: Key) => {
+    if (isKey(key)) return key;
+    throw damaged(`${describeKey(key)} is of no known kind`);
+  };
+  const sort = ({ from, to }: KeyRange, validity: Validity) => {
+    let before: Key | null = null;
     for (const key of engine.keys(from, to)) {
-      if (!isKey(key)) throw damaged(`${describeKey(key)} is of no known kind`);
-      const generation = kind === 'S' ? generationOf(key) : null;
-      const isState = generation === state.generation;
-      if (generation !== null && !isState && generation !== incoming?.generation) {
-        nextGeneration = Math.max(nextGeneration, generation + 1);
-        abandoned.set(generation, wholeGeneration(generation));
-        continue;
-      }
-      if (batchOf(key) > (isState ? state.batch : batch)) torn.push(key);
+      if (!isValid(batchOf(checked(key)), validity)) torn.push(key);
       else {
         if (before !== null && placeOf(before) === placeOf(key)) garbage.push(before);
         before = key;
       }
     }
+  };
+  for (let { from, to } = allOf('S'); ; ) {
+    const [first] = engine.keys(from, to);
+    if (first === undefined) break;
+    const generation = generationOf(checked(first));
+    const range = following(stateTable(generation), null);
+    if (generation === incoming?.generation) sort(range, { batch });
+    else if (generation !== state.generation) {
+      nextGeneration = Math.max(nextGeneration, generation + 1);
+      generations.push(wholeGeneration(generation));
+    } else if (withState) sort(range, state);
+    from = stateTable(generation + 1);
   }
-  return { torn, garbage, generations: [...abandoned.values()], nextGeneration };
+  sort(allOf('I'), { batch });
+  return { torn, garbage, generations, nextGeneration };
 }

@@ -9,8 +9,11 @@ import { damaged, StorageError } from './storage-error.ts';
  * The version of the storage format. `test/storage/formats/` has a directory of each, which all later builds must open. The
  * node refuses one that it cannot read, and does not change it.
  */
-export const FORMAT = 4;
-/** Differs only in its actors, which were a log of events. Without actors, the next write converts it. */
+export const FORMAT = 5;
+/**
+ * The oldest format that this build reads. Its actors were a log of events; without actors, the next write converts it.
+ * Formats 3 and 4 have other names for keys and actors, which `src/replica/raft/upgrade.ts` converts.
+ */
 export const FORMAT_WITH_EVENTS = 3;
 
 /** The owner of a directory: a node, and the cluster in which it first started. */
@@ -18,6 +21,21 @@ export type Identity = { readonly node: string; readonly cluster: readonly strin
 
 /** The number of items in a table, and the sum of their fingerprints. They show whether an item is missing. */
 export type Tally = { readonly count: number; readonly sum: number };
+
+/** Which versions of a table's items count: those up to `batch`, except those of aborted batches. */
+export type Validity = {
+  readonly batch: number;
+  /**
+   * Ranges of batches, both ends included, that may hold parts of a checkpoint which was never completed. A large state
+   * is not searched for these at the start. The list is left out once the scrubber has removed them.
+   */
+  readonly aborted?: readonly (readonly [first: number, last: number])[];
+};
+
+/** Whether the versions of this batch count. */
+export function isValid(batch: number, { batch: last, aborted }: Validity): boolean {
+  return batch <= last && !aborted?.some(([from, to]) => batch >= from && batch <= to);
+}
 
 /**
  * Describes the acknowledged state. It is the last record of every batch, so a batch without its superblock does not
@@ -49,7 +67,7 @@ export type Superblock = {
    * The generation and the batch of the state at the checkpoint. Versions of later batches do not belong to it.
    * Generation 0 stands for no state.
    */
-  readonly state: Tally & { readonly generation: number; readonly batch: number };
+  readonly state: Tally & Validity & { readonly generation: number };
   /** A snapshot that the node is receiving. The next chunk follows the key `after`. */
   readonly incoming:
     | (Tally & {
@@ -158,7 +176,7 @@ export function readSuperblocks<V>(
     COPIES.map((copy) => readCopy(engine, codec, slot, copy)),
   );
   const intact = copies.flatMap((copy) => (copy.is === 'intact' ? [copy.superblock] : []));
-  const foreign = intact.find(({ format }) => format !== FORMAT && format !== FORMAT_WITH_EVENTS);
+  const foreign = intact.find(({ format }) => !(format >= FORMAT_WITH_EVENTS && format <= FORMAT));
   if (foreign !== undefined) throw unknownFormat(foreign.format);
   const newest = intact.reduce<Superblock | null>(
     (best, one) => (best === null || one.batch > best.batch ? one : best),

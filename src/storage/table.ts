@@ -7,6 +7,9 @@ import {
   describeKey,
   following,
   itemKey,
+  type KeyRange,
+  longBeginningOf,
+  namesFrom,
   placeOf,
   stateTable,
   type TableName,
@@ -14,18 +17,14 @@ import {
 } from './keys.ts';
 import type { Codec } from './records.ts';
 import { damaged } from './storage-error.ts';
-import type { Superblock, Tally } from './superblock.ts';
+import { isValid, type Superblock, type Tally, type Validity } from './superblock.ts';
 
-/**
- * The valid records of a table as of a batch: the latest version of each name up to this batch, removals included.
- */
+/** The latest valid version of each name in a range of a table, removals included. */
 export function* latestVersions<V>(
   engine: Engine<V>,
-  table: TableName,
-  after: string | null,
-  batch: number,
+  { from, to }: KeyRange,
+  validity: Validity,
 ): Iterable<readonly [key: Key, value: V]> {
-  const { from, to } = following(table, after);
   let latest: readonly [key: Key, value: V] | null = null;
   let place = '';
   for (const record of engine.range(from, to)) {
@@ -35,7 +34,7 @@ export function* latestVersions<V>(
       latest = null;
       place = placeOf(key);
     }
-    if (batchOf(key) <= batch) latest = record;
+    if (isValid(batchOf(key), validity)) latest = record;
   }
   if (latest !== null) yield latest;
 }
@@ -82,6 +81,7 @@ export function openState<V>(
   state: Superblock['state'],
   close: () => void,
 ): SnapshotReader {
+  const table = stateTable(state.generation);
   /** Verifies a read from the beginning to the end; null if chunks are read in another order. */
   let audit: Audit | null = null;
   /** The key after which the next chunk must begin for that. */
@@ -92,7 +92,7 @@ export function openState<V>(
     else if (after !== next) audit = null;
     const items: StateItem[] = [];
     let bytes = 0;
-    for (const record of latestVersions(engine, stateTable(state.generation), after, state.batch)) {
+    for (const record of latestVersions(engine, following(table, after), state)) {
       const size = codec.bytes(record[1]);
       if (items.length > 0 && bytes + size > maxBytes) {
         next = (items.at(-1) as StateItem)[0];
@@ -109,11 +109,40 @@ export function openState<V>(
     return { items, next: null };
   }
 
-  return { checkpoint, read, close };
+  function get(name: string): Json | undefined {
+    const { from, to } = versionsOf(table, name);
+    let record = engine.last(from, to);
+    while (record !== null && !isValid(batchOf(record[0]), state)) record = engine.last(from, record[0]);
+    return record === null ? undefined : readItemRecord(codec, record)?.[1];
+  }
+
+  function* scan(prefix: string, from: string): Iterable<StateItem> {
+    /** Long names with the same beginning are stored in the order of their hashes. */
+    const unsorted: StateItem[] = [];
+    const sorted = () => unsorted.splice(0).sort(([a], [b]) => (a < b ? -1 : 1));
+    let beginning: string | null = null;
+    for (const record of latestVersions(engine, namesFrom(table, prefix, from), state)) {
+      const own = longBeginningOf(table, record[0]);
+      if (own !== beginning) yield* sorted();
+      beginning = own;
+      const item = readItemRecord(codec, record);
+      if (item === null || item[0] < from || !item[0].startsWith(prefix)) continue;
+      if (own === null) yield item;
+      else unsorted.push(item);
+    }
+    yield* sorted();
+  }
+
+  return { checkpoint, get, scan, read, close };
 }
 
 /** The key of a version of an item, and its fingerprint; null for the record of a removal. */
-type Version = { readonly key: Key; readonly fingerprint: number | null };
+type Version = {
+  readonly key: Key;
+  readonly fingerprint: number | null;
+  /** Earlier versions that the scrubber may not have reached yet. */
+  readonly older?: readonly Key[];
+};
 
 /** The effect of changing an item. */
 export type Change<V> = {
@@ -138,7 +167,16 @@ export class Table<V> {
   /** The latest version of each item whose batch is not committed yet. The engine cannot find these. */
   readonly #underway = new Map<string, Version>();
 
-  constructor(engine: Engine<V>, codec: Codec<V>, name: TableName, { count, sum }: Tally) {
+  /** Null unless the table may have records that the start has not looked for. */
+  readonly #unscrubbed: Validity | null;
+
+  constructor(
+    engine: Engine<V>,
+    codec: Codec<V>,
+    name: TableName,
+    { count, sum, aborted }: Tally & Pick<Validity, 'aborted'>,
+  ) {
+    this.#unscrubbed = aborted === undefined ? null : { batch: Number.POSITIVE_INFINITY, aborted };
     this.#engine = engine;
     this.#codec = codec;
     this.#name = name;
@@ -166,7 +204,7 @@ export class Table<V> {
     // Moves the item to the end of the map, so that the map is ordered by batch.
     this.#underway.delete(versions.from);
     this.#underway.set(versions.from, { key, fingerprint });
-    const garbage = before === null || before.key === key ? [] : [before.key];
+    const garbage = before === null || before.key === key ? [] : [...(before.older ?? []), before.key];
     // The older version must be removed first. Otherwise it would be found again after its removal record is gone.
     if (value === undefined) garbage.push(key);
     return { put: [key, sealed], garbage };
@@ -190,12 +228,17 @@ export class Table<V> {
   }
 
   #latest(from: Key, to: Key): Version | null {
-    const found = this.#engine.last(from, to);
-    if (found === null) return null;
+    const unscrubbed = this.#unscrubbed;
+    const versions = unscrubbed
+      ? [...this.#engine.range(from, to)].filter(([key]) => isValid(batchOf(key), unscrubbed))
+      : [this.#engine.last(from, to)];
+    const found = versions.pop();
+    if (found == null) return null;
     const [key, value] = found;
     const content = this.#codec.open(key, value);
     if (content === undefined) throw damaged(`${describeKey(key)} is damaged`);
-    return { key, fingerprint: isRemoval(content) ? null : this.#codec.fingerprint(value) };
+    const fingerprint = isRemoval(content) ? null : this.#codec.fingerprint(value);
+    return { key, fingerprint, older: versions.flatMap((version) => version?.[0] ?? []) };
   }
 
   #tally(count: number, fingerprint: number): void {

@@ -1,35 +1,30 @@
 import { invariant } from '../../machines/assert.ts';
-import { lengthOf } from '../../machines/json.ts';
+import { type Json, lengthOf } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 import type { Disk, DiskWrite, SnapshotReader, StateChange } from '../runtime/ports.ts';
-import { MemoryEngine } from './memory-engine.ts';
+import { type SortedMap, sortedMap } from '../util/sorted-map.ts';
 
 type Done = (failure: null) => void;
-/** Greater than all keys. */
-const END = '\uffff\uffff';
 
 /**
  * The disk of a node without a data directory. Its log, vote and store are never read again, so they are not stored,
- * and `sync` calls back at once. Only checkpoints are kept, because the node sends them to followers that need
- * truncated entries.
+ * and `sync` calls back at once. Only checkpoints are kept: the node reads its state from them, and sends them to
+ * followers that need truncated entries.
  */
 export class VolatileDisk implements Disk {
   #checkpoint: Checkpoint | null = null;
-  #state = new MemoryEngine<StateItem>();
+  #state = sortedMap<Json>();
   /** The snapshot that the node is receiving. */
-  #incoming = new MemoryEngine<StateItem>();
-  readonly #views = new Set<View>();
-  /** The items that were removed while readers were open, which may still read them. */
-  #removed: string[] = [];
+  #incoming = sortedMap<Json>();
 
   write(write: DiskWrite): void {
     if (write.type === 'snapshot.stage') {
-      if (write.after === null) this.#incoming = new MemoryEngine();
-      for (const item of write.items) this.#incoming.set(item[0], item);
+      if (write.after === null) this.#incoming = sortedMap();
+      for (const [key, value] of write.items) this.#incoming.set(key, value);
     } else if (write.type === 'snapshot.install') {
       this.#checkpoint = write.checkpoint;
       this.#state = this.#incoming;
-      this.#incoming = new MemoryEngine();
+      this.#incoming = sortedMap();
     }
   }
 
@@ -43,15 +38,8 @@ export class VolatileDisk implements Disk {
       before: this.#checkpoint,
     }));
     for (const [key, value] of changes) {
-      for (const { state, before } of this.#views) {
-        if (state === this.#state && !before.has(key)) before.set(key, state.get(key));
-      }
-      if (value !== undefined) this.#state.set(key, [key, value]);
-      else if (this.#views.size === 0) this.#state.set(key, null);
-      else {
-        this.#state.set(key, REMOVED);
-        this.#removed.push(key);
-      }
+      if (value === undefined) this.#state.delete(key);
+      else this.#state.set(key, value);
     }
     this.#checkpoint = checkpoint;
     done(null);
@@ -60,46 +48,33 @@ export class VolatileDisk implements Disk {
   openSnapshot(): SnapshotReader | null {
     const checkpoint = this.#checkpoint;
     if (checkpoint === null) return null;
-    const view: View = { state: this.#state, before: new Map() };
-    this.#views.add(view);
+    // The copy shares its nodes with the original until they change.
+    const state = this.#state.clone();
     return {
       checkpoint,
-      read: (after, maxBytes) => readChunk(view, after, maxBytes),
-      close: () => {
-        this.#views.delete(view);
-        if (this.#views.size === 0) this.#forgetRemoved();
+      get: (key) => state.get(key),
+      *scan(prefix, from) {
+        for (const item of state.entries(from)) {
+          if (!item[0].startsWith(prefix)) return;
+          yield item;
+        }
       },
+      read: (after, maxBytes) => readChunk(state, after, maxBytes),
+      close() {},
     };
-  }
-
-  #forgetRemoved(): void {
-    for (const key of this.#removed) if (this.#state.get(key) === REMOVED) this.#state.set(key, null);
-    this.#removed = [];
   }
 }
 
-/** Stands for an item that was removed while a reader was open. */
-const REMOVED: StateItem = ['', null];
-
-/**
- * The state as it was when a reader was opened: `before` has the earlier item for each key that has changed since; null
- * if there was none.
- */
-type View = { readonly state: MemoryEngine<StateItem>; readonly before: Map<string, StateItem | null> };
-
 function readChunk(
-  { state, before }: View,
+  state: SortedMap<Json>,
   after: string | null,
   maxBytes: number,
 ): ReturnType<SnapshotReader['read']> {
   const items: StateItem[] = [];
   let bytes = 0;
-  for (const [key, now] of state.range(after ?? '', END)) {
-    if (key === after) continue;
-    const earlier = before.get(key);
-    const item = earlier === undefined ? now : earlier;
-    if (item === null || item === REMOVED) continue;
-    const size = key.length + lengthOf(item[1]);
+  for (const item of state.entries(after ?? '')) {
+    if (item[0] === after) continue;
+    const size = item[0].length + lengthOf(item[1]);
     if (items.length > 0 && bytes + size > maxBytes) return { items, next: items.at(-1)?.[0] ?? null };
     bytes += size;
     items.push(item);

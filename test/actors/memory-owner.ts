@@ -126,7 +126,7 @@ export class MemoryOwner {
   /** What a read shows; null for an actor that does not exist. */
   readActor(name: string): ActorView | null {
     const row = this.rows.get(name)?.[1];
-    return row === undefined ? null : JSON.parse(show(this.types, name, row, STILL).view);
+    return row === undefined ? null : JSON.parse(show(this.types, name, row, STILL).row[0]);
   }
 
   #own(machines: readonly AnyStateMachine[]): void {
@@ -182,6 +182,7 @@ export class MemoryOwner {
         const messages = [...this.outbox.values()];
         later(() => done(names, messages));
       },
+      finished: (_type, _beforeMs, _limit, done) => later(() => done([])),
       dueTimers: (nowMs, limit, done) => {
         const open = [...this.rows].filter(
           ([name, [, row]]) => row[2] !== null && reported.get(name) !== row,

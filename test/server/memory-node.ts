@@ -2,14 +2,9 @@ import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
-import type {
-  Answer,
-  Change,
-  NodeStatus,
-  ServedActors,
-  ServedNode,
-  StoredItem,
-} from '../../src/server/served-node.ts';
+import { nameOfKey } from '../../src/replica/raft/key-registers.ts';
+import { StateItems } from '../../src/replica/raft/state-items.ts';
+import type { Answer, Change, NodeStatus, ServedNode, StoredItem } from '../../src/server/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import type { PeerState } from '../../src/transport/peer-transport.ts';
 
@@ -19,13 +14,7 @@ export class MemoryNode implements ServedNode {
   readonly changes = new Subject<Change | null>();
   readonly syncs = new Subject<number>();
   openRequests = 0;
-  readonly actors: ServedActors = {
-    types: new ActorTypes([]),
-    readActor: () => null,
-    get: () => null,
-    list: () => [],
-    changes: NEVER,
-  };
+  readonly actors = { types: new ActorTypes([]), changes: NEVER } as unknown as ServedNode['actors'];
   readonly clockSkewMs = 0;
   readonly notices = NEVER;
   readonly items = new Map<string, StoredItem>();
@@ -84,7 +73,9 @@ export class MemoryNode implements ServedNode {
   }
 
   snapshot() {
-    return { index: this.index, items: [...this.items.values()] };
+    const items = new StateItems();
+    for (const { key, index, value } of this.items.values()) items.add(nameOfKey(key), [index, value]);
+    return { index: this.index, items: items.freeze(null) };
   }
 
   status(): NodeStatus {

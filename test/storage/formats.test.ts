@@ -8,7 +8,7 @@ import { ServedCluster } from '../server/served-cluster.ts';
 
 /**
  * Data directories that earlier builds have written. For a new format, run `actorum serve` with `formats/machines.mjs` and
- * FIXTURE=1, send the two requests below that have an idempotency key, stop it, and pack its directory.
+ * FIXTURE=1, send the two requests below that have an idempotency key, write 18 MB to get a checkpoint, stop it, and pack its directory.
  */
 
 const FOLDER = 'test/storage/formats';
@@ -33,7 +33,7 @@ it('the present format has a fixture', () => {
   expect(existsSync(`${FOLDER}/${FORMAT}.tar.gz`)).toBe(true);
 });
 
-it.each(['3-keys', '4'])(
+it.each(['3-keys', '4', '4-checkpoint', '5'])(
   'format %s keeps its keys and their idempotency records, also after a restart',
   async (fixture) => {
     await open(fixture);
@@ -48,18 +48,26 @@ it.each(['3-keys', '4'])(
   },
 );
 
-it('format 4 keeps an actor with its child, its timer, its open promise, its outbox and its idempotency record', async () => {
-  await open('4');
-  await nodes.ready('n1');
-  expect(await ask('/actors/job/a', { ...KEYED, body: '{}' })).toMatchObject({ index: 3, value: 'calling' });
-  await ask('/actors/inbox/a', { method: 'PUT', body: '{}' });
-  await expect
-    .poll(() => Promise.all([ask('/actors/job/a'), ask('/actors/inbox/a')]), { timeout: 60_000 })
-    .toMatchObject([
-      { context: { year: 1970, n: 1, hasFired: true, key: 'job/a/call/19w8ngt1-1c.1' } },
-      { value: 'noted' },
-    ]);
-});
+it.each([
+  ['4', 'job/a/call/19w8ngt1-1c.1'],
+  ['4-checkpoint', 'job/a/call/0o909ka1-1c.1'],
+  ['5', 'job/a/call/09cmncy1-1c.1'],
+])(
+  'format %s keeps an actor with its child, its timer, its open promise, its outbox and its idempotency record',
+  async (fixture, key) => {
+    await open(fixture);
+    await nodes.ready('n1');
+    expect(await ask('/actors/job?status=active&version=1')).toMatchObject({ items: [{ id: 'a' }] });
+    expect(await ask('/actors/job/a', { ...KEYED, body: '{}' })).toMatchObject({
+      index: 3,
+      value: 'calling',
+    });
+    await ask('/actors/inbox/a', { method: 'PUT', body: '{}' });
+    await expect
+      .poll(() => Promise.all([ask('/actors/job/a'), ask('/actors/inbox/a')]), { timeout: 60_000 })
+      .toMatchObject([{ context: { year: 1970, n: 1, hasFired: true, key } }, { value: 'noted' }]);
+  },
+);
 
 it('format 3 with actors is refused, and stays as it is', async () => {
   const digestOf = (directory: string) =>

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { inspect } from '../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';
+import { FORMAT } from '../../src/storage/superblock.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start } from '../support/disk-model.ts';
 
@@ -50,7 +51,7 @@ describe('an inspection', () => {
     const inspection = inspect(engine, new CheckedRecords());
     expect(inspection).toMatchObject({
       superblock: {
-        format: 4,
+        format: FORMAT,
         identity: { node: 'a', cluster: ['a', 'b', 'c'] },
         incarnation: 1000,
         term: 2,
@@ -138,7 +139,7 @@ describe('an inspection', () => {
   });
 
   it.each([
-    [5, 'a newer'],
+    [FORMAT + 1, 'a newer'],
     [1, 'an earlier'],
   ])('names an unknown format: %i', (format, which) => {
     const engine = filled();
@@ -148,7 +149,7 @@ describe('an inspection', () => {
       engine.records.set(key, codec.seal(key, { ...content, format }));
     }
     expect(inspect(engine, codec).damage).toEqual([
-      `the directory was written by ${which} version of actorum (format ${format}; this version reads format 4)`,
+      `the directory was written by ${which} version of actorum (format ${format}; this version reads format ${FORMAT})`,
     ]);
   });
 });

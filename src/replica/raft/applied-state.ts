@@ -2,13 +2,14 @@ import { invariant } from '../../../machines/assert.ts';
 import { lengthOf } from '../../../machines/json.ts';
 import type { Entry, SnapshotRequest } from '../../../machines/raft/events.ts';
 import { REPEATED_BYTES } from '../../../machines/raft/settings.ts';
-import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
+import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
+import { isDamage, unlessDamaged } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
-/** How much of a checkpoint is read at a time, in bytes. */
-const CHUNK_BYTES = 1024 * 1024;
+/** So many bytes of a checkpoint are verified before it is used. The disk verifies the rest in the background. */
+const VERIFIED_BYTES = 4 * 1024 * 1024;
 
 /** The callbacks of `AppliedState`. */
 type AppliedStateHost = {
@@ -49,6 +50,7 @@ export class AppliedState {
     this.registers = registers;
     this.#disk = disk;
     this.#host = host;
+    registers.items.onDamage = host.onFailure;
   }
 
   /** How many followers have an open snapshot. */
@@ -63,7 +65,7 @@ export class AppliedState {
   apply(firstIndex: number, entries: readonly Entry[]): readonly Result[] {
     // These entries waited for the disk while a later checkpoint was installed. The checkpoint contains them.
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return [];
-    return this.registers.apply(firstIndex, entries);
+    return unlessDamaged(() => this.registers.apply(firstIndex, entries)) ?? [];
   }
 
   /** Writes a checkpoint in the background. It consists of the items that have changed since the last one. */
@@ -76,6 +78,10 @@ export class AppliedState {
     let isLate = false;
     this.#disk.checkpoint(checkpoint, this.registers.takeChanges(), (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
+      const reader = this.#disk.openSnapshot();
+      // A later checkpoint comes from the leader, and `restore` follows.
+      if (reader?.checkpoint.index === checkpoint.index) this.registers.items.settle(reader);
+      else reader?.close();
       this.#host.onCheckpoint(checkpoint.index);
       if (isLate) this.#host.endTurn();
     });
@@ -93,9 +99,9 @@ export class AppliedState {
         'the disk holds what was installed',
         () => ({ checkpoint, holds: reader?.checkpoint }),
       );
-      this.registers.restore(reader.checkpoint, itemsOf(reader));
+      reader.read(null, VERIFIED_BYTES);
+      unlessDamaged(() => this.registers.restore(reader));
       this.#restoredIndex = reader.checkpoint.index;
-      reader.close();
     });
   }
 
@@ -154,19 +160,10 @@ export class AppliedState {
     try {
       return read();
     } catch (error) {
-      if (!(error instanceof Error && error.name === 'StorageError')) throw error;
+      if (!isDamage(error)) throw error;
       this.#host.onFailure({ kind: 'damaged', text: error.message });
       return null;
     }
-  }
-}
-
-function* itemsOf(reader: SnapshotReader): Iterable<StateItem> {
-  for (let after: string | null = null; ; ) {
-    const { items, next } = reader.read(after, CHUNK_BYTES);
-    yield* items;
-    if (next === null) return;
-    after = next;
   }
 }
 

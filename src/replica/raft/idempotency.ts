@@ -1,6 +1,7 @@
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, type Once, type Outcome } from '../../../machines/operations.ts';
 import { hash } from '../cluster-identity.ts';
+import type { StateItems } from './state-items.ts';
 
 /** The first result of a request, and a hash of the request. */
 type First = readonly [index: number, outcome: Outcome, request: number];
@@ -10,10 +11,21 @@ type Series = {
   /** The application has an answer for each request with a lower number, and never repeats it. */
   floor: number;
   readonly first: Map<number, First>;
+  /** The state has no item for it yet. */
+  readonly isNew: boolean;
 };
+type SeriesItem = readonly [index: number, floor: number, first: readonly (readonly [number, First])[]];
+/** The replicated clock: the latest minute, the index at the end of each recent one, and where the sweep continues. */
+type Clock = readonly [minute: number, indexes: readonly number[], after: string | null];
 
-/** How many series are remembered, the latest ones. */
-const MAX_SERIES = 1_000_000;
+/** The prefix of a series in the state, and the name of the clock. */
+export const ONCE = 'once/';
+const CLOCK = 'minutes';
+/** A record lasts at least so many minutes. A sweep for older ones begins every `SWEEP_MINUTES`. */
+const KEPT_MINUTES = 60;
+const SWEEP_MINUTES = 10;
+/** How many series one entry of the log looks at. */
+export const SWEPT_SERIES = 500;
 /** How many results of one series are remembered, if the application does not say which it needs no more. */
 const MAX_NUMBERS = 10_000;
 /** A result includes the state of its actor up to this length as JSON, for so many results of a series. */
@@ -22,16 +34,25 @@ const MAX_STATES = 1000;
 
 /**
  * The results of requests that applications may repeat (`once`). A repetition is not applied again, and gets the first
- * result. This is part of the replicated state, so it holds on every node and after any failure.
+ * result. This is part of the replicated state, so it holds on every node, after any failure, and at any rate of requests.
  */
-export class Repeats {
-  /** By the name of the series, in the order of their latest requests. */
-  readonly #series = new Map<string, Series>();
-  readonly #changed = new Set<string>();
+export class IdempotencyRecords {
+  readonly #items: StateItems;
+  /** The series that have changed since the last `flush`. A client's series changes with each of its requests. */
+  readonly #changed = new Map<string, Series>();
 
-  /** How many series are remembered. */
-  get size(): number {
-    return this.#series.size;
+  constructor(items: StateItems) {
+    this.#items = items;
+  }
+
+  get isEmpty(): boolean {
+    return this.#changed.size === 0 && this.#items.page(ONCE, null, 1).length === 0;
+  }
+
+  /** The latest minute of the replicated clock, and whether a sweep is under way. */
+  get clock(): { readonly minute: number; readonly isSweeping: boolean } {
+    const [minute, , after] = this.#clock();
+    return { minute, isSweeping: after !== null };
   }
 
   /**
@@ -45,7 +66,7 @@ export class Repeats {
     apply: () => Outcome,
   ): { readonly index: number; readonly outcome: Outcome } {
     const check = hash(0, request);
-    const first = this.find(once);
+    const first = this.find(once) ?? this.#unscoped(once, check);
     if (first === 'expired') return { index, outcome: refusal('the request was answered before') };
     if (first !== null)
       return check === first[2]
@@ -58,13 +79,13 @@ export class Repeats {
 
   /** The first result of a request; `expired` if its client has declared it answered, and null if it is new. */
   find({ series: name, number }: Once): First | 'expired' | null {
-    const series = this.#series.get(name);
-    return series?.first.get(number) ?? (number < (series?.floor ?? 0) ? 'expired' : null);
+    const { first, floor } = this.#series(name);
+    return first.get(number) ?? (number < floor ? 'expired' : null);
   }
 
   /** Remembers the first result of a request. @param check a hash of the request */
   record({ series: name, number, floor }: Once, check: number, index: number, outcome: Outcome): void {
-    const series = this.#series.get(name) ?? { index, floor: 0, first: new Map() };
+    const series = this.#series(name);
     series.index = index;
     series.first.set(number, [index, remembered(outcome, series.first.size), check]);
     if (series.first.size > MAX_NUMBERS)
@@ -77,46 +98,63 @@ export class Repeats {
       series.floor = floor;
       for (const earlier of series.first.keys()) if (earlier < floor) series.first.delete(earlier);
     }
-    // Moves the series to the end.
-    this.#series.delete(name);
-    this.#series.set(name, series);
-    this.#changed.add(name);
-    if (this.#series.size > MAX_SERIES)
-      for (const oldest of this.#series.keys()) {
-        this.#series.delete(oldest);
-        this.#changed.add(oldest);
-        break;
-      }
+    this.#changed.set(name, series);
   }
 
-  /** Forgets all series without a request after this index. */
-  forget(through: number): void {
-    for (const [name, { index }] of this.#series) {
-      if (index > through) return;
-      this.#series.delete(name);
-      this.#changed.add(name);
+  /**
+   * Advances the clock if `minute` is its next one, and continues the sweep. The clock counts only minutes that a leader
+   * has measured, so neither a wrong wall clock nor a restart can shorten the life of a record.
+   */
+  forget(minute: number, index: number): void {
+    let [latest, indexes, after] = this.#clock();
+    if (minute === latest + 1) {
+      [latest, indexes] = [minute, [...indexes.slice(-KEPT_MINUTES), index]];
+      if (indexes.length > KEPT_MINUTES && minute % SWEEP_MINUTES === 1) after ??= '';
     }
+    if (after !== null) {
+      this.flush();
+      const page = this.#items.page<SeriesItem>(ONCE, after || null, SWEPT_SERIES);
+      for (const [name, [used]] of page) if (used < (indexes[0] as number)) this.#items.set(name, undefined);
+      after = page[SWEPT_SERIES - 1]?.[0].slice(ONCE.length) ?? null;
+    }
+    this.#items.set(CLOCK, [index, [latest, indexes, after]]);
   }
 
-  /** The series that have changed since the last call, as JSON; undefined for a forgotten one. */
-  takeChanges(): (readonly [name: string, value: Json | undefined])[] {
-    const changes = [...this.#changed].map((name) => [name, jsonOf(this.#series.get(name))] as const);
+  /** Writes the changed series to the items. */
+  flush(): void {
+    for (const [name, { index, floor, first, isNew }] of this.#changed)
+      this.#items[isNew ? 'add' : 'set'](ONCE + name, [index, floor, [...first]] as unknown as Json);
     this.#changed.clear();
-    return changes;
   }
 
-  /** Restores series, as returned by `takeChanges`. */
-  restore(items: readonly (readonly [name: string, value: Json])[]): void {
-    const all = items.map(([name, value]) => {
-      const [index, floor, first] = value as unknown as readonly [number, number, readonly [number, First][]];
-      return [name, { index, floor, first: new Map(first) }] as const;
-    });
-    for (const [name, series] of all.sort(([, a], [, b]) => a.index - b.index))
-      this.#series.set(name, series);
+  /** Up to storage format 4, the records of keys did not name their key. */
+  #unscoped(once: Once, check: number): First | null {
+    const cut = once.series.lastIndexOf('\n');
+    const first = cut < 0 ? undefined : this.#series(once.series.slice(cut + 1)).first.get(once.number);
+    return first?.[2] === check ? first : null;
+  }
+
+  #series(name: string): Series {
+    const changed = this.#changed.get(name);
+    if (changed !== undefined) return changed;
+    const item = this.#items.get<SeriesItem>(ONCE + name);
+    return { index: item?.[0] ?? 0, floor: item?.[1] ?? 0, first: new Map(item?.[2]), isNew: !item };
+  }
+
+  #clock(): Clock {
+    return this.#items.get<readonly [number, Clock]>(CLOCK)?.[1] ?? [0, [], null];
   }
 }
 
-/** An outcome with an empty view, if its actor is large. A repetition then gets the present state. */
+/**
+ * The idempotency key of a request, as the records know it. A client numbers its requests across all actors and keys. Any
+ * other key belongs to the actor or the key that it was sent to.
+ */
+export function scoped(once: Once, target: string): Once {
+  return once.number === 0 && once.floor === 0 ? { ...once, series: `${target}\n${once.series}` } : once;
+}
+
+/** An outcome with an empty view, if its actor is large. A repetition then gets the state from the history. */
 function remembered(outcome: Outcome, open: number): Outcome {
   if (outcome.type !== 'send_ok') return outcome;
   return open < MAX_STATES && outcome.view.length <= REPEATED_STATE_LENGTH
@@ -127,11 +165,6 @@ function remembered(outcome: Outcome, open: number): Outcome {
 /** The error for a request under the idempotency key of another one. */
 export function reusedKey({ series }: Once): Outcome {
   return refusal(`${JSON.stringify(series.split('\n').at(-1))} is the name of an earlier, different request`);
-}
-
-function jsonOf(series: Series | undefined): Json | undefined {
-  if (series === undefined) return undefined;
-  return [series.index, series.floor, [...series.first]] as unknown as Json;
 }
 
 function refusal(text: string): Outcome {

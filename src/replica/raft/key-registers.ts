@@ -1,14 +1,43 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
-import { canonical } from '../../../machines/json.ts';
+import { canonical, type Json } from '../../../machines/json.ts';
 import type { Operation, Outcome } from '../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import type { ActorStore, ActorType } from '../actor-type.ts';
 
-/** The name of a register in the state is this prefix and the canonical text of its key. */
-export const KEY = 'key/';
+/** The prefixes of registers in the state. The names of string keys have the order of their UTF-8 bytes. */
+export const STRING_KEYS = 'kv/';
+export const OTHER_KEYS = 'key/';
+
+/** The name of a key's register in the state. */
+export function nameOfKey(key: Json): string {
+  return typeof key === 'string' ? STRING_KEYS + sortable(key) : OTHER_KEYS + canonical(key);
+}
+
+/** The key with this name in the state; null if it is no string, or no key. */
+export function keyOf(name: string): string | null {
+  return name.startsWith(STRING_KEYS) ? fromSortable(name.slice(STRING_KEYS.length)) : null;
+}
+
+const HIGH = /[\ud800-\uffff]/g;
+
+/**
+ * A text that sorts by code units as the given one sorts by its UTF-8 bytes. The two orders differ only for characters
+ * outside the basic plane: their code units (d800 to dfff) must come after all others.
+ */
+export function sortable(text: string): string {
+  return text.replace(HIGH, (unit) => shifted(unit, unit < '\ue000' ? 0x2000 : -0x800));
+}
+
+export function fromSortable(text: string): string {
+  return text.replace(HIGH, (unit) => shifted(unit, unit < '\uf800' ? 0x800 : -0x2000));
+}
+
+function shifted(unit: string, by: number): string {
+  return String.fromCharCode(unit.charCodeAt(0) + by);
+}
 
 const stepper = createStepper(linearRegisterMachine);
 const absent = stepper.start(undefined).snapshot;
@@ -29,7 +58,7 @@ export class KeyRegisters implements ActorType<Operation> {
   }
 
   perform(op: Operation, index: number): Outcome {
-    const name = KEY + canonical(op.key);
+    const name = nameOfKey(op.key);
     const stored = this.#store.get(name);
     const before =
       stored === undefined
@@ -37,7 +66,7 @@ export class KeyRegisters implements ActorType<Operation> {
         : stepper.at(present, { value: stored[1], written: stored[0], index });
     const { snapshot, effects } = stepper.step(before, op);
     if (this.#steps?.observed) {
-      const actor = `register ${name.slice(KEY.length)}`;
+      const actor = `register ${canonical(op.key)}`;
       emit(this.#steps, { actor, chart: stepper.machine.id, event: op, before: null, snapshot, effects });
     }
     const answer = effects[0];

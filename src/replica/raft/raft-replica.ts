@@ -26,6 +26,7 @@ import { firstIncarnation, hasEarlierIncarnation, raftInput, refusalFor } from '
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { Readers, type ReadRequest, Sessions } from './readers.ts';
 import { Requests } from './requests.ts';
+import { unlessDamaged } from './state-items.ts';
 import { ReplicatedState } from './state-machine.ts';
 
 /** How many clients a node remembers by name; a session takes about a hundred bytes. */
@@ -98,7 +99,7 @@ export class RaftReplica {
         appliedIndex: () => this.registers.appliedIndex,
         leads: () => this.raft.snapshot.matches('leader'),
         isMember: () => isMember(this.raft.snapshot.context.membership, id),
-        serve: (key) => this.registers.serve(key),
+        serve: (key) => unlessDamaged(() => this.registers.serve(key)),
         redirect: (submission) => this.#redirects.push(submission),
         endTurn: () => this.endTurn(),
         answer: (answer) => this.#readAnswers.push(answer),
@@ -318,8 +319,12 @@ export class RaftReplica {
         this.#state.restore(effect.checkpoint);
         this.#followIncarnation();
         return emit(this.#streams.applied, { index: this.registers.appliedIndex, entries: [] });
-      case 'reads.confirmed':
-        return this.report(this.registers.read(effect.index, effect.reads, this.raft.snapshot.context));
+      case 'reads.confirmed': {
+        const { context } = this.raft.snapshot;
+        return this.report(
+          unlessDamaged(() => this.registers.read(effect.index, effect.reads, context)) ?? [],
+        );
+      }
       case 'request.answered':
         return this.report([effect]);
       case 'recovery':

@@ -132,7 +132,8 @@ type ReadersHost = {
   /** Whether this node belongs to the cluster. Its state may be empty or old if not. */
   isMember(): boolean;
   /** The value of a key in the applied state. */
-  serve(key: Json): Extract<Outcome, { type: 'read_ok' }>;
+  /** Null if the disk is damaged. `fail` has then answered the read. */
+  serve(key: Json): Extract<Outcome, { type: 'read_ok' }> | null;
   /** Passes a read to the leader. `settle` takes the result. */
   redirect(submission: Submission): void;
   /** Ends the turn after a timeout. */
@@ -250,7 +251,10 @@ export class Readers {
       case 'serve': {
         const index = this.#host.appliedIndex();
         const served = { servedBy: id, index, waitedMs: effect.waitedMs, reason: null };
-        return this.#answer(request, { ...this.#host.serve(effect.key), type: 'ryw_read_ok', ...served });
+        const value = this.#host.serve(effect.key);
+        return value === null
+          ? undefined
+          : this.#answer(request, { ...value, type: 'ryw_read_ok', ...served });
       }
       case 'redirect': {
         const { key, minIndex, sinceMs } = effect;

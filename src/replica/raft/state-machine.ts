@@ -14,22 +14,21 @@ import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry, QueuedRead } from '../../../machines/raft/events.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import type { Checkpoint, Membership, StateItem } from '../../../machines/raft/types.ts';
+import type { Membership } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
-import type { StateChange } from '../../runtime/ports.ts';
+import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import type { ActorStore, ActorType, Stored } from '../actor-type.ts';
-import { handlerActors, type WorkloadHandler } from '../handler.ts';
-import { Repeats } from './idempotency.ts';
-import { KeyRegisters } from './key-registers.ts';
+import { handlerActors, VALUE, type WorkloadHandler } from '../handler.ts';
+import { ActorTables } from './actor-tables.ts';
+import { IdempotencyRecords } from './idempotency.ts';
+import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { Origins } from './origins.ts';
+import { StateItems } from './state-items.ts';
+import { upgrade } from './upgrade.ts';
 
-/** Prefixes of items of the replicated state: origins by their node, and named requests by the name of their series. */
+/** Prefixes of items: origins by their node, and the steps of a cluster under test by their indexes. */
 const ORIGIN = 'origin/';
-const REPEATS = 'once/';
-/** A durable actor by its name, a message of the outbox by its id, and a step of a cluster under test by its index. */
-export const ACTOR = 'actor/';
-export const OUTBOX = 'outbox/';
 export const TRAIL = 'trail/';
 
 const NO_ACTORS = {
@@ -38,13 +37,11 @@ const NO_ACTORS = {
   text: 'the leader runs no durable actors',
 } as const;
 
-/** A change of a key or an actor, by its name in the state; undefined for a deletion. */
+/** A change of a key, by its name in the state; `stored` is undefined for a deletion. */
 export type RegisterChange = {
   readonly name: string;
   readonly index: number;
   readonly stored: Stored | undefined;
-  /** What a step of a durable actor has emitted, as a JSON list. Undefined for other changes. */
-  readonly emitted?: string | undefined;
 };
 
 /** The part of a node that runs durable actors. `ReplicatedState` only copies their data. */
@@ -53,32 +50,28 @@ export type ActorHooks = {
   onTerm(term: number): void;
   /** Called when a change is applied. */
   onCommit(change: CommitOperation, index: number, term: number): void;
-  /** Called when a checkpoint has replaced the state. */
-  onRestore(): void;
   read(op: ReadActorOperation | TrailOperation): Outcome;
 };
 
 /**
  * The state machine that the log drives: a register for each key, and the data of durable actors. Registers are virtual:
- * between operations a register is only its data, and its chart is created for each operation. So a million fit into memory.
+ * between operations a register is only its data, and its chart is created for each operation. All of it is stored in `items`.
  */
 export class ReplicatedState {
-  #stored = new Map<string, Stored>();
+  readonly items: StateItems;
+  readonly tables: ActorTables;
+  idempotency: IdempotencyRecords;
   #origins = new Origins();
-  /** The idempotency records of keys and actors. */
-  repeats = new Repeats();
   /** The term of the last entry applied; 0 before the first one of this process. */
   appliedTerm = 0;
   /** Null in a node without durable actors. */
   actors: ActorHooks | null = null;
-  /** Called with each change of a key or an actor. */
+  /** Called with each change of a key. */
   onChange: ((change: RegisterChange) => void) | null = null;
   /** The types of actors, by the types of their operations. */
   readonly #types: ReadonlyMap<string, ActorType>;
   #appliedIndex = 0;
   #membership: Membership;
-  /** The names of what has changed since the last `takeChanges`. */
-  readonly #changed = new Set<string>();
 
   /**
    * @param steps emits each step; costs nothing without an observer
@@ -91,8 +84,11 @@ export class ReplicatedState {
     handler?: WorkloadHandler,
   ) {
     this.#membership = membership;
+    this.items = new StateItems();
+    this.tables = new ActorTables(this.items);
+    this.idempotency = new IdempotencyRecords(this.items);
     const store: ActorStore = {
-      get: (name) => this.#stored.get(name),
+      get: (name) => this.items.get<Stored>(name),
       set: (name, stored) => this.#set(name, stored),
     };
     const all: readonly ActorType[] = [new KeyRegisters(store, steps), handlerActors(handler, store, steps)];
@@ -178,68 +174,53 @@ export class ReplicatedState {
    * the changes, not as much as the state.
    */
   takeChanges(): readonly StateChange[] {
-    const changes: StateChange[] = [];
-    for (const name of this.#changed) changes.push([name, this.#stored.get(name)]);
-    for (const [node, value] of this.#origins.takeChanges()) changes.push([ORIGIN + node, value]);
-    for (const [series, value] of this.repeats.takeChanges()) changes.push([REPEATS + series, value]);
-    this.#changed.clear();
-    return changes;
+    for (const [node, value] of this.#origins.takeChanges()) this.items.set(ORIGIN + node, value);
+    this.idempotency.flush();
+    return this.items.takeChanges();
   }
 
-  /**
-   * Replaces the state by a checkpoint.
-   * @param items all items of the checkpoint
-   */
-  restore({ index, membership }: Checkpoint, items: Iterable<StateItem>): void {
+  /** Replaces the state by a checkpoint, which it keeps open. */
+  restore(reader: SnapshotReader): void {
+    const { index, membership } = reader.checkpoint;
     invariant(index >= this.#appliedIndex, 'the applied index never decreases', () => ({
       index,
       appliedIndex: this.#appliedIndex,
     }));
-    this.#stored = new Map();
+    this.items.reset(reader);
     this.#origins = new Origins();
-    this.repeats = new Repeats();
-    this.#changed.clear();
+    this.idempotency = new IdempotencyRecords(this.items);
     this.#appliedIndex = index;
     this.#membership = membership;
-    const repeats: StateItem[] = [];
-    for (const [name, value] of items) {
-      if (name.startsWith(ORIGIN)) this.#origins.restore(name.slice(ORIGIN.length), value);
-      else if (name.startsWith(REPEATS)) repeats.push([name.slice(REPEATS.length), value]);
-      else this.#stored.set(name, value as unknown as Stored);
-    }
-    this.repeats.restore(repeats);
-    this.actors?.onRestore();
+    for (const [name, value] of this.items.scan(ORIGIN))
+      this.#origins.restore(name.slice(ORIGIN.length), value);
+    upgrade(this.items, this.tables);
   }
 
-  /** All keys and actors that exist, by their names in the state. */
-  entries(): ReadonlyMap<string, Stored> {
-    return this.#stored;
+  /** The registers and the values of a workload's handler, by their names. It reads them all, so it is only for tests. */
+  values(): ReadonlyMap<string, Stored> {
+    return new Map(
+      [STRING_KEYS, OTHER_KEYS, VALUE].flatMap((prefix) => [...this.items.scan<Stored>(prefix)]),
+    );
   }
 
   #change(op: LoggedOperation, index: number): { readonly index: number; readonly outcome: Outcome } {
     if (op.type === 'forget') {
-      this.repeats.forget(op.through);
+      this.idempotency.forget(op.minute, index);
       return { index, outcome: { type: 'forget_ok' } };
     }
     const apply = () => this.#perform(op);
     if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
     // Stored hashes were computed from this form.
-    return this.repeats.apply(op.once, JSON.stringify({ ...op, once: null, nowMs: null }), index, apply);
+    return this.idempotency.apply(op.once, JSON.stringify({ ...op, once: null, nowMs: null }), index, apply);
   }
 
   /** Copies the result of a step. No code of the user runs here, so no deploy can change it. */
   #commit(change: CommitOperation, term: number): void {
-    const { name, row, emitted, sent = [], taken = [], request, cause } = change;
+    const { request, cause } = change;
     const index = this.#appliedIndex;
-    if (row === null) this.#set(ACTOR + name, undefined);
-    else if (row !== undefined) {
-      const written = emitted === undefined ? (this.#stored.get(ACTOR + name)?.[0] ?? index) : index;
-      this.#set(ACTOR + name, [written, row], emitted);
-    }
-    for (const [place, message] of sent.entries()) this.#set(OUTBOX + message.id, [index, [place, message]]);
-    for (const id of taken) this.#set(OUTBOX + id, undefined);
-    if (request !== undefined) this.repeats.record(request.once, request.hash, index, outcomeOf(change));
-    if (cause !== undefined) this.#set(TRAIL + index, [index, JSON.stringify([index, change])]);
+    this.tables.apply(change, index);
+    if (request !== undefined) this.idempotency.record(request.once, request.hash, index, outcomeOf(change));
+    if (cause !== undefined) this.items.add(TRAIL + index, [index, JSON.stringify([index, change])]);
     this.actors?.onCommit(change, index, term);
   }
 
@@ -251,10 +232,9 @@ export class ReplicatedState {
   }
 
   /** @param stored undefined deletes it */
-  #set(name: string, stored: Stored | undefined, emitted?: string): void {
-    if (stored !== undefined) this.#stored.set(name, stored);
-    else if (!this.#stored.delete(name)) return;
-    this.#changed.add(name);
-    this.onChange?.({ name, index: this.#appliedIndex, stored, emitted });
+  #set(name: string, stored: Stored | undefined): void {
+    if (stored === undefined && this.items.get(name) === undefined) return;
+    this.items.set(name, stored);
+    this.onChange?.({ name, index: this.#appliedIndex, stored });
   }
 }

@@ -11,7 +11,7 @@ import { ADVICE } from './journal-file.ts';
  * Checks the file of an LMDB database before it is opened. LMDB maps the file into memory and does not verify it: a
  * missing or damaged page would end the process with a signal, without a message. So this reads every page that can
  * be reached, and checks that it exists and that its pointers are valid. The checksums of the records verify their
- * content.
+ * content. In a large file it leaves out the leaves, so that the start does not grow with the data.
  *
  * Layout: mdb.c of lmdb-js 3.5 (MDB_meta, MDB_page_header, MDB_node, MDB_ovpage), on 64-bit machines.
  */
@@ -32,8 +32,14 @@ const META_BYTES = HEADER_BYTES + 144;
 /** The page number that stands for an empty tree. */
 const NOWHERE = 2 ** 64;
 
-/** @throws StorageError when the file is damaged or not an LMDB database. A missing file is accepted. */
-export function checkLmdbFile(path: string): void {
+/** A node checks the leaves of a file up to this size. */
+const WHOLE_CHECK_BYTES = 64 * 1024 * 1024;
+
+/**
+ * @param wholeBytes the leaves of a larger file are not read
+ * @throws StorageError when the file is damaged or not an LMDB database. A missing file is accepted.
+ */
+export function checkLmdbFile(path: string, wholeBytes = WHOLE_CHECK_BYTES): void {
   let fd: number;
   try {
     fd = openSync(path, 'r');
@@ -42,7 +48,7 @@ export function checkLmdbFile(path: string): void {
     throw error;
   }
   try {
-    new Walk(path, fd).run();
+    new Walk(path, fd).run(wholeBytes);
   } finally {
     closeSync(fd);
   }
@@ -63,7 +69,7 @@ class Walk {
     this.#fileBytes = fstatSync(fd).size;
   }
 
-  run(): void {
+  run(wholeBytes: number): void {
     // An empty file: LMDB creates a new database.
     if (this.#fileBytes === 0) return;
     const first = this.#meta(0);
@@ -72,7 +78,7 @@ class Walk {
     const { roots } = second.transaction > first.transaction ? second : first;
     this.#page = Buffer.alloc(first.pageBytes);
     this.#reached = new Uint8Array(Math.floor(this.#fileBytes / first.pageBytes));
-    for (const root of roots) if (root < NOWHERE) this.#tree(root);
+    for (const root of roots) if (root < NOWHERE) this.#tree(root, this.#fileBytes <= wholeBytes);
   }
 
   #meta(place: number) {
@@ -92,12 +98,20 @@ class Walk {
     };
   }
 
-  #tree(root: number): void {
-    const due = [root];
-    for (let number = due.pop(); number !== undefined; number = due.pop()) {
+  #tree(root: number, withLeaves: boolean): void {
+    const due: (readonly [page: number, depth: number])[] = [[root, 0]];
+    /** All leaves have the same depth. */
+    let leafDepth = -1;
+    for (let next = due.pop(); next !== undefined; next = due.pop()) {
+      const [number, depth] = next;
+      if (depth === leafDepth && !withLeaves) {
+        this.#reach(number);
+        continue;
+      }
       const page = this.#read(number, this.#page);
       const flags = page.readUInt16LE(PAGE.flags) & KINDS;
       if (flags !== P_BRANCH && flags !== P_LEAF) throw this.#badPage(number);
+      if (flags === P_LEAF) leafDepth = depth;
       // Both bounds, and the offsets of nodes, are relative to the end of the header.
       const [lower, upper] = [page.readUInt16LE(PAGE.lower), page.readUInt16LE(PAGE.upper)];
       if (lower % 2 !== 0 || lower > upper || HEADER_BYTES + upper > this.#pageBytes)
@@ -106,7 +120,7 @@ class Walk {
         const place = page.readUInt16LE(HEADER_BYTES + at);
         const node = HEADER_BYTES + place;
         if (place < upper || node + NODE_BYTES > this.#pageBytes) throw this.#badPage(number);
-        if (flags === P_BRANCH) due.push(this.#child(page, node, number));
+        if (flags === P_BRANCH) due.push([this.#child(page, node, number), depth + 1]);
         else this.#leaf(page, node, number);
       }
     }
@@ -188,7 +202,7 @@ export class LmdbEngine implements Engine<Bytes> {
    */
   static async open(directory: string, { isReadOnly = false } = {}): Promise<LmdbEngine> {
     const file = join(directory, 'data.mdb');
-    checkLmdbFile(file);
+    checkLmdbFile(file, isReadOnly ? Number.POSITIVE_INFINITY : undefined);
     const { open } = await import('lmdb');
     try {
       return new LmdbEngine(

@@ -1,5 +1,6 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
+import { headOf } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
   type ActorType,
@@ -9,7 +10,7 @@ import {
   takenBy,
 } from '../../actors/actor-types.ts';
 import { endOfInvocation } from '../../actors/invocations.ts';
-import { detailsOf, headOf, invocationsOf, nameOf } from '../../actors/record.ts';
+import { detailsOf, invocationsOf, nameOf } from '../../actors/record.ts';
 import { type Cause, step } from '../../actors/step.ts';
 import type { Exported } from '../../runtime/introspection/machines.ts';
 import { copyOf } from '../../runtime/plain-data.ts';

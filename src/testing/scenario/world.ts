@@ -1,9 +1,9 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
-import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
+import { type ActorRow, headOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
 import { type ActorType, statesOf } from '../../actors/actor-types.ts';
 import { LiveActor, type StepContext } from '../../actors/live-actor.ts';
 import { load } from '../../actors/persistence.ts';
-import { detailsOf, headOf, partsOf, restingStateOf } from '../../actors/record.ts';
+import { detailsOf, partsOf, restingStateOf } from '../../actors/record.ts';
 import { step } from '../../actors/step.ts';
 import { nodesOf, snapshotOf } from '../../actors/xstate-internals.ts';
 import { inWords, UsageError } from '../../util/usage.ts';

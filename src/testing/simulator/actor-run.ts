@@ -1,8 +1,6 @@
 import { invariant } from '../../../machines/assert.ts';
-import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { sameJson } from '../../../machines/json.ts';
 import { NO_SANDBOX } from '../../actors/ports.ts';
-import { ACTOR } from '../../replica/raft/state-machine.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
 import { ClusterNode } from '../../server/node.ts';
 import type { TraceSink } from '../../trace/format.ts';
@@ -98,8 +96,14 @@ export class ActorRun extends LogRun {
     );
     for (const one of all) {
       const first = all.find(({ appliedIndex }) => appliedIndex === one.appliedIndex) ?? one;
-      for (const name of new Set([...first.entries().keys(), ...one.entries().keys()])) {
-        const [a = null, b = null] = [first, one].map((registers) => registers.entries().get(name));
+      if (one === first) continue;
+      const states = [first, one].map(({ idempotency, items }) => {
+        idempotency.flush();
+        // Origins become items only with a checkpoint.
+        return new Map([...items.scan('')].filter(([name]) => !name.startsWith('origin/')));
+      });
+      for (const name of new Set(states.flatMap((state) => [...state.keys()]))) {
+        const [a = null, b = null] = states.map((state) => state.get(name));
         invariant(sameJson(a, b), 'all nodes have the same actors', () => ({ name, states: [a, b] }));
       }
     }
@@ -107,7 +111,7 @@ export class ActorRun extends LogRun {
 }
 
 function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {
-  const row = replica.registers.entries().get(ACTOR + name)?.[1] as ActorRow | undefined;
+  const row = replica.registers.tables.get(name)?.row;
   const isCommitted = row?.[1].includes(JSON.stringify(key)) ?? false;
   invariant(isCommitted, 'an invocation starts after its commit', () => ({ node: id, key }));
 }

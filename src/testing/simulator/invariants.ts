@@ -14,8 +14,8 @@ export type RaftView = {
   readonly isLeader: boolean;
   /** The last applied entry. The chart may be ahead, because a write that it needs may not be durable yet. */
   readonly appliedIndex: number;
-  /** The values of the registers, by the canonical JSON of their keys. */
-  readonly values: ReadonlyMap<string, Json>;
+  /** The values of the registers, by their names in the state. */
+  values(): ReadonlyMap<string, Json>;
 };
 
 /** An entry of some log, the term before it, and the nodes that have had it and not lost it in a crash. */
@@ -118,7 +118,7 @@ export class Invariants {
   checkState(name: string, view: RaftView): void {
     this.check(name, view);
     this.checks += 1;
-    this.#reference.checkState(name, view.appliedIndex, view.values);
+    this.#reference.checkState(name, view.appliedIndex, view.values());
   }
 
   #checkLeader(name: string, { term, log, membership }: RaftContext): void {
@@ -193,7 +193,7 @@ export class Invariants {
     if (before === undefined || holder === undefined) {
       this.restores += 1;
       this.checks += 1;
-      this.#reference.checkState(name, appliedIndex, values);
+      this.#reference.checkState(name, appliedIndex, values());
       return;
     }
     for (let index = from + 1; index <= appliedIndex; index += 1) {

@@ -3,6 +3,7 @@ import { canonical, type Json } from '../../../machines/json.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { handlerActors, type WorkloadHandler } from '../../replica/handler.ts';
+import { nameOfKey } from '../../replica/raft/key-registers.ts';
 import { Digest } from './digest.ts';
 
 /**
@@ -49,7 +50,7 @@ export class Reference {
 
   /**
    * Checks the registers of a node.
-   * @param values by the canonical JSON of their keys
+   * @param values by their names in the state
    * @throws InvariantViolation if they are not the result of the committed log
    */
   checkState(node: string, index: number, values: ReadonlyMap<string, Json>): void {
@@ -60,7 +61,7 @@ export class Reference {
       committed: this.length,
     }));
     let held = 0n;
-    for (const [key, value] of values) if (/^(key|value)\//.test(key)) held ^= hashOf(key, value);
+    for (const [key, value] of values) held ^= hashOf(key, value);
     invariant(held === digest, 'the state at an index is the result of the committed log', () => ({
       node,
       index,
@@ -115,10 +116,9 @@ class ReferenceState {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
     if (op.type === 'call') return void this.#calls.perform(op, this.#index);
-    if (op.type === 'forget') return this.#named.clear();
     // The checkers of their workloads check all other actors.
     if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
-    const key = `key/${canonical(op.key)}`;
+    const key = nameOfKey(op.key);
     const [written, value] = this.values.get(key) ?? [0, undefined];
     if (op.type === 'cas') {
       const fits = value === undefined ? op.createIfNotExists : canonical(value) === canonical(op.from);

@@ -1,6 +1,5 @@
 import type { SnapshotFrom } from 'xstate';
 import { invariant } from '../../../machines/assert.ts';
-import type { Json } from '../../../machines/json.ts';
 import { membershipOf, membersOf } from '../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { HANDLERS } from '../../maelstrom/handlers/index.ts';
@@ -212,14 +211,12 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   }
 }
 
-const NO_VALUES: ReadonlyMap<string, Json> = new Map();
-
 function viewOf({ node }: SimulatedHost, { context, value }: RaftSnapshot): RaftView {
   const registers = node?.raftReplica?.registers;
   return {
     context,
     isLeader: typeof value === 'object' && 'leader' in value,
     appliedIndex: registers?.appliedIndex ?? 0,
-    values: registers?.entries() ?? NO_VALUES,
+    values: () => registers?.values() ?? new Map(),
   };
 }

@@ -1,6 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
 import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
-import { ChangeStreams, type EventSink } from '../../server/change-streams.ts';
+import { actorSource, ChangeStreams, type EventSink } from '../../server/change-streams.ts';
 import { ClusterNode } from '../../server/node.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Watched } from '../scenario/checker.ts';
@@ -61,21 +61,15 @@ export class Subscribers {
     const { incarnation } = host;
     const node = host.node?.core;
     if (!(node instanceof ClusterNode) || node.failure !== null) return;
-    const {
-      actors,
-      replica: { registers },
-    } = node;
-    const streams = new ChangeStreams(
-      { changes: actors.changes, status: () => node.status(), get: (name) => actors.get(name) },
-      {
-        timers: simulatedTimers(this.#schedule, (run) =>
-          host.incarnation === incarnation ? run() : undefined,
-        ),
-        historyBytes: 1024 * 1024,
-        keepAliveMs: 1000,
-        dataOf: ({ value }) => value ?? 'null',
-      },
-    );
+    const { registers } = node.replica;
+    const streams = new ChangeStreams(actorSource(node), {
+      timers: simulatedTimers(this.#schedule, (run) =>
+        host.incarnation === incarnation ? run() : undefined,
+      ),
+      historyBytes: 1024 * 1024,
+      keepAliveMs: 1000,
+      dataOf: ({ value }) => value ?? 'null',
+    });
     this.#servers.set(host, { incarnation, streams, registers });
   }
 

@@ -11,7 +11,20 @@ import { chartTests } from './subject.ts';
 type Machine = typeof durableActorMachine;
 
 const CAUSES: readonly DurableActorEvent[] = [
-  ...(['create', 'send', 'retry', 'remove', 'message', 'timer', 'invocation'] as const).map((type) => ({
+  ...(
+    [
+      'create',
+      'send',
+      'retry',
+      'pause',
+      'resume',
+      'replace',
+      'remove',
+      'message',
+      'timer',
+      'invocation',
+    ] as const
+  ).map((type) => ({
     type,
   })),
   ...[true, false].map((isOutdated) => ({ type: 'recover', isOutdated }) as const),
@@ -38,22 +51,28 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
   return ({ event, after, effects }) => {
     const { type } = event;
     const cause = running ?? type;
-    const isRequest = cause === 'create' || cause === 'send' || cause === 'retry';
+    const isRequest = ['create', 'send', 'retry', 'pause', 'resume', 'replace'].includes(cause);
     const said: string[] = [];
     if (running === null) {
       const runs = {
         absent: type === 'create' || (!isExplicit && (type === 'send' || type === 'message')),
-        active: ['send', 'message', 'timer', 'invocation', 'recover'].includes(type),
-        suspended: type === 'retry' || (event.type === 'recover' && event.isOutdated),
-        done: false,
+        active: ['send', 'message', 'timer', 'invocation', 'recover', 'resume', 'replace'].includes(type),
+        paused: type === 'resume' || type === 'replace',
+        suspended:
+          ['retry', 'resume', 'replace'].includes(type) || (event.type === 'recover' && event.isOutdated),
+        done: type === 'replace',
       }[state];
       if (runs) [running, said[0]] = [type as CauseType, 'run'];
       else if (type === 'remove') [state, said[0]] = ['absent', 'erase'];
+      else if (type === 'pause' && (state === 'active' || state === 'paused'))
+        [state, said[0]] = ['paused', 'pause'];
       else if (isRequest) said.push('refuse');
       else if (type === 'message' && state !== 'done') said.push('hold');
     } else {
       running = null;
-      if (event.type === 'step.taken') [state, said[0]] = [event.isFinal ? 'done' : 'active', 'write'];
+      const staysPaused = state === 'paused' && cause === 'replace';
+      if (event.type === 'step.taken' && staysPaused && !event.isFinal) said.push('write', 'pause');
+      else if (event.type === 'step.taken') [state, said[0]] = [event.isFinal ? 'done' : 'active', 'write'];
       else if (isRequest) said.push('refuse');
       else if (type === 'step.failed' && state === 'active') [state, said[0]] = ['suspended', 'suspend'];
       if (cause === 'message' && (type === 'step.failed' || type === 'step.unreadable')) said.push('hold');
@@ -69,8 +88,9 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
 
 export const durableActorTests = chartTests<Machine>({
   machine: durableActorMachine,
-  // Four resting states for each input. A step begins with five causes in active, two in suspended, and three or one in absent.
-  worlds: [{ model, states: 2 * (4 + 5 + 2) + 3 + 1 }],
+  // Five resting states for each input. A step begins with seven causes in active, two in paused, four in suspended, one
+  // in done, and three or one in absent.
+  worlds: [{ model, states: 2 * (5 + 7 + 2 + 4 + 1) + 3 + 1 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
 });

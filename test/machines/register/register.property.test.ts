@@ -8,7 +8,10 @@ import {
   type ReadOperation,
 } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
+import { nameOfKey } from '../../../src/replica/raft/key-registers.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 9 });
@@ -35,7 +38,7 @@ const operations: fc.Arbitrary<KeyOperation> = fc.oneof(
     { type: fc.constant('delete' as const), key: keys, ...conditions },
     { requiredKeys: ['type', 'key'] },
   ),
-  fc.record({ type: fc.constant('forget' as const), through: fc.integer({ min: 0, max: 20 }) }),
+  fc.record({ type: fc.constant('forget' as const), minute: fc.integer({ min: 0, max: 3 }) }),
   fc.record({
     type: fc.constant('cas' as const),
     key: keys,
@@ -69,10 +72,8 @@ class Reference {
 
   /** Returns the index and the outcome. */
   operate(op: KeyOperation, index: number): string {
-    if (op.type === 'forget') {
-      for (const [name, series] of this.#series) if (series.index <= op.through) this.#series.delete(name);
-      return `${index} forget_ok`;
-    }
+    // Records last longer than these logs.
+    if (op.type === 'forget') return `${index} forget_ok`;
     if (op.type === 'cas' || op.once === undefined) return this.#change(op, index);
     const { once, ...rest } = op;
     const series = this.#series.get(once.series) ?? { index, floor: 0, named: new Map<number, Named>() };
@@ -91,7 +92,7 @@ class Reference {
   }
 
   #change(op: Exclude<KeyOperation, ForgetOperation>, index: number): string {
-    const key = `key/${canonical(op.key)}`;
+    const key = nameOfKey(op.key);
     const [written, value] = this.store.get(key) ?? [0, undefined];
     if (op.type === 'cas') {
       if (value === undefined && !op.createIfNotExists) return `${index} error ${ERROR.keyDoesNotExist}`;
@@ -131,11 +132,11 @@ describe('the registers', () => {
           const said = outcome.type === 'error' ? `error ${outcome.code}` : outcome.type;
           expect(`${index} ${said}`).toBe(reference.operate(op as KeyOperation, i + 1));
           if (!('key' in op)) continue;
-          const stored = reference.store.get(`key/${canonical(op.key)}`);
+          const stored = reference.store.get(nameOfKey(op.key));
           const expected = stored === undefined ? { value: null } : { value: stored[1], written: stored[0] };
           expect(registers.serve(op.key)).toEqual({ type: 'read_ok', ...expected });
         }
-        expect(new Map(registers.entries())).toEqual(reference.store);
+        expect(registers.values()).toEqual(reference.store);
         const left = [...changed].filter(([, value]) => value !== undefined);
         expect(new Map(left)).toEqual(new Map([...reference.store].map(([key, [, value]]) => [key, value])));
       }),
@@ -147,21 +148,20 @@ describe('the registers', () => {
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
         const registers = new ReplicatedState();
         let restored = new ReplicatedState();
-        const items = new Map<string, Json>();
+        const disk = new VolatileDisk();
         for (const [i, entry] of log.entries()) {
           const index = i + 1;
           expect(restored.apply(index, [entry])).toEqual(registers.apply(index, [entry]));
           if (index % size !== 0) continue;
-          for (const [key, value] of registers.takeChanges()) {
-            if (value === undefined) items.delete(key);
-            else items.set(key, JSON.parse(JSON.stringify(value)));
-          }
+          disk.checkpoint(
+            { index, term: 1, membership: registers.membership },
+            registers.takeChanges(),
+            () => {},
+          );
           restored = new ReplicatedState();
-          // A disk returns the items in the order of their keys.
-          const sorted = [...items].sort(([a], [b]) => (a < b ? -1 : 1));
-          restored.restore({ index, term: 1, membership: registers.membership }, sorted);
+          restored.restore(disk.openSnapshot() as SnapshotReader);
         }
-        expect(new Map(restored.entries())).toEqual(new Map(registers.entries()));
+        expect(restored.values()).toEqual(registers.values());
       }),
     );
   });
@@ -176,7 +176,7 @@ describe('the registers', () => {
           parts.push(...pieces.apply(from + 1, log.slice(from, from + size)));
         }
         expect(parts).toEqual(results);
-        expect(new Map(pieces.entries())).toEqual(new Map(whole.entries()));
+        expect(pieces.values()).toEqual(whole.values());
       }),
     );
   });

@@ -30,9 +30,10 @@ function follower(term: number, entries: readonly Entry[], appliedIndex = 0): Ra
     context: context(term, entries, appliedIndex),
     isLeader: false,
     appliedIndex,
-    values: new Map(
-      entries.slice(0, appliedIndex).map(({ op }, i) => ['key/"x"', [i + 1, (op as WriteOperation).value]]),
-    ),
+    values: () =>
+      new Map(
+        entries.slice(0, appliedIndex).map(({ op }, i) => ['kv/x', [i + 1, (op as WriteOperation).value]]),
+      ),
   };
 }
 
@@ -47,7 +48,7 @@ function compacted(term: number, gone: readonly Entry[], value: number): RaftVie
     context: context(term, [], base.index, base),
     isLeader: false,
     appliedIndex: base.index,
-    values: new Map([['key/"x"', [value, value]]]),
+    values: () => new Map([['kv/x', [value, value]]]),
   };
 }
 
@@ -127,7 +128,7 @@ describe('the invariants of a simulation', () => {
     const invariants = new Invariants();
     apply(invariants, 'n1', 1, [entry(1, 1), entry(1, 2)]);
     invariants.forget('n1');
-    const wrong = { ...follower(1, [entry(1, 1), entry(1, 2)], 2), values: new Map([['"x"', 1]]) };
+    const wrong = { ...follower(1, [entry(1, 1), entry(1, 2)], 2), values: () => new Map([['"x"', 1]]) };
     expect(() => invariants.check('n1', wrong)).toThrow(/the state at an index/);
   });
 

@@ -1,0 +1,74 @@
+import type { ActorChange, ActorRow, StoredStep } from '../../machines/durable/changes.ts';
+import type { ActorTypes } from './actor-types.ts';
+import { invocationsOf, partsOf } from './record.ts';
+import type { Cause, Edit, StepResult } from './step.ts';
+import { plainText } from './values.ts';
+import { REJECTED, RESOLVED } from './xstate-internals.ts';
+
+/** The history of an actor: its latest steps, each committed together with the step. docs/http.md describes an item. */
+
+/** By default a history has so many steps, or as many as fit into so many characters. */
+const DEFAULT_LIMIT = { steps: 100, characters: 4_000_000 } as const;
+/** Of a longer event, the history keeps only the type. The body of a request is shorter. */
+const MAX_EVENT_LENGTH = 1100 * 1024;
+
+/**
+ * What a step adds to the history. It may run the user's code, such as a `toJSON`.
+ * @param before the row on which the step ran
+ */
+export function historyOf(
+  types: ActorTypes,
+  name: string,
+  cause: Cause | Edit,
+  before: ActorRow | null,
+  { row, event, emitted = '' }: StepResult,
+  timeMs: number,
+): NonNullable<ActorChange['step']> {
+  const limit = types.get(partsOf(name)[0])?.historySteps ?? null;
+  if (limit === 0) return ['', 0];
+  const from = cause.type === 'message' ? `,"from":${JSON.stringify(cause.message.from)}` : '';
+  const text = `"time":${timeMs},"cause":"${cause.type}"${from},"event":${eventText(types, cause, before, event)}`;
+  const fitting = DEFAULT_LIMIT.characters / (text.length + (row?.[0].length ?? 0) + emitted.length);
+  return [text, limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting))];
+}
+
+/** An item of a history as JSON. */
+export function historyText(index: number, [cause, view, emitted]: StoredStep): string {
+  return `{"index":${index},${cause === '' ? '' : `${cause},`}${view.slice(1, -1)},"emitted":${emitted}}`;
+}
+
+function eventText(
+  types: ActorTypes,
+  cause: Cause | Edit,
+  before: ActorRow | null,
+  event: StepResult['event'],
+): string {
+  // The machine may have modified the object.
+  const sent = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  if (sent.startsWith('{')) return sent;
+  let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
+  try {
+    shown = eventOf(types, cause, before, event) ?? shown;
+    const text = plainText(shown);
+    if (text.length <= MAX_EVENT_LENGTH) return text;
+  } catch {
+    // The event has a value that JSON cannot show.
+  }
+  return JSON.stringify({ type: typeof shown.type === 'string' ? shown.type : '', truncated: true });
+}
+
+/** The event as the machine got it. Undefined for a step without one. */
+function eventOf(
+  { codec }: ActorTypes,
+  cause: Cause | Edit,
+  before: ActorRow | null,
+  event: StepResult['event'],
+): StepResult['event'] {
+  if (cause.type === 'create')
+    return { type: 'xstate.init', input: cause.input === undefined ? undefined : codec.decode(cause.input) };
+  if (cause.type !== 'invocation' || (event?.type !== RESOLVED && event?.type !== REJECTED)) return event;
+  const id = invocationsOf(before).find(({ key }) => key === cause.from)?.id;
+  return event.type === RESOLVED
+    ? { type: `xstate.done.actor.${id}`, output: event.data }
+    : { type: `xstate.error.actor.${id}`, error: event.data };
+}

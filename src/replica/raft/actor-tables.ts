@@ -1,0 +1,277 @@
+import {
+  type ActorChange,
+  type ActorRow,
+  type ActorSummary,
+  type OutboxMessage,
+  type StoredStep,
+  summaryOf,
+} from '../../../machines/durable/changes.ts';
+import type { Json } from '../../../machines/json.ts';
+import { merged } from '../../util/sorted-map.ts';
+import { hash } from '../cluster-identity.ts';
+import { fromSortable, sortable } from './key-registers.ts';
+import { type StateItems, take } from './state-items.ts';
+
+/**
+ * The prefixes of the items that hold durable actors. `name` is `type/id`, and `group` stands for a type, a status, a
+ * version and a state value. Each value is a pair of a revision and the content.
+ *
+ * | item                   | content                                        |
+ * | ---------------------- | ---------------------------------------------- |
+ * | `actors/name`          | `[row, sinceMs, firstStep, nextStep]`          |
+ * | `history/name/step`    | `[revision of the step before, ...StoredStep]` |
+ * | `outbox/id`            | `[place in its commit, message]`               |
+ * | `deleted/bucket`       | nothing; the revision is that of the deletion  |
+ * | `count/type/group`     | `[count, summary]`                             |
+ * | `state/group/id`       | nothing                                        |
+ * | `age/group/sinceMs/id` | nothing                                        |
+ * | `timers/dueMs/name`    | nothing                                        |
+ * | `recover/name`         | nothing                                        |
+ *
+ * The last five are indexes, which `put` derives from the actors.
+ */
+export const ACTORS = 'actors/';
+export const HISTORY = 'history/';
+export const OUTBOX = 'outbox/';
+const DELETED = 'deleted/';
+const COUNT = 'count/';
+const STATE = 'state/';
+const AGE = 'age/';
+const TIMERS = 'timers/';
+const RECOVER = 'recover/';
+
+const NOTHING = [0, null] as const;
+const TIME_DIGITS = 16;
+/** Deletions are remembered by a hash of the name, so that their number is bounded. */
+const DELETION_BUCKETS = 4096;
+/** The most steps that one change removes from a history, after its limit was lowered. */
+const MAX_TRIMMED = 100;
+
+/** A committed actor. */
+export type StoredActor = {
+  readonly row: ActorRow;
+  /** The revision of its latest step. */
+  readonly index: number;
+  /** When it got its state value, in milliseconds since 1970; 0 if an earlier format has not recorded that. */
+  readonly sinceMs: number;
+  /** Its history has the steps with the numbers from `firstStep` up to, and without, `nextStep`. */
+  readonly firstStep: number;
+  readonly nextStep: number;
+};
+
+/** A step in the history of an actor. */
+export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
+
+/** The actors of a type that have the same summary. */
+export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
+
+type ActorItem = readonly [number, readonly [ActorRow, number, number, number]];
+type HistoryItem = readonly [number, readonly [before: number, ...StoredStep]];
+type CountItem = readonly [number, readonly [number, ActorSummary]];
+
+/** The durable actors in the replicated state, with their histories, the outbox, and the indexes. It runs no user code. */
+export class ActorTables {
+  readonly #items: StateItems;
+
+  constructor(items: StateItems) {
+    this.#items = items;
+  }
+
+  /** Null if the actor does not exist. @param name `type/id` */
+  get(name: string): StoredActor | null {
+    const item = this.#items.get<ActorItem>(ACTORS + sortable(name));
+    return item === undefined ? null : actorIn(item);
+  }
+
+  /** Copies the result of a step. */
+  apply({ name, timeMs, row, emitted, step, sent = [], taken = [] }: ActorChange, revision: number): void {
+    for (const [place, message] of sent.entries())
+      this.#items.add(OUTBOX + message.id, [revision, [place, message]]);
+    for (const id of taken) this.#items.set(OUTBOX + id, undefined);
+    if (row === undefined) return;
+    const before = this.get(name);
+    if (row === null) return before === null ? undefined : this.#delete(name, before, revision);
+    let { index = revision, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
+    if (step !== undefined) {
+      if (before === null || summaryOf(before.row).value !== summaryOf(row).value) sinceMs = timeMs;
+      const [text, limit] = step;
+      const previous = before === null ? 0 : index;
+      this.#items.add(stepName(name, nextStep++), [revision, [previous, text, row[0], emitted ?? '[]']]);
+      for (let left = MAX_TRIMMED; nextStep - firstStep > limit && left > 0; left -= 1)
+        this.#items.set(stepName(name, firstStep++), undefined);
+    }
+    if (emitted !== undefined) index = revision;
+    this.put(name, before, { row, index, sinceMs, firstStep, nextStep });
+  }
+
+  /** Replaces an actor, and updates the indexes. Null stands for an actor that does not exist. */
+  put(name: string, before: StoredActor | null, after: StoredActor | null): void {
+    const items = this.#items;
+    const own = sortable(name);
+    if (after === null) items.set(ACTORS + own, undefined);
+    else items.set(ACTORS + own, [after.index, [after.row, after.sinceMs, after.firstStep, after.nextStep]]);
+    const move = (from: string | null, to: string | null) => {
+      if (from === to) return;
+      if (from !== null) items.set(from, undefined);
+      if (to !== null) items.add(to, NOTHING);
+    };
+    const [dueBefore = null, dueAfter = null] = [before?.row[2], after?.row[2]];
+    if (dueBefore !== dueAfter) move(timerName(own, dueBefore), timerName(own, dueAfter));
+    move(before?.row[3] ? RECOVER + own : null, after?.row[3] ? RECOVER + own : null);
+
+    const [was, is] = [before && summaryOf(before.row), after && summaryOf(after.row)];
+    if (was?.value === is?.value && was?.status === is?.status && was?.version === is?.version) return;
+    const cut = own.indexOf('/') + 1;
+    const [type, id] = [own.slice(0, cut), own.slice(cut)];
+    const [left, joined] = [was && this.#count(type, was, -1), is && this.#count(type, is, 1)];
+    move(left && `${STATE}${left}/${id}`, joined && `${STATE}${joined}/${id}`);
+    move(
+      before && `${AGE}${left}/${timeField(before.sinceMs)}/${id}`,
+      after && `${AGE}${joined}/${timeField(after.sinceMs)}/${id}`,
+    );
+  }
+
+  /**
+   * The steps of an actor after a revision, oldest first.
+   * @returns `isComplete`: the actor, and any earlier one with its name, has had no other step between `after` and them.
+   * `isTruncated`: the actor has had such steps
+   */
+  history(
+    name: string,
+    after: number,
+  ): { readonly isComplete: boolean; readonly isTruncated: boolean; steps(): Iterable<HistoryEntry> } {
+    const items = this.#items;
+    const { index = 0, firstStep = 0, nextStep = 0 } = this.get(name) ?? {};
+    const itemAt = (step: number) => items.get<HistoryItem>(stepName(name, step)) as HistoryItem;
+    let [low, high] = [index <= after ? nextStep : firstStep, nextStep];
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      if (itemAt(middle)[0] <= after) low = middle + 1;
+      else high = middle;
+    }
+    const previous = low < nextStep ? itemAt(low)[1][0] : index;
+    const deleted = () => items.get<readonly [number]>(deletionName(name))?.[0] ?? 0;
+    return {
+      isComplete: (previous || deleted()) <= after,
+      isTruncated: previous > after,
+      *steps() {
+        for (let step = low; step < nextStep; step += 1) {
+          const [revision, [, ...stored]] = itemAt(step);
+          yield { index: revision, step: stored };
+        }
+      },
+    };
+  }
+
+  /** The groups of a type that have actors. @param type the beginning of their names, with its slash */
+  groups(type: string): readonly ActorGroup[] {
+    const prefix = COUNT + sortable(type);
+    return Array.from(this.#items.scan<CountItem>(prefix), ([name, [, [count, summary]]]) => ({
+      ...summary,
+      count,
+      key: name.slice(prefix.length),
+    }));
+  }
+
+  /**
+   * The ids of the actors in some groups of a type, in the order of their UTF-8 bytes.
+   * @param groups null for all
+   */
+  ids(type: string, groups: readonly ActorGroup[] | null, after: string | null, limit: number): string[] {
+    const prefixes = groups?.map(({ key }) => `${STATE}${key}/`) ?? [ACTORS + sortable(type)];
+    return this.#endings(prefixes, after, limit);
+  }
+
+  /**
+   * The actors in some groups, those first that have had their state value longest.
+   * @param after the `position` of the last actor of the previous page
+   */
+  oldest(
+    groups: readonly ActorGroup[],
+    after: string | null,
+    limit: number,
+  ): readonly { readonly id: string; readonly sinceMs: number; readonly position: string }[] {
+    const prefixes = groups.map(({ key }) => `${AGE}${key}/`);
+    return this.#endings(prefixes, after, limit).map((position) => ({
+      id: position.slice(TIME_DIGITS + 1),
+      sinceMs: Number(position.slice(0, TIME_DIGITS)),
+      position,
+    }));
+  }
+
+  /**
+   * The actors with timers, by the time of their next one. `dueMs` is rounded up.
+   * @param after the `position` of the last actor of the previous page
+   */
+  *timers(
+    after: string | null,
+  ): Iterable<{ readonly name: string; readonly dueMs: number; readonly position: string }> {
+    for (const [item] of this.#items.scan(TIMERS, after)) {
+      const position = item.slice(TIMERS.length);
+      const name = fromSortable(position.slice(TIME_DIGITS + 1));
+      yield { name, dueMs: Number(position.slice(0, TIME_DIGITS)), position };
+    }
+  }
+
+  /** The actors that a new owner must load. */
+  toRecover(): readonly string[] {
+    return this.#endings([RECOVER], null, Number.POSITIVE_INFINITY);
+  }
+
+  /** The outbox, in the order of its commits. */
+  outbox(): readonly OutboxMessage[] {
+    const items = this.#items.scan<readonly [number, readonly [number, OutboxMessage]]>(OUTBOX);
+    return Array.from(items, ([, item]) => item)
+      .sort((a, b) => a[0] - b[0] || a[1][0] - b[1][0])
+      .map(([, [, message]]) => message);
+  }
+
+  #delete(name: string, actor: StoredActor, revision: number): void {
+    for (let step = actor.firstStep; step < actor.nextStep; step += 1)
+      this.#items.set(stepName(name, step), undefined);
+    this.#items.set(deletionName(name), [revision, null]);
+    this.put(name, actor, null);
+  }
+
+  /** Changes the size of a group. @returns its key */
+  #count(type: string, summary: ActorSummary, by: number): string {
+    const text = `${type}${summary.status} ${summary.value} ${summary.version}`;
+    const key = `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
+    const count = (this.#items.get<CountItem>(COUNT + type + key)?.[1][0] ?? 0) + by;
+    this.#items.set(COUNT + type + key, count === 0 ? undefined : [0, [count, summary]]);
+    return key;
+  }
+
+  /** What follows the prefix in the names of items, merged into one order. */
+  #endings(prefixes: readonly string[], after: string | null, limit: number): string[] {
+    const items = this.#items;
+    function* endingsOf(prefix: string) {
+      for (const [name] of items.scan(prefix, after && sortable(after)))
+        yield [name.slice(prefix.length), null] as const;
+    }
+    return take(merged(prefixes.map(endingsOf)), limit).map(([ending]) => fromSortable(ending));
+  }
+}
+
+/** Reads the value of an item of `ACTORS`. */
+export function actorIn(item: Json): StoredActor {
+  const [index, [row, sinceMs, firstStep, nextStep]] = item as unknown as ActorItem;
+  return { row, index, sinceMs, firstStep, nextStep };
+}
+
+/** The position before all actors that have got their state at this time or later. */
+export function timeField(ms: number): string {
+  return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER)).padStart(TIME_DIGITS, '0');
+}
+
+function timerName(name: string, dueMs: number | null): string | null {
+  return dueMs === null ? null : `${TIMERS}${timeField(dueMs)}/${name}`;
+}
+
+function stepName(name: string, step: number): string {
+  return `${HISTORY}${name}/${step}`;
+}
+
+function deletionName(name: string): string {
+  return DELETED + (hash(0, name) % DELETION_BUCKETS);
+}

@@ -1,0 +1,210 @@
+import { LRUCache } from 'lru-cache';
+import { type Json, lengthOf } from '../../../machines/json.ts';
+import type { StateItem } from '../../../machines/raft/types.ts';
+import type { DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
+import { merged, sortedMap } from '../../util/sorted-map.ts';
+
+/** The cache holds values of about so many characters. */
+const CACHE_CHARACTERS = 24 * 1024 * 1024;
+/** About what an entry of the cache needs besides its name and its value. */
+const ENTRY_CHARACTERS = 200;
+
+type Change = {
+  /** Undefined for a deleted item. */
+  value: Json | undefined;
+  /** The item did not exist before this layer. */
+  readonly isNew: boolean;
+};
+
+/** The changes between two checkpoints. */
+class Layer {
+  readonly changes = new Map<string, Change>();
+  readonly #sorted = sortedMap<Change>();
+  /** Most layers are never scanned, so names are sorted only then. */
+  #unsorted: string[] = [];
+
+  add(name: string, change: Change): void {
+    this.changes.set(name, change);
+    this.#unsorted.push(name);
+  }
+
+  *scan(prefix: string, from: string): Generator<readonly [string, Json | undefined]> {
+    for (const name of this.#unsorted) this.#sorted.set(name, this.changes.get(name) as Change);
+    this.#unsorted = [];
+    for (const [name, { value }] of this.#sorted.entries(from)) {
+      if (!name.startsWith(prefix)) return;
+      yield [name, value];
+    }
+  }
+}
+
+/**
+ * The items of the replicated state, by their names. They live in the latest checkpoint on the disk. Memory holds the
+ * changes since then, and a cache of bounded size. So neither memory nor the time of a start grows with the state.
+ *
+ * Reads throw `StorageError` for a damaged record, after they have reported it to `onDamage`.
+ */
+export class StateItems {
+  onDamage: (failure: DiskFailure) => void = () => {};
+  #checkpoint: SnapshotReader | null = null;
+  /** The newest first. All but that one are on their way to the disk. */
+  #layers: [Layer, ...Layer[]] = [new Layer()];
+  /** Also remembers that an item does not exist. */
+  readonly #cache: LRUCache<string, { readonly value: Json | undefined }>;
+
+  constructor(cacheCharacters = CACHE_CHARACTERS) {
+    this.#cache = new LRUCache({
+      maxSize: cacheCharacters,
+      sizeCalculation: ({ value }, name) => ENTRY_CHARACTERS + name.length + sizeOf(value),
+    });
+  }
+
+  /** The value of an item; undefined if it does not exist. The caller must not modify it. */
+  get<T = Json>(name: string): T | undefined {
+    for (const { changes } of this.#layers) {
+      const change = changes.get(name);
+      if (change !== undefined) return change.value as T | undefined;
+    }
+    if (this.#checkpoint === null) return undefined;
+    let cached = this.#cache.get(name);
+    if (cached === undefined) {
+      try {
+        cached = { value: this.#checkpoint.get(name) };
+      } catch (error) {
+        throw this.#report(error);
+      }
+      this.#cache.set(name, cached);
+    }
+    return cached.value as T | undefined;
+  }
+
+  /** @param value undefined deletes the item */
+  set(name: string, value: Json | undefined): void {
+    this.#put(name, value, false);
+  }
+
+  /** Sets an item that does not exist. If it is deleted before the next checkpoint, it never reaches the disk. */
+  add(name: string, value: Json): void {
+    this.#put(name, value, true);
+  }
+
+  /**
+   * The items whose names begin with `prefix`, in the order of their code units. The caller must end the iteration before
+   * it changes an item, and within its turn.
+   * @param after skips the names up to and including `prefix + after`
+   */
+  *scan<T = Json>(prefix: string, after: string | null = null): Generator<readonly [name: string, value: T]> {
+    try {
+      yield* scanOf(this.#layers, this.#checkpoint, prefix, after) as Iterable<readonly [string, T]>;
+    } catch (error) {
+      throw this.#report(error);
+    }
+  }
+
+  /** The first items of `scan`. */
+  page<T = Json>(prefix: string, after: string | null, limit: number): (readonly [name: string, value: T])[] {
+    return take(this.scan<T>(prefix, after), limit);
+  }
+
+  /**
+   * All items as they are now, for a caller that reads them while the state changes.
+   * @param checkpoint a new reader of the disk's latest checkpoint, which `close` closes
+   */
+  freeze(checkpoint: SnapshotReader | null): FrozenItems {
+    const copy = new Layer();
+    for (const { changes } of this.#layers)
+      for (const [name, change] of changes) if (!copy.changes.has(name)) copy.add(name, { ...change });
+    return {
+      scan: (prefix, after = null) => scanOf([copy], checkpoint, prefix, after),
+      close: () => checkpoint?.close(),
+    };
+  }
+
+  /** The changes since the last call, for a checkpoint. They stay in memory until `settle`. */
+  takeChanges(): readonly StateChange[] {
+    const changes: StateChange[] = [];
+    for (const [name, { value, isNew }] of this.#layers[0].changes)
+      if (!isNew || value !== undefined) changes.push([name, value, isNew]);
+    this.#layers.unshift(new Layer());
+    return changes;
+  }
+
+  /** Continues with the checkpoint that has all changes of `takeChanges`. */
+  settle(checkpoint: SnapshotReader): void {
+    for (const { changes } of this.#layers.splice(1).reverse()) {
+      for (const [name, { value, isNew }] of changes) {
+        // Indexes and histories are added, and seldom read.
+        if (isNew || value === undefined) this.#cache.delete(name);
+        else this.#cache.set(name, { value });
+      }
+    }
+    this.#checkpoint?.close();
+    this.#checkpoint = checkpoint;
+  }
+
+  /** Replaces all items by those of a checkpoint. */
+  reset(checkpoint: SnapshotReader): void {
+    this.#layers = [new Layer()];
+    this.#cache.clear();
+    this.settle(checkpoint);
+  }
+
+  #put(name: string, value: Json | undefined, isNew: boolean): void {
+    const [layer] = this.#layers;
+    const change = layer.changes.get(name);
+    if (change === undefined) layer.add(name, { value, isNew });
+    else change.value = value;
+  }
+
+  #report(error: unknown): unknown {
+    if (isDamage(error)) this.onDamage({ kind: 'damaged', text: error.message });
+    return error;
+  }
+}
+
+/** The items at one moment. The disk keeps them until `close`. */
+export type FrozenItems = {
+  /** @see StateItems.scan */
+  scan(prefix: string, after?: string | null): Iterable<StateItem>;
+  close(): void;
+};
+
+/** Whether a read has met damaged data. Compares names, because each bundle has its own copy of the class. */
+export function isDamage(error: unknown): error is Error {
+  return error instanceof Error && error.name === 'StorageError';
+}
+
+/** Runs a function that reads items. Returns null if one was damaged; the node has then stopped. */
+export function unlessDamaged<R>(read: () => R): R | null {
+  try {
+    return read();
+  } catch (error) {
+    if (isDamage(error)) return null;
+    throw error;
+  }
+}
+
+/** The first values of a sequence. */
+export function take<T>(values: Iterable<T>, limit: number): T[] {
+  const taken: T[] = [];
+  if (limit > 0) for (const value of values) if (taken.push(value) >= limit) break;
+  return taken;
+}
+
+function* scanOf(
+  layers: readonly Layer[],
+  checkpoint: SnapshotReader | null,
+  prefix: string,
+  after: string | null,
+): Generator<StateItem> {
+  const from = after === null ? prefix : `${prefix}${after}\0`;
+  const sources = [...layers, ...(checkpoint === null ? [] : [checkpoint])];
+  for (const item of merged(sources.map((source) => source.scan(prefix, from))))
+    if (item[1] !== undefined) yield item as StateItem;
+}
+
+/** Small values are measured without building their text. */
+function sizeOf(value: Json | undefined, depth = 0): number {
+  if (!Array.isArray(value) || value.length > 4 || depth > 2) return lengthOf(value ?? null);
+  return value.reduce((sum: number, part: Json) => sum + sizeOf(part, depth + 1), 0);
+}

@@ -1,0 +1,35 @@
+import sortedBtree from 'sorted-btree';
+
+/** The package is CommonJS. Node gives its whole `exports` as the default, and other loaders give the class. */
+const BTree = (sortedBtree.default ?? sortedBtree) as typeof sortedBtree.default;
+
+/** A map in the order of the code units of its keys. `clone` takes constant time. */
+export type SortedMap<V> = InstanceType<typeof BTree<string, V>>;
+
+export function sortedMap<V>(): SortedMap<V> {
+  return new BTree<string, V>(undefined, (a, b) => (a < b ? -1 : a > b ? 1 : 0));
+}
+
+/** Merges ascending sequences into one. For equal keys, the pair of the first sequence counts. */
+export function* merged<T>(
+  sequences: readonly Iterable<readonly [string, T]>[],
+): Iterable<readonly [string, T]> {
+  const sources = sequences.map((sequence) => sequence[Symbol.iterator]());
+  try {
+    const heads = sources.map((source) => source.next());
+    for (;;) {
+      let least: readonly [string, T] | null = null;
+      for (const head of heads) {
+        if (!head.done && (least === null || head.value[0] < least[0])) least = head.value;
+      }
+      if (least === null) return;
+      yield least;
+      for (const [i, head] of heads.entries()) {
+        if (!head.done && head.value[0] === least[0])
+          heads[i] = (sources[i] as Iterator<readonly [string, T]>).next();
+      }
+    }
+  } finally {
+    for (const source of sources) source.return?.();
+  }
+}
