@@ -5,7 +5,7 @@ import { closeSync, fdatasyncSync, mkdirSync, mkdtempSync, openSync, rmSync, wri
 import { join, resolve } from 'node:path';
 import { createActor } from 'xstate';
 import { monotonicMs } from '../src/host/clock.ts';
-import { formatNumber } from '../src/util/html/numbers.ts';
+import { formatNumber } from '../src/util/format.ts';
 import { numberOption } from '../src/util/usage.ts';
 import { freePorts } from '../test/support/served-cluster.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './actors/task.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram } from '../src/testing/processes/program.ts';
-import { formatNumber, formatShare } from '../src/testing/processes/text.ts';
+import { formatNumber, formatShare } from '../src/util/format.ts';
 import { median } from '../src/util/percentiles.ts';
 import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';

@@ -1,9 +1,8 @@
 // npm run bench:large: whether a cluster serves everybody while clients write or read large values.
 import { join } from 'node:path';
-import { monotonicMs } from '../src/host/clock.ts';
+import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { ownProgram, type Program, programOf } from '../src/testing/processes/program.ts';
-import { sleep } from '../src/testing/processes/sleep.ts';
-import { formatNumber, formatShare } from '../src/testing/processes/text.ts';
+import { formatNumber, formatShare } from '../src/util/format.ts';
 import { percentilesOf } from '../src/util/percentiles.ts';
 import { numberOption } from '../src/util/usage.ts';
 import { ByteCluster } from './byte-cluster.ts';

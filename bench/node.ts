@@ -2,10 +2,10 @@
 import { fileURLToPath } from 'node:url';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram, programOf } from '../src/testing/processes/program.ts';
-import { formatShare } from '../src/testing/processes/text.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
 import { rywKv } from '../src/testing/workloads/ryw-kv.ts';
 import type { Workload } from '../src/testing/workloads/workload.ts';
+import { formatShare } from '../src/util/format.ts';
 import { numberOption, UsageError } from '../src/util/usage.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { type Figures, Subject } from './subject.ts';

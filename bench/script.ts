@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ParseArgsConfig, parseArgs } from 'node:util';
-import { formatNumber } from '../src/testing/processes/text.ts';
+import { formatNumber } from '../src/util/format.ts';
 import { median } from '../src/util/percentiles.ts';
 import { UsageError } from '../src/util/usage.ts';
 

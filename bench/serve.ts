@@ -1,9 +1,8 @@
 // npm run bench:serve: a cluster of three nodes over HTTP, beside etcd.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { monotonicMs } from '../src/host/clock.ts';
-import { sleep } from '../src/testing/processes/sleep.ts';
-import { formatNumber } from '../src/testing/processes/text.ts';
+import { monotonicMs, sleep } from '../src/host/clock.ts';
+import { formatNumber } from '../src/util/format.ts';
 import { median } from '../src/util/percentiles.ts';
 import { Prng } from '../src/util/prng.ts';
 import { numberOption } from '../src/util/usage.ts';

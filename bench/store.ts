@@ -2,7 +2,7 @@
 import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram } from '../src/testing/processes/program.ts';
-import { formatNumber } from '../src/testing/processes/text.ts';
+import { formatNumber } from '../src/util/format.ts';
 import { numberOption, oneOf } from '../src/util/usage.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { FilledNode, type NodeRow } from './store/filled-node.ts';

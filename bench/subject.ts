@@ -1,4 +1,4 @@
-import { monotonicMs } from '../src/host/clock.ts';
+import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { isServed } from '../src/testing/histories/index.ts';
 import { Client, ClientRunner, type Observer, timeoutMsFor } from '../src/testing/processes/clients.ts';
 import { Cluster } from '../src/testing/processes/cluster.ts';
@@ -6,7 +6,6 @@ import { LeaderWatch } from '../src/testing/processes/leader-watch.ts';
 import { Network } from '../src/testing/processes/network.ts';
 import { Pace } from '../src/testing/processes/pace.ts';
 import type { Program } from '../src/testing/processes/program.ts';
-import { sleep } from '../src/testing/processes/sleep.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
 import type { Call, Clients, Outcome, Workload } from '../src/testing/workloads/workload.ts';
 import { percentilesOf } from '../src/util/percentiles.ts';

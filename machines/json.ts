@@ -55,3 +55,9 @@ export function sameJson(a: Json, b: Json): boolean {
 }
 
 type Members = { readonly [name: string]: Json };
+
+/** A value as JSON for a message, with at most `length` characters. */
+export function excerpt(value: unknown, length = 300): string {
+  const text = JSON.stringify(value) ?? 'nothing';
+  return text.length <= length ? text : `${text.slice(0, length - 3)}...`;
+}

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { sleep } from '../../src/testing/processes/sleep.ts';
+import { sleep } from '../../src/host/clock.ts';
 import { freePorts, ServedCluster } from '../../test/support/served-cluster.ts';
 import type { HttpRequest } from './load.ts';
 

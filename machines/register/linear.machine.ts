@@ -1,6 +1,6 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
-import { type Json, sameJson } from '../json.ts';
+import { excerpt, type Json, sameJson } from '../json.ts';
 import { ERROR, type Operation, type Outcome } from '../operations.ts';
 
 /**
@@ -51,7 +51,7 @@ export const linearRegisterMachine = setup({
       answer({
         type: 'error',
         code: ERROR.preconditionFailed,
-        text: `expected ${excerpt(from)}, but the value is ${excerpt(value)}`,
+        text: `expected ${excerpt(from, 60)}, but the value is ${excerpt(value, 60)}`,
       }),
     ),
   },
@@ -105,9 +105,3 @@ export const linearRegisterMachine = setup({
     },
   },
 });
-
-/** The value, shortened for an error text. */
-function excerpt(value: Json): string {
-  const text = JSON.stringify(value);
-  return text.length <= 60 ? text : `${text.slice(0, 57)}...`;
-}

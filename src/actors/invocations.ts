@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
-import { hash } from '../replica/cluster-identity.ts';
 import { DueQueue } from '../util/due-queue.ts';
+import { hash } from '../util/hash.ts';
 import type { ActorType, InvocationResult } from './actor-types.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import { LiveActor, type StepContext } from './live-actor.ts';

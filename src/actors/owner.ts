@@ -6,9 +6,9 @@ import {
   outcomeOf,
 } from '../../machines/durable/changes.ts';
 import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
-import { hash } from '../replica/cluster-identity.ts';
 import { reusedKey } from '../replica/raft/idempotency.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
+import { hash } from '../util/hash.ts';
 import { historyOf } from './history.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';

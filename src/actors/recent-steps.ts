@@ -1,6 +1,6 @@
 import type { ActorChange, ActorRow } from '../../machines/durable/changes.ts';
 import type { JsonEvent } from '../../machines/operations.ts';
-import { hash } from '../replica/cluster-identity.ts';
+import { hash } from '../util/hash.ts';
 import type { Cause, Edit, StepResult } from './step.ts';
 import { plainText } from './values.ts';
 

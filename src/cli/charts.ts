@@ -8,6 +8,7 @@ import { modelOf, type Subject } from '../runtime/introspection/model.ts';
 import type { OutputFile } from '../ui/charts/formats/format.ts';
 import { FORMATS } from '../ui/charts/formats/index.ts';
 import { overviewOf } from '../ui/charts/overview.ts';
+import { messageOf } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import { choice, command, helpList, parse } from './command.ts';
 
@@ -130,7 +131,7 @@ function write(folder: string, files: readonly OutputFile[]): void {
       process.stdout.write(`${path}\n`);
     }
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new UsageError(
       `--out is "${folder}", which cannot be written to: ${reason}`,
       'name another folder',

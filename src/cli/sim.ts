@@ -31,7 +31,7 @@ import {
 import { type Ending, inOrder, mostAhead, type Work } from '../testing/simulator/worker-pool.ts';
 import { explain } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
-import { counted, formatNumber } from '../util/html/numbers.ts';
+import { counted, formatNumber } from '../util/format.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
 

@@ -17,12 +17,19 @@ import type { RunOptions } from '../testing/processes/run-options.ts';
 import type { TraceHost } from '../testing/processes/run-trace.ts';
 import { Store } from '../testing/processes/store.ts';
 import { writeIndex } from '../testing/processes/store-index.ts';
-import { coloured, formatMoment, formatPairs, plain, type Style } from '../testing/processes/text.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import type { RunSource } from '../testing/report/source.ts';
 import { summaryOf } from '../testing/report/summary.ts';
 import type { Validity, Workload } from '../testing/workloads/workload.ts';
-import { counted } from '../util/html/numbers.ts';
+import {
+  coloured,
+  counted,
+  formatMoment,
+  formatPairs,
+  messageOf,
+  plain,
+  type Style,
+} from '../util/format.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, readOptions, type TestOptions } from './test-options.ts';
 
@@ -252,7 +259,7 @@ async function report(
   } catch (error) {
     // A missing report must not hide the verdict.
     if (typeof wanted === 'string') throw error;
-    return `none: ${error instanceof Error ? error.message : String(error)}`;
+    return `none: ${messageOf(error)}`;
   }
 }
 

@@ -8,12 +8,11 @@ import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
 import { withFinalRead } from '../testing/histories/jepsen.ts';
 import { show } from '../testing/histories/json.ts';
 import { readHistory } from '../testing/histories/parse.ts';
-import { coloured, plain } from '../testing/processes/text.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Recording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
 import type { CheckContext, Verdict, Workload } from '../testing/workloads/workload.ts';
-import { counted, formatNumber } from '../util/html/numbers.ts';
+import { coloured, counted, formatNumber, plain } from '../util/format.ts';
 import { oneOf, UsageError } from '../util/usage.ts';
 import { choices, command, parse, seconds } from './command.ts';
 

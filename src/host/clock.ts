@@ -1,3 +1,5 @@
+import timers from 'node:timers/promises';
+
 /** Monotonic time in milliseconds, with a fraction. */
 export function monotonicMs(): number {
   return performance.now();
@@ -16,11 +18,9 @@ export function wallMs(): number {
   return Date.now();
 }
 
-/** Resolves after this many milliseconds. The process waits for it, unlike for `pause`. */
-export function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
+/** Resolves after this many milliseconds, or when the signal is aborted. The process waits for it, unlike for `pause`. */
+export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  await timers.setTimeout(ms, undefined, signal === undefined ? {} : { signal }).catch(() => {});
 }
 
 /** Resolves after this many milliseconds. The process may end before, if it has nothing else to do. */

@@ -1,4 +1,5 @@
 import { closeSync, openSync, writeSync } from 'node:fs';
+import { messageOf } from '../util/format.ts';
 
 /** An output for lines besides the protocol: a file, or a pipe to the parent process. */
 export type LineOutput = {
@@ -41,7 +42,7 @@ export function createLineFile(path: string, onError: (text: string) => void): L
       for (let from = 0; fd !== null && from < bytes.length; ) from += writeSync(fd, bytes, from);
     } catch (error) {
       fd = null;
-      onError(`writing ${path} failed: ${error instanceof Error ? error.message : String(error)}`);
+      onError(`writing ${path} failed: ${messageOf(error)}`);
     }
   }
   process.once('exit', flush);

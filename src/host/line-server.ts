@@ -1,6 +1,7 @@
 import { existsSync, lstatSync, unlinkSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { dirname } from 'node:path';
+import { quoted } from '../util/format.ts';
 import { createLineSplitter } from './lines.ts';
 
 /**
@@ -163,7 +164,7 @@ function attachLines(
       // The connection was closed after an earlier line.
       if (!socket.writable) return;
       const message = objectIn(text);
-      if (message === null) return end.hangUp(`it sent a line that is not a JSON message: ${excerpt(text)}`);
+      if (message === null) return end.hangUp(`it sent a line that is not a JSON message: ${quoted(text)}`);
       onMessage(message, end, text);
     }
     if (socket.writableLength <= PAUSE_BYTES) return;
@@ -183,11 +184,6 @@ function objectIn(text: string): Fields | null {
   } catch {
     return null;
   }
-}
-
-/** The beginning of a foreign text, quoted, so that it cannot fake other lines of the log. */
-function excerpt(text: string): string {
-  return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }
 
 /** Removes the socket file that a killed process has left behind. Refuses if a process still listens there. */

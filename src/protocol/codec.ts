@@ -2,10 +2,10 @@ import type { Json } from '../../machines/json.ts';
 import { hasLong, lengthen, parseShortened, serializeInPieces } from '../../machines/long-strings.ts';
 import type { ClientRequest, MaelstromEvent, NodeMessage, ReplyTo } from '../../machines/maelstrom/events.ts';
 import { ERROR } from '../../machines/operations.ts';
+import { quoted } from '../util/format.ts';
 import { ECHO, INIT, keyValueProtocol, type Operations, type Protocol, read } from './messages.ts';
 import { isPeerType, peerMessage } from './peer-messages.ts';
 import {
-  excerpt,
   type Fields,
   inBrief,
   inexactField,
@@ -218,7 +218,7 @@ function refused({ src, dest }: Envelope, msgId: ReplyTo, text: string, isInit =
 }
 
 function garbage(problem: string, text: string): Decoded {
-  return { type: 'garbage', warning: `ignored a line (${problem}): ${excerpt(text)}` };
+  return { type: 'garbage', warning: `ignored a line (${problem}): ${quoted(text)}` };
 }
 
 /**

@@ -7,8 +7,8 @@ import {
 } from '../../machines/conflict-store/operations.ts';
 import type { Json } from '../../machines/json.ts';
 import type { AdminOperation, ClientOperation, Workload } from '../../machines/operations.ts';
+import { quoted } from '../util/format.ts';
 import {
-  excerpt,
   type Fields,
   inBrief,
   isFields,
@@ -327,5 +327,5 @@ function explain(issue: v.BaseIssue<unknown>, schema: object): string {
 
 /** A part of a path within a list or an object. Names are quoted and shortened. */
 function placeOf(key: unknown): string {
-  return typeof key === 'string' ? excerpt(key) : String(key);
+  return typeof key === 'string' ? quoted(key) : String(key);
 }

@@ -1,10 +1,11 @@
 import type { ClientRequest, MaelstromEvent, NodeMessage } from '../../machines/maelstrom/events.ts';
 import { type ClientOperation, ERROR, hasLog, type Workload } from '../../machines/operations.ts';
+import { quoted } from '../util/format.ts';
 import { actorProtocol } from './actor-messages.ts';
 import { type Calls, protocolOf } from './calls.ts';
 import { type Decoded, decode, decodeHanded, type Refusal, unknownToClients } from './codec.ts';
 import { keyValueProtocol } from './messages.ts';
-import { bytesOfJson, excerpt, KEY_LIMIT_BYTES, wrongField } from './values.ts';
+import { bytesOfJson, KEY_LIMIT_BYTES, wrongField } from './values.ts';
 
 /**
  * Turns the lines that arrived together into events for the I/O chart. All messages of nodes become one event, and
@@ -107,14 +108,14 @@ export function createReceiver(
 
   function refuse(batch: Batch, event: Refusal): void {
     const { client, msgId, text } = event;
-    if (msgId === null) warn(`ignored a message without msg_id from ${excerpt(client)}: ${text}`);
+    if (msgId === null) warn(`ignored a message without msg_id from ${quoted(client)}: ${text}`);
     batch.events.push(event);
   }
 
   function takePeer(batch: Batch, decoded: Peer): void {
     if (!isFromNode(decoded)) refuse(batch, unknownToClients(decoded, protocol));
     else if (decoded.message !== null) batch.peers.push(decoded.message);
-    else warn(`ignored a malformed ${decoded.messageType} from ${excerpt(decoded.src)}`);
+    else warn(`ignored a malformed ${decoded.messageType} from ${quoted(decoded.src)}`);
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { Json } from '../../machines/json.ts';
+import { quoted } from '../util/format.ts';
 
 export type Fields = { readonly [name: string]: unknown };
 
@@ -18,20 +19,12 @@ export function isListOf(value: unknown, check: (element: unknown) => boolean): 
 
 /** Texts of errors and warnings: each names the field, the offending value and what is allowed. */
 
-/** The longest excerpt of a client's text in an error or a warning, in UTF-16 units. */
-const EXCERPT_LENGTH = 60;
-
-/** A short, quoted excerpt of text that a client has sent. */
-export function excerpt(text: string): string {
-  return JSON.stringify(text.length <= EXCERPT_LENGTH ? text : `${text.slice(0, EXCERPT_LENGTH)}…`);
-}
-
 /**
  * Describes a value of unknown size in a few words. Does not look into arrays and objects, because they may be too
  * large to print or nested too deeply for the stack.
  */
 export function inBrief(value: unknown): string {
-  if (typeof value === 'string') return excerpt(value);
+  if (typeof value === 'string') return quoted(value);
   if (Array.isArray(value)) return value.length === 0 ? 'an empty array' : `an array of ${value.length}`;
   if (typeof value === 'object' && value !== null) return 'an object';
   // `String`, not `JSON.stringify`, so that a number beyond the range of a double becomes "Infinity", not "null".
@@ -50,7 +43,7 @@ export function missingField(field: string, allowed: string): string {
 
 /** The text of error 10. */
 export function unknownType(type: string, workload: string, known: readonly string[]): string {
-  return `unknown type ${excerpt(type)}; with --workload ${workload} this node accepts ${known.join(', ')}`;
+  return `unknown type ${quoted(type)}; with --workload ${workload} this node accepts ${known.join(', ')}`;
 }
 
 /**
@@ -219,7 +212,7 @@ function isKept([, part, field = '', , member]: readonly string[], level: number
 
 /** The text of error 12 for such a number. */
 export function inexactField({ field, literal }: InexactNumber): string {
-  const number = excerpt(literal).slice(1, -1);
+  const number = quoted(literal).slice(1, -1);
   return `field "${field}" must hold numbers that a double can hold, not ${number} (it would come back as ${Number(literal)}); send it as a string`;
 }
 

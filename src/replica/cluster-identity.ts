@@ -1,4 +1,5 @@
 import type { Json } from '../../machines/json.ts';
+import { hash } from '../util/hash.ts';
 
 type Body = { readonly [name: string]: Json };
 /** The fields of a message between nodes that show its cluster. */
@@ -70,11 +71,4 @@ export function identityOf(members: readonly string[]): string {
 /** @param number a random integer above 0 */
 export function withRandomPart(id: string, number: number): string {
   return `${id}.${number.toString(36)}`;
-}
-
-/** FNV-1a, 32 bits. */
-export function hash(seed: number, text: string): number {
-  let sum = (seed ^ 0x811c9dc5) >>> 0;
-  for (let i = 0; i < text.length; i += 1) sum = Math.imul(sum ^ text.charCodeAt(i), 0x01000193) >>> 0;
-  return sum;
 }

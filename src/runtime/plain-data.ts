@@ -13,9 +13,3 @@ export function stateText(value: unknown): string {
 export function copyOf<const T>(value: T): T {
   return JSON.parse(JSON.stringify(value)) as T;
 }
-
-/** A value as JSON for a message, with at most `length` characters. */
-export function excerpt(value: unknown, length = 300): string {
-  const text = JSON.stringify(value) ?? 'nothing';
-  return text.length <= length ? text : `${text.slice(0, length - 3)}...`;
-}

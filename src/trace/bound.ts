@@ -1,4 +1,5 @@
 import type { Json } from '../../machines/json.ts';
+import { truncated } from '../util/format.ts';
 
 /**
  * Limits the size of values in a trace, because a log may have a million entries, and a value 16 MB. A short text
@@ -34,13 +35,13 @@ export function boundedFields(value: { readonly [field: string]: unknown }): { [
 
 function tell(value: unknown, budget: Budget, depth: number): Json {
   budget.left -= 1;
-  if (typeof value === 'string') return shortened(value);
+  if (typeof value === 'string') return truncated(value, MAX_TEXT);
   // Adding 0 turns -0 into 0, because JSON has only one zero.
   if (typeof value === 'number') return Number.isFinite(value) ? value + 0 : String(value);
   if (typeof value === 'boolean') return value;
-  if (typeof value === 'function') return shortened(`function ${value.name}`.trim());
-  if (typeof value === 'bigint') return shortened(`${value}n`);
-  if (typeof value === 'symbol') return shortened(String(value));
+  if (typeof value === 'function') return truncated(`function ${value.name}`.trim(), MAX_TEXT);
+  if (typeof value === 'bigint') return truncated(`${value}n`, MAX_TEXT);
+  if (typeof value === 'symbol') return truncated(String(value), MAX_TEXT);
   if (typeof value !== 'object' || value === null) return null;
   if (depth === MAX_DEPTH || budget.left <= 0) return LEFT_OUT;
   const inner = (item: unknown) => (budget.left <= 0 ? LEFT_OUT : tell(item, budget, depth + 1));
@@ -77,14 +78,10 @@ function fieldsOf(
     if (count > MAX_FIELDS) continue;
     // An assignment would not create a field named "__proto__".
     const property = { value: inner(field), enumerable: true, configurable: true, writable: true };
-    Object.defineProperty(fields, shortened(name), property);
+    Object.defineProperty(fields, truncated(name, MAX_TEXT), property);
   }
   if (count > MAX_FIELDS) fields[LEFT_OUT] = `${count - MAX_FIELDS} more fields`;
   return fields;
-}
-
-function shortened(text: string): string {
-  return text.length <= MAX_TEXT ? text : `${text.slice(0, MAX_TEXT)}… (${text.length} characters)`;
 }
 
 function listOf(list: readonly unknown[], inner: (item: unknown) => Json): Json {

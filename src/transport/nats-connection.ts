@@ -2,6 +2,7 @@ import { type ConnectionOptions, connect, errors, type NatsConnection } from '@n
 import { defer, repeat, Subscription, startWith, takeWhile } from 'rxjs';
 import type { NamedTimers } from '../host/clock.ts';
 import { timerOf } from '../runtime/ports.ts';
+import { messageOf } from '../util/format.ts';
 import { cut } from './parts.ts';
 import { QUEUE_LIMIT_BYTES } from './peer-transport.ts';
 
@@ -233,5 +234,5 @@ function reasonOf(error: unknown): string {
   if (error instanceof errors.AuthorizationError) {
     return 'it refuses the login: check the user and password, the token or the credentials';
   }
-  return error instanceof Error ? error.message : String(error);
+  return messageOf(error);
 }

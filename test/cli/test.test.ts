@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { operations } from '../../src/testing/histories/index.ts';
-import { formatShare } from '../../src/util/html/numbers.ts';
+import { formatShare } from '../../src/util/format.ts';
 import { faultsIn } from '../testing/processes/faults-in.ts';
 import { type Ran, ran } from '../testing/processes/ran.ts';
 

@@ -1,4 +1,5 @@
 import { invariant } from '../../../machines/assert.ts';
+import { fmix32, hash } from '../../util/hash.ts';
 
 /**
  * Hashes and digests of items. A hash has two lanes of 32 bits. They are signed integers, because V8 stores those
@@ -35,12 +36,8 @@ export function hashItem(id: string, text: string): Lanes {
 
 /** Maps an id to 32 bits. The highest four bits are its first digit in the trie. */
 export function placeOf(id: string): number {
-  let hash = 0x811c9dc5;
-  for (let at = 0; at < id.length; at += 1) hash = Math.imul(hash ^ id.charCodeAt(at), 0x01000193);
-  // FNV-1a gives similar short strings the same high bits. The last two steps of MurmurHash3 mend that.
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return hash ^ (hash >>> 16);
+  // FNV-1a gives similar short strings the same high bits. The finalizer spreads them.
+  return fmix32(hash(0, id));
 }
 
 /** 16 hexadecimal digits. */

@@ -1,6 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, type Once, type Outcome } from '../../../machines/operations.ts';
-import { hash } from '../cluster-identity.ts';
+import { hash } from '../../util/hash.ts';
 import type { StateItems } from './state-items.ts';
 
 /** The first result of a request, and a hash of the request. */

@@ -1,6 +1,6 @@
 import type { RaftInput, RestoredState } from '../../../machines/raft/context.ts';
 import type { ForwardRefusal, ForwardRequest, Origin } from '../../../machines/raft/events.ts';
-import { hash } from '../cluster-identity.ts';
+import { hash } from '../../util/hash.ts';
 
 /**
  * The number that marks the requests of a node in the log, so that they differ from those of its earlier starts. The log

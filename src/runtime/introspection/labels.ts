@@ -1,5 +1,5 @@
 import type { AnyStateNode } from 'xstate';
-import { shortened } from '../../util/html/markup.ts';
+import { shortened } from '../../util/format.ts';
 
 /** Texts for the parts of a machine that have no name of their own, or one that only XState reads. */
 

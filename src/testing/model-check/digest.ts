@@ -3,6 +3,7 @@
  * of a search with 50 million states have the same hash with a probability below one in ten thousand.
  */
 
+import { fmix32 } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 
 /** Other names for the actors. A symmetry swaps names everywhere, in values and in keys. */
@@ -45,10 +46,7 @@ export function isSame(one: unknown, other: unknown, names: Names | null = null)
 }
 
 function finish(one: number, other: number): number {
-  let h = one ^ (other >>> 16);
-  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
-  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return h ^ (h >>> 16);
+  return fmix32(one ^ (other >>> 16));
 }
 
 function mix(word: number): void {

@@ -1,4 +1,5 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { messageOf } from '../../util/format.ts';
 import {
   build,
   configOf,
@@ -161,7 +162,7 @@ export function objectionTo<M extends AnyStateMachine>(
     try {
       takePath(path, stage, reference);
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return messageOf(error);
     }
   }
   return null;

@@ -6,6 +6,7 @@ import type {
   InputFrom,
   SnapshotFrom,
 } from 'xstate';
+import { messageOf } from '../../util/format.ts';
 import { eventNames, eventsIn } from './events.ts';
 import { type PartialModel, type Reference, type Stage, stepperOf } from './model.ts';
 
@@ -98,7 +99,7 @@ function startOrExplain<M extends AnyStateMachine>(
     return stepper.start(input).snapshot;
   } catch (cause) {
     if (input !== undefined) throw cause;
-    const said = cause instanceof Error ? cause.message : String(cause);
+    const said = messageOf(cause);
     throw new Error(`${said}\nat the start\nIf this machine has input, give it in \`inputs\`.`, { cause });
   }
 }
@@ -113,7 +114,7 @@ function stepOrExplain<M extends AnyStateMachine>(
   try {
     return stepper.step(state, event).snapshot;
   } catch (cause) {
-    const said = cause instanceof Error ? cause.message : String(cause);
+    const said = messageOf(cause);
     const isEnd = event.type.startsWith('xstate.done.actor.');
     const isBare = isEnd ? event.output === undefined : Object.keys(event).length === 1;
     const remedy = isEnd
@@ -206,7 +207,7 @@ function telling(input: unknown, happened: readonly unknown[], run: () => void):
   try {
     run();
   } catch (cause) {
-    const said = cause instanceof Error ? cause.message : String(cause);
+    const said = messageOf(cause);
     const story = [`input ${JSON.stringify(input)}`, ...happened.map((event) => JSON.stringify(event))];
     throw new Error(`${said}\nafter:\n  ${story.join('\n  ')}`, { cause });
   }

@@ -1,4 +1,5 @@
-import { excerpt, type ReplyShapes, replyProblem } from '../workloads/replies.ts';
+import { truncated } from '../../util/format.ts';
+import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import type { Call, Clients, Outcome, Reply, Request } from '../workloads/workload.ts';
 import type { Body } from './envelope.ts';
 import type { Network } from './network.ts';
@@ -64,12 +65,12 @@ export class Client {
       const problem = replyProblem(replies, waiting.type, body, src);
       if (problem !== undefined) onMalformed(src, problem);
       if (body.type === 'error' && !Number.isInteger(body.code))
-        this.#network.onNote(src, `${NO_CODE}: ${excerpt(JSON.stringify(body))}`);
+        this.#network.onNote(src, `${NO_CODE}: ${truncated(JSON.stringify(body))}`);
       this.#settle(waiting, problem === undefined ? body : 'malformed reply');
       return;
     }
     if (body.in_reply_to !== undefined && this.#late.delete(body.in_reply_to)) return;
-    const text = excerpt(JSON.stringify({ dest: this.id, body }));
+    const text = truncated(JSON.stringify({ dest: this.id, body }));
     this.#network.onNote(
       src,
       body.in_reply_to === undefined

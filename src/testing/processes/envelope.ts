@@ -1,4 +1,5 @@
-import { excerpt, isObject } from '../workloads/replies.ts';
+import { truncated } from '../../util/format.ts';
+import { isObject } from '../workloads/replies.ts';
 
 /** A message, as it stands on a line: sender, receiver and body. */
 export type Message = { readonly src: string; readonly dest: string; readonly body: Body };
@@ -26,12 +27,12 @@ export type Read = { readonly message: Message; readonly text: string; readonly 
 export function readMessage(line: string): Read | { readonly problem: string } {
   const { value, text, oddity } = parsed(line);
   if (value === undefined)
-    return { problem: `wrote a line that is not JSON: ${excerpt(line)} (write logs to stderr)` };
+    return { problem: `wrote a line that is not JSON: ${truncated(line)} (write logs to stderr)` };
   const problem =
     line.length > 2 * MOST_LEVELS && isDeeper(value, MOST_LEVELS)
       ? `wrote JSON that is nested deeper than ${MOST_LEVELS} levels`
       : problemOf(value);
-  if (problem !== undefined) return { problem: `${problem}: ${excerpt(line)}` };
+  if (problem !== undefined) return { problem: `${problem}: ${truncated(line)}` };
   const message = value as Message;
   if (typeof message.body.type === 'string') return { message, text, oddity };
   // Counts and traces need a type. The receiver gets the text as it was written.
@@ -57,7 +58,7 @@ function parsed(line: string): Omit<Read, 'message'> & { readonly value: unknown
     line.slice(end + 1).trim() === ''
       ? 'wrote a control character in a string without an escape; Maelstrom allows it'
       : 'wrote more text after a message on the same line; that text was ignored, as in Maelstrom';
-  return { value: attempt(text), text, oddity: `${oddity}: ${excerpt(line)}` };
+  return { value: attempt(text), text, oddity: `${oddity}: ${truncated(line)}` };
 }
 
 /** The strings directly within the outermost object of a text, and the bracket that closes this object. */

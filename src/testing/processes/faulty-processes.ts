@@ -1,3 +1,4 @@
+import { sleep } from '../../host/clock.ts';
 import {
   AdminError,
   type Body,
@@ -11,7 +12,6 @@ import { describeCut } from '../faults/links.ts';
 import type { Reply, Request } from '../workloads/workload.ts';
 import { type Member, StartError } from './cluster.ts';
 import type { Network } from './network.ts';
-import { sleep } from './sleep.ts';
 import type { WallClocks } from './wall-clocks.ts';
 
 export type FaultyProcessesOptions = {

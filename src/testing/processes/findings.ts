@@ -1,5 +1,5 @@
+import { formatMoment } from '../../util/format.ts';
 import type { HistoryEvent } from '../histories/index.ts';
-import { formatMoment } from './text.ts';
 
 /** A failure that makes a run invalid, even if its history is linearizable. */
 export type Finding = {

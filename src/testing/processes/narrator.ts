@@ -1,6 +1,6 @@
+import { formatMoment, formatMs, formatNumber, formatShare, type Style } from '../../util/format.ts';
 import type { Sample } from '../report/summary.ts';
 import { countsOf } from '../report/summary.ts';
-import { formatMoment, formatMs, formatNumber, formatShare, type Style } from './text.ts';
 
 /** The terminal or pipe that text is written to. */
 export type Screen = { readonly isTTY?: boolean; readonly columns?: number; write(text: string): unknown };

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
 import { Readable } from 'node:stream';
+import { sleep } from '../../host/clock.ts';
 import { createLineSplitter } from '../../host/lines.ts';
 import { type Program, whyNotStarted } from './program.ts';
-import { sleep } from './sleep.ts';
 
 /** One process of the cluster: its input, its output, and how it ended. */
 

@@ -1,7 +1,7 @@
+import { sleep } from '../../host/clock.ts';
 import { isServed } from '../histories/index.ts';
 import type { Call, Clients, Outcome } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
-import { sleep } from './sleep.ts';
 
 /** After the last fault the whole cluster must recover: every node answers, and stores hold the same data. */
 

@@ -1,7 +1,7 @@
+import { formatMs, formatNumber, formatPairs, formatTable, type Style } from '../../util/format.ts';
 import type { RunSource } from '../report/source.ts';
 import { type Counts, rowsOf, type Summary } from '../report/summary.ts';
 import type { Headline } from '../workloads/workload.ts';
-import { formatMs, formatNumber, formatPairs, formatTable, type Style } from './text.ts';
 
 const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;

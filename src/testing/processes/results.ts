@@ -1,4 +1,4 @@
-import { counted, formatMs, formatShare } from '../../util/html/numbers.ts';
+import { counted, formatMs, formatShare } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { isServed } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';

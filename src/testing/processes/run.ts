@@ -1,7 +1,8 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
+import { sleep } from '../../host/clock.ts';
 import type { Operators } from '../../maelstrom/admin/operators.ts';
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { FaultBand, ParameterValue } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
@@ -21,7 +22,6 @@ import { Recorder } from './recorder.ts';
 import { awaitAgreement, awaitAllAnswers, type RecoveryOptions } from './recovery.ts';
 import { argsOf, type RunHost, type RunOptions, timeoutMsOf } from './run-options.ts';
 import { RunTrace } from './run-trace.ts';
-import { sleep } from './sleep.ts';
 import { WallClocks } from './wall-clocks.ts';
 
 const ASK_TIMEOUT_MS = 1000;

@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { counted, shortened } from '../../util/format.ts';
 import { htmlDocument } from '../../util/html/document.ts';
-import { element, escaped, shortened } from '../../util/html/markup.ts';
-import { counted } from '../../util/html/numbers.ts';
+import { element, escaped } from '../../util/html/markup.ts';
 import { PAGE_STYLE } from '../../util/html/style.ts';
 import type { CombinedResults, Results } from './results.ts';
 

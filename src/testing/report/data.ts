@@ -1,7 +1,6 @@
 import { group, sum } from 'd3-array';
 import { type Asked, type Service, serviceOf } from '../../util/availability.ts';
-import { shortened } from '../../util/html/markup.ts';
-import { formatNumber } from '../../util/html/numbers.ts';
+import { formatNumber, shortened } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { FAULTS } from '../faults/index.ts';
 import { isServed, type Json, type Operation, operations } from '../histories/index.ts';

@@ -1,5 +1,5 @@
-import { escaped, shortened } from '../../util/html/markup.ts';
-import { formatNumber } from '../../util/html/numbers.ts';
+import { formatNumber, shortened } from '../../util/format.ts';
+import { escaped } from '../../util/html/markup.ts';
 import type { Headline } from '../workloads/workload.ts';
 import type { ReportedRun } from './tables.ts';
 

@@ -1,7 +1,7 @@
 import { group, sum } from 'd3-array';
+import { counted, formatMs, formatNumber } from '../../util/format.ts';
 import { dataElement, htmlDocument } from '../../util/html/document.ts';
 import { escaped, legend } from '../../util/html/markup.ts';
-import { counted, formatMs, formatNumber } from '../../util/html/numbers.ts';
 import type { Contradiction } from '../histories/index.ts';
 import { dataOf, packed, type RunData } from './data.ts';
 import { drawContradiction } from './draw/contradiction.ts';

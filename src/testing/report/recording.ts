@@ -1,4 +1,4 @@
-import { formatNumber } from '../../util/html/numbers.ts';
+import { formatNumber } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { type HistoryEvent, isServed } from '../histories/history.ts';
 import { show } from '../histories/json.ts';

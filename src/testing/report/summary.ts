@@ -1,6 +1,6 @@
 import { greatest, group, pairs, sum } from 'd3-array';
 import { serviceOf } from '../../util/availability.ts';
-import { formatMs, formatNumber, formatShare } from '../../util/html/numbers.ts';
+import { formatMs, formatNumber, formatShare } from '../../util/format.ts';
 import { type Percentiles, percentilesOf } from '../../util/percentiles.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { FAULTS } from '../faults/index.ts';

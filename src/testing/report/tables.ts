@@ -1,5 +1,5 @@
+import { formatMs, formatNumber } from '../../util/format.ts';
 import { element, escaped, table } from '../../util/html/markup.ts';
-import { formatMs, formatNumber } from '../../util/html/numbers.ts';
 import { timeText } from '../../util/html/ticks.ts';
 import type { RunData } from './data.ts';
 import { faultAppearance, faultWords } from './draw/frame.ts';

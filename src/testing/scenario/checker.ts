@@ -1,9 +1,8 @@
-import { type Json, sameJson } from '../../../machines/json.ts';
+import { excerpt, type Json, sameJson } from '../../../machines/json.ts';
 import type { TrailEntry, TrailPage } from '../../actors/recent-steps.ts';
 import { viewOf } from '../../actors/record.ts';
 import { REPEATED_STATE_LENGTH } from '../../replica/raft/idempotency.ts';
-import { excerpt } from '../../runtime/plain-data.ts';
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { type Operation, operations } from '../histories/operations.ts';
 import type { Headline, Verdict } from '../workloads/workload.ts';

@@ -1,11 +1,12 @@
 import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
+import { excerpt } from '../../../machines/json.ts';
 import type { JsonEvent, Once } from '../../../machines/operations.ts';
 import { statesOf } from '../../actors/actor-types.ts';
 import { hashOf, type RecordedCause, type TrailEntry } from '../../actors/recent-steps.ts';
 import { detailsOf, invocationsOf, partsOf, restingStateOf, viewOf } from '../../actors/record.ts';
 import { REJECTED, RESOLVED } from '../../actors/xstate-internals.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
-import { excerpt, stateText } from '../../runtime/plain-data.ts';
+import { stateText } from '../../runtime/plain-data.ts';
 import { isUsageError } from '../../util/usage.ts';
 import type { Copy, Property, Scenario } from './scenario.ts';
 import { argumentsIn, failureText, isFinding, nodesIn, type Observed, observe, pathsOf } from './world.ts';

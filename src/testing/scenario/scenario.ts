@@ -9,8 +9,8 @@ import {
 } from '../../actors/actor-types.ts';
 import { nameOf } from '../../actors/record.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
-import { hash } from '../../replica/cluster-identity.ts';
 import { type Exported, isNamed } from '../../runtime/introspection/machines.ts';
+import { hash } from '../../util/hash.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { LAST_BUILD } from '../faults/deploy.ts';
 

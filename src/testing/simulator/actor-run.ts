@@ -4,7 +4,7 @@ import { NO_SANDBOX } from '../../actors/ports.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
 import { ClusterNode } from '../../server/node.ts';
 import type { TraceSink } from '../../trace/format.ts';
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import { SETTLE_MS } from '../scenario/replay.ts';
 import type { Scenario } from '../scenario/scenario.ts';
 import { actorsWorkload } from '../scenario/workload.ts';

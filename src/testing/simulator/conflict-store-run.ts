@@ -7,7 +7,7 @@ import type { StoreReplica } from '../../replica/gossip/conflict-store-replica.t
 import { isTombstone } from '../../replica/gossip/items.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
-import { counted, formatNumber } from '../../util/html/numbers.ts';
+import { counted, formatNumber } from '../../util/format.ts';
 import type { Figure } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
 import type { ClusterWatcher } from './cluster.ts';

@@ -1,3 +1,5 @@
+import { fmix32 } from '../../util/hash.ts';
+
 /**
  * A running hash of 64 bits. Its two halves process the same words with different constants (the rounds of MurmurHash3,
  * Appleby 2011). It detects whether two runs differ, or whether a message was changed; it is not cryptographic.
@@ -23,7 +25,7 @@ export class Digest {
 
   /** 16 hexadecimal digits. */
   get hex(): string {
-    return [finished(this.#a ^ this.#b), finished(this.#b)]
+    return [fmix32(this.#a ^ this.#b), fmix32(this.#b)]
       .map((half) => (half >>> 0).toString(16).padStart(8, '0'))
       .join('');
   }
@@ -152,12 +154,6 @@ function wordsOf(text: string): Words {
     b ^= b >>> 13;
   }
   return { a, b };
-}
-
-function finished(half: number): number {
-  let h = Math.imul(half ^ (half >>> 16), 0x85ebca6b);
-  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return h ^ (h >>> 16);
 }
 
 function refuse(value: unknown): never {

@@ -1,5 +1,5 @@
 import { hasLog } from '../../../machines/workloads.ts';
-import { counted, formatMs, formatNumber, formatPairs } from '../../util/html/numbers.ts';
+import { counted, formatMs, formatNumber, formatPairs } from '../../util/format.ts';
 import { formatNemesis } from '../faults/grammar.ts';
 import type { RunSource } from '../report/source.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';

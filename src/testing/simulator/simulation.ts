@@ -5,7 +5,7 @@ import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { HANDLERS } from '../../maelstrom/handlers/index.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
-import { counted, formatNumber } from '../../util/html/numbers.ts';
+import { counted, formatNumber } from '../../util/format.ts';
 import { someFault } from '../faults/grammar.ts';
 import { isServed } from '../histories/history.ts';
 import type { Figure } from '../workloads/workload.ts';

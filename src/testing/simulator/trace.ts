@@ -1,5 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
 import { encode } from '../../protocol/codec.ts';
+import { messageOf } from '../../util/format.ts';
 import { Digest, type Words } from './digest.ts';
 
 export type Body = { readonly [name: string]: Json };
@@ -62,7 +63,7 @@ function wordsOf(src: string, dest: string, body: Body): Words {
       digest.json(body[name]);
     }
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new TypeError(`${src} sends ${dest} a message ${String(body.type)} in which ${reason}`);
   }
   return digest.words;

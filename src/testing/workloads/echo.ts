@@ -1,4 +1,4 @@
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import { type HistoryEvent, operations } from '../histories/index.ts';
 import { show } from '../histories/json.ts';
 import { contradiction, Problems } from '../histories/problems.ts';

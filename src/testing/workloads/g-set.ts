@@ -1,4 +1,4 @@
-import { counted, formatMs, formatNumber } from '../../util/html/numbers.ts';
+import { counted, formatMs, formatNumber } from '../../util/format.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
 import { checkSet } from '../histories/index.ts';
 import { MAELSTROM_RULES, messagesPerOperation, updatingClients, verdictOf } from './maelstrom.ts';

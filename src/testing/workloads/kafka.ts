@@ -1,4 +1,4 @@
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import { checkKafka, type Offsets, type Polled } from '../histories/index.ts';
 import { KeyPool } from './key-pool.ts';
 import { MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';

@@ -1,5 +1,5 @@
 import { ERROR } from '../../../machines/operations.ts';
-import { formatNumber } from '../../util/html/numbers.ts';
+import { formatNumber } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import {
   checkLinearizability,

@@ -1,7 +1,7 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, isDefinite } from '../../../machines/operations.ts';
-import { formatNumber, formatShare } from '../../util/html/numbers.ts';
+import { formatNumber, formatShare } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import { checkSurvival, type HistoryEvent, lossesIn, type SurvivalResult } from '../histories/index.ts';
 import {

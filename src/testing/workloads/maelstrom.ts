@@ -1,5 +1,5 @@
 import { isDefinite } from '../../../machines/operations.ts';
-import { formatNumber } from '../../util/html/numbers.ts';
+import { formatNumber } from '../../util/format.ts';
 import type { CheckResult, HistoryEvent, Json } from '../histories/index.ts';
 import type { ReplyBody } from './replies.ts';
 import type {

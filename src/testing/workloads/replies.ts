@@ -1,3 +1,5 @@
+import { truncated } from '../../util/format.ts';
+
 export type ReplyBody = { readonly type: string; readonly [field: string]: unknown };
 
 /** The allowed forms of a reply, by the type of its request. */
@@ -65,7 +67,7 @@ export function replyProblem(
   const [first] = allowed ?? [];
   if (allowed === undefined || first === undefined) throw new Error(`no reply is known for ${request}`);
   if (reply.type !== first.type) {
-    return `answered ${request} with type "${excerpt(reply.type)}" instead of "${first.type}" or "error"`;
+    return `answered ${request} with type "${truncated(reply.type)}" instead of "${first.type}" or "error"`;
   }
   if (request === 'init') return undefined;
   const problems = allowed.map((shape) => problemsOf(reply, shape, node));
@@ -89,19 +91,12 @@ function problemsOf(reply: ReplyBody, { type, fields, rule }: Shape, node: strin
   for (const field in reply) {
     if (field === 'type' || field === 'in_reply_to' || field === 'msg_id') continue;
     if (!Object.hasOwn(fields, field))
-      problems.push(`with the field "${excerpt(field)}", which ${type} does not have`);
+      problems.push(`with the field "${truncated(field)}", which ${type} does not have`);
   }
   const whole = problems.length === 0 ? rule?.(reply, node) : undefined;
   return whole === undefined ? problems : [whole];
 }
 
 function show(reply: ReplyBody): string {
-  return `: ${excerpt(JSON.stringify(reply))}`;
-}
-
-const MAX_SHOWN = 200;
-
-/** Text from a program under test, cut to a readable length. */
-export function excerpt(text: string): string {
-  return text.length <= MAX_SHOWN ? text : `${text.slice(0, MAX_SHOWN)}… (${text.length} characters)`;
+  return `: ${truncated(JSON.stringify(reply))}`;
 }

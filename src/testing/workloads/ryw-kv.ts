@@ -1,4 +1,4 @@
-import { formatMs, formatNumber, formatShare } from '../../util/html/numbers.ts';
+import { formatMs, formatNumber, formatShare } from '../../util/format.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
 import type { Prng } from '../../util/prng.ts';
 import {

@@ -1,4 +1,4 @@
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import {
   type ConsistencyModel,
   checkTransactions,

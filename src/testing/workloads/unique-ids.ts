@@ -1,4 +1,4 @@
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import { checkUniqueIds } from '../histories/index.ts';
 import { MAELSTROM_RULES, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
 import { anything } from './replies.ts';

@@ -1,5 +1,5 @@
 import { replayCommand } from '../../testing/simulator/options.ts';
-import { counted } from '../../util/html/numbers.ts';
+import { counted } from '../../util/format.ts';
 import { type Explanation, FUTURES, type Rise } from './explain.ts';
 import { timeText } from './words.ts';
 

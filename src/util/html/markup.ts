@@ -43,11 +43,6 @@ export function rounded(value: number): string {
   return String(Math.round(value * 10) / 10);
 }
 
-/** Cuts a text that is longer than `most` characters. */
-export function shortened(text: string, most: number): string {
-  return text.length <= most ? text : `${text.slice(0, most - 1)}…`;
-}
-
 /**
  * An HTML table. It scrolls if it is too large, and the first cell of each row is its head.
  * @param label the name of the table for screen readers

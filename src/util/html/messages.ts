@@ -1,3 +1,5 @@
+import { shortened } from '../format.ts';
+
 /** Describes messages for readers who do not know the protocol. A trace may have shortened any field. */
 
 type Body = { readonly [field: string]: unknown };
@@ -5,7 +7,7 @@ type Body = { readonly [field: string]: unknown };
 /** A value in a few characters. Large values of the simulator begin with their number. */
 export function valueText(value: unknown): string {
   const text = typeof value === 'string' ? value.replace(/ \.{3}.*/, '') : (JSON.stringify(value) ?? '');
-  return text.length > 14 ? `${text.slice(0, 13)}…` : text;
+  return shortened(text, 14);
 }
 
 /** The value that an entry writes; a star for the first entry of a leader, and a dot for anything else. */

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Narrator, progressText } from '../../../src/testing/processes/narrator.ts';
-import { formatTable, plain } from '../../../src/testing/processes/text.ts';
+import { formatTable, plain } from '../../../src/util/format.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { sleep } from '../../../src/host/clock.ts';
 import { NodeProcess } from '../../../src/testing/processes/node-process.ts';
-import { sleep } from '../../../src/testing/processes/sleep.ts';
 
 let root = '';
 beforeAll(() => {

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { sleep } from '../../../src/host/clock.ts';
 import { programOf } from '../../../src/testing/processes/program.ts';
 import { Run } from '../../../src/testing/processes/run.ts';
 import type { RunOptions } from '../../../src/testing/processes/run-options.ts';
-import { sleep } from '../../../src/testing/processes/sleep.ts';
 import { linKv } from '../../../src/testing/workloads/lin-kv.ts';
 
 const NODE = fileURLToPath(new URL('./nodes/store.mjs', import.meta.url));

@@ -1,5 +1,5 @@
-import { element, escaped, line, rounded, shortened, text } from '../../../util/html/markup.ts';
-import { formatMs } from '../../../util/html/numbers.ts';
+import { formatMs, shortened } from '../../../util/format.ts';
+import { element, escaped, line, rounded, text } from '../../../util/html/markup.ts';
 import { type Contradiction, KEY_DOES_NOT_EXIST, type Operation } from '../../histories/index.ts';
 import { deedOf, outcomeOf } from '../data.ts';
 

@@ -1,4 +1,5 @@
-import { element, rounded, shortened, text } from '../../../util/html/markup.ts';
+import { shortened } from '../../../util/format.ts';
+import { element, rounded, text } from '../../../util/html/markup.ts';
 import type { Contradiction } from '../../histories/index.ts';
 
 /** Left of the boxes, the last arrow returns to the first one. */

@@ -1,5 +1,5 @@
-import { element, escaped, legend, line, shortened, text } from '../../../util/html/markup.ts';
-import { counted, formatNumber } from '../../../util/html/numbers.ts';
+import { counted, formatNumber, shortened } from '../../../util/format.ts';
+import { element, escaped, legend, line, text } from '../../../util/html/markup.ts';
 import type { LoggedMessage } from '../../../util/message-log.ts';
 import type { ShownFault } from '../data.ts';
 import { type Excerpt, excerptOf, isClient } from '../excerpt.ts';

@@ -1,7 +1,7 @@
 import { group, sum } from 'd3-array';
 import { line as lineOf } from 'd3-shape';
-import { element, escaped, line, shortened, text } from '../../../util/html/markup.ts';
-import { formatMs, formatNumber, formatShare } from '../../../util/html/numbers.ts';
+import { formatMs, formatNumber, formatShare, shortened } from '../../../util/format.ts';
+import { element, escaped, line, text } from '../../../util/html/markup.ts';
 import { ticksOf } from '../../../util/html/ticks.ts';
 import { inLines, type RunData, type ShownFault } from '../data.ts';
 import {

@@ -4,6 +4,7 @@ import { type ConnectionOptions, connect, type Msg, type NatsConnection } from '
 import { packageVersion } from '../../../host/package.ts';
 import { NATS_RULE, natsTls, readNatsAddress } from '../../../transport/nats-address.ts';
 import { cut } from '../../../transport/parts.ts';
+import { messageOf } from '../../../util/format.ts';
 import { UsageError } from '../../../util/usage.ts';
 
 /**
@@ -64,7 +65,7 @@ export async function connectTo(url: string, name: string): Promise<NatsConnecti
   try {
     return await connect(options);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new UsageError(
       `no connection to NATS at ${servers.join(', ')}: ${reason}`,
       'start a server with "nats-server", or check the address',

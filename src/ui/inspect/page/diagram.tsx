@@ -1,4 +1,5 @@
 import { useMemo, useRef } from 'preact/hooks';
+import { shortened } from '../../../util/format.ts';
 import { ticksOf, timeText } from '../../../util/html/ticks.ts';
 import { type Placed, placedArrows, type Scene, withNames } from './arrows.ts';
 import { useSize } from './frames.tsx';
@@ -113,7 +114,7 @@ export function Diagram(props: Props) {
               x={columns.get(node)}
               y={18}
             >
-              {text.length > most ? `${text.slice(0, most - 1)}…` : text}
+              {shortened(text, most)}
               <title>{text}</title>
             </text>
           );

@@ -1,5 +1,5 @@
 import type { World } from '../../../trace/world.ts';
-import { counted } from '../../../util/html/numbers.ts';
+import { counted } from '../../../util/format.ts';
 import { isCut, type NodeStatus, statusesOf } from './node-status.ts';
 
 /** `n1`, `n1 and n2`, `n1, n2 and n3`. */

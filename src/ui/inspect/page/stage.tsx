@@ -1,4 +1,4 @@
-import { formatMs } from '../../../util/html/numbers.ts';
+import { formatMs } from '../../../util/format.ts';
 import { flightsAt } from './arrows.ts';
 import { Chart } from './chart.tsx';
 import { Cluster } from './cluster.tsx';

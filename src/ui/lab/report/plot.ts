@@ -1,8 +1,8 @@
 import { extent, group } from 'd3-array';
 import { scaleLinear, scaleLog } from 'd3-scale';
 import { line as pathOf } from 'd3-shape';
+import { formatNumber } from '../../../util/format.ts';
 import { element, line, text } from '../../../util/html/markup.ts';
-import { formatNumber } from '../../../util/html/numbers.ts';
 import type { Curve } from '../experiments/experiment.ts';
 import { colourOf } from '../strategies/index.ts';
 import type { Drawing } from './drawing.ts';
