@@ -1,6 +1,6 @@
 import { stepWithStockXState } from '../src/runtime/step.ts';
+import { simulate } from '../src/testing/simulator/log-run.ts';
 import type { SimulationOptions } from '../src/testing/simulator/options.ts';
-import { simulate } from '../src/testing/simulator/simulation.ts';
 import { cpuUs, report, taskOf } from './child.ts';
 
 export type SimTask = {

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { readArguments, type SimArguments } from '../src/cli/sim-options.ts';
-import { optionsFor } from '../src/testing/simulator/given.ts';
+import { optionsFor } from '../src/testing/simulator/read-options.ts';
 import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';

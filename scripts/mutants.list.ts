@@ -697,7 +697,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members: a change before an entry of its own term is committed',
-    file: 'machines/raft/objections.ts',
+    file: 'machines/raft/change-validation.ts',
     search: 'if (termAt(log, commitIndex) !== term) {',
     replace: 'if (termAt(log, commitIndex) > term) {',
     test: 'test/machines/raft/paper/thesis-4-1-safety.test.ts',
@@ -706,7 +706,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members: a second change before the first is complete',
-    file: 'machines/raft/objections.ts',
+    file: 'machines/raft/change-validation.ts',
     search: 'if (index > commitIndex) return refuseForNow(',
     replace: 'if (index < 0) return refuseForNow(',
     test: 'test/machines/raft/paper/thesis-4-1-safety.test.ts',
@@ -763,7 +763,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members: a learner votes before it has caught up',
-    file: 'machines/raft/objections.ts',
+    file: 'machines/raft/change-validation.ts',
     search: 'if (known.match >= needed) continue;',
     replace: 'if (known.match >= 0) continue;',
     test: 'test/machines/raft/paper/thesis-4-2-members.test.ts',

@@ -80,7 +80,7 @@ async function shootViolation(): Promise<void> {
     const report = reportOf(VIOLATION.replace('SEED', String(seed)));
     const page = await open(report, 830, 1);
     const found = page.locator('.violation').first();
-    if ((await found.locator('.deed').count()) === 3 && (await found.locator('.lane').count()) === 2) {
+    if ((await found.locator('.action').count()) === 3 && (await found.locator('.lane').count()) === 2) {
       await shoot(page, '.evidence', 'violation.png');
       // The README shows this picture 830 pixels wide, so it needs larger letters than the page, and twice
       // the resolution.

@@ -7,7 +7,7 @@ import { type Findings, isNothing } from './messages.ts';
 /**
  * How one node keeps the conflict store of another one up to date. It sends each change at once, without an
  * acknowledgement. From time to time the two compare all their items, which repairs lost messages. A comparison is a
- * round of questions and answers (src/replica/gossip/comparison.ts). If a message is lost, the round ends, and the
+ * round of questions and answers (src/replica/gossip/anti-entropy.ts). If a message is lost, the round ends, and the
  * next one starts from the beginning. A node that answers questions keeps no state for them.
  *
  * A node sends nothing until it has heard from the other one, or has given it time to start.

@@ -1,10 +1,10 @@
 import type { EventOf } from '../chart.ts';
 import type { ChangeMembersOperation, Outcome } from '../operations.ts';
+import { rejectionOf, rejectionOfTransfer } from './change-validation.ts';
 import { decide, NOTHING_DECIDED, type Progress, type RaftContext } from './context.ts';
 import type { Entry, Origin, RaftEffect, RaftEvent } from './events.ts';
 import { append, lastIndex } from './log.ts';
 import { type Cluster, changeMembership, followLog, isJoint, isQuorum, isVoter } from './membership.ts';
-import { objectionTo, objectionToTransfer } from './objections.ts';
 import { freshProgress } from './progress.ts';
 import { markHeartbeat, planTurn } from './replication.ts';
 import { endedSnapshots } from './snapshot-sender.ts';
@@ -40,7 +40,7 @@ export function changesNothing(context: RaftContext, event: Change): boolean {
 }
 
 function isAcceptable(context: RaftContext, event: Change): boolean {
-  return isNewRequest(context, event) && objectionTo(context, event.change) === null;
+  return isNewRequest(context, event) && rejectionOf(context, event.change) === null;
 }
 
 function isUnchanged(membership: Membership, change: ChangeMembersOperation): boolean {
@@ -140,8 +140,8 @@ export function planResignation(context: RaftContext): Patch {
 
 /** Answers with the reason for the refusal. */
 export function refuseChange(context: RaftContext, { by, change }: Change): readonly RaftEffect[] {
-  const objection = objectionTo(context, change);
-  return objection === null ? [] : [answerTo(context, by, objection)];
+  const rejection = rejectionOf(context, change);
+  return rejection === null ? [] : [answerTo(context, by, rejection)];
 }
 
 /** Answers with the reason for the refusal, or with success if this node is to lead and already does. */
@@ -192,7 +192,7 @@ function withLongestLog({ progress }: RaftContext, nodes: readonly string[]): st
 
 function transferOutcome(context: RaftContext, to: string): Outcome {
   if (to === context.settings.id) return { type: 'transfer_leadership_ok' };
-  return objectionToTransfer(context, to);
+  return rejectionOfTransfer(context, to);
 }
 
 function answerTo({ commitIndex }: RaftContext, by: Requester, outcome: Outcome): RaftEffect {

@@ -5,11 +5,11 @@ import { Option } from 'commander';
 import { monotonicMs } from '../host/clock.ts';
 import { isPath } from '../host/load-module.ts';
 import { type CheckResult, check } from '../testing/model-check/check.ts';
+import { formatTrace, inParts, recordTrace, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
 import { PROTOCOLS } from '../testing/model-check/protocols/index.ts';
 import type { Progress } from '../testing/model-check/result.ts';
 import { modelOf } from '../testing/model-check/scenario.ts';
-import { inParts, recordTrace, tellTrace, testOf } from '../testing/model-check/story.ts';
 import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
 import { guessNote, loadUnderTest, scenarioIn } from '../testing/scenario/load.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
@@ -278,7 +278,7 @@ Is an event missing that leads there?
   }
   const isProperty = model.properties.some((one) => one.name === property);
   const what = cycle !== null ? 'may never happen' : isProperty ? 'does not hold' : 'an actor fails';
-  const trace = tellTrace(model, result);
+  const trace = formatTrace(model, result);
   const hint =
     violation.trace.length === 0
       ? ''

@@ -1,9 +1,9 @@
 import { type Command, Option, type OptionValues } from 'commander';
 import { faultHelp } from '../testing/faults/grammar.ts';
 import { FAULTS } from '../testing/faults/index.ts';
-import { BUG_NAMES } from '../testing/simulator/bugs.ts';
-import { RUN_OPTIONS, readFixed } from '../testing/simulator/given.ts';
 import { NUMBERS } from '../testing/simulator/options.ts';
+import { BUG_NAMES } from '../testing/simulator/planted-bugs.ts';
+import { RUN_OPTIONS, readFixed } from '../testing/simulator/read-options.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import { command, helpList, integer, jobs, parse, RARE, seed } from './command.ts';
 import { inspectOption, readObservers, traceOption } from './observers.ts';

@@ -15,8 +15,8 @@ import type { Scenario } from '../testing/scenario/scenario.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
 import { ActorRun } from '../testing/simulator/actor-run.ts';
 import { Seeds } from '../testing/simulator/coverage.ts';
-import { checkNames, linkOf, optionsFor } from '../testing/simulator/given.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
+import { checkNames, linkOf, optionsFor } from '../testing/simulator/read-options.ts';
 import { describeOptions, linesAboutFailure } from '../testing/simulator/report.ts';
 import {
   ACTOR_RUNS,

@@ -2,8 +2,7 @@ import { rmSync } from 'node:fs';
 import { monotonicMs, monotonicOriginMs, wallMs } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { formatNemesis } from '../testing/faults/grammar.ts';
-import { Narrator, type Screen } from '../testing/processes/narrator.ts';
-import { type Reported, reportLines } from '../testing/processes/report.ts';
+import { ProgressPrinter, type Screen } from '../testing/processes/progress-printer.ts';
 import {
   checkRun,
   combined,
@@ -12,11 +11,11 @@ import {
   resultsOf,
   sourceOf,
 } from '../testing/processes/results.ts';
+import { ResultsDirectory, writeIndex } from '../testing/processes/results-directory.ts';
 import { Run } from '../testing/processes/run.ts';
 import type { RunOptions } from '../testing/processes/run-options.ts';
 import type { TraceHost } from '../testing/processes/run-trace.ts';
-import { Store } from '../testing/processes/store.ts';
-import { writeIndex } from '../testing/processes/store-index.ts';
+import { type Reported, reportLines } from '../testing/processes/terminal-report.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import type { RunSource } from '../testing/report/source.ts';
 import { summaryOf } from '../testing/report/summary.ts';
@@ -66,7 +65,7 @@ export async function testCommand(
       `with --availability total our nodes are only read committed, and may violate ${model}; write --consistency-models read-committed`,
     );
   const style: Style = stdout.isTTY === true && !variables.NO_COLOR ? coloured : plain;
-  const narrator = options.quiet || options.json ? null : new Narrator(stdout, style);
+  const printer = options.quiet || options.json ? null : new ProgressPrinter(stdout, style);
   const interrupt = new AbortController();
   const onSignal = (): void => interrupt.abort();
   // Only once: a second signal ends this process at once.
@@ -78,13 +77,13 @@ export async function testCommand(
     const [first] = options.runs as [RunOptions];
     const observers = await observersOf(options, first, commandOf(argv, first.seed));
     const trace = observers && { sink: observers.sink, originMs: monotonicOriginMs() };
-    const host = { narrator, interrupted: interrupt.signal, trace };
+    const host = { printer, interrupted: interrupt.signal, trace };
     const tests: Tested[] = [];
     let valid: Validity = true;
     while (valid === true && tests.length < testCount) {
       const seed = (first.seed + tests.length) % 2 ** 32;
       if (testCount > 1)
-        narrator?.say(`${tests.length === 0 ? '' : '\n'}test ${tests.length + 1} of ${testCount}`);
+        printer?.say(`${tests.length === 0 ? '' : '\n'}test ${tests.length + 1} of ${testCount}`);
       const { all, lines, directory } = await test(options, seed, commandOf(argv, seed), host, style);
       valid =
         all.valid === true && tests.length + 1 < testCount && host.interrupted.aborted
@@ -102,7 +101,7 @@ export async function testCommand(
     await observers?.close();
     return valid === true ? 0 : valid === false ? 1 : 2;
   } finally {
-    narrator?.stop();
+    printer?.stop();
     signals.off('SIGINT', onSignal);
     signals.off('SIGTERM', onSignal);
   }
@@ -113,14 +112,14 @@ type Tested = Pick<Results, 'seed' | 'valid' | 'notExercised'> & { readonly dire
 
 /** What all runs of a command share. */
 type Host = {
-  readonly narrator: Narrator | null;
+  readonly printer: ProgressPrinter | null;
   readonly interrupted: AbortSignal;
   readonly trace: TraceHost | null;
 };
 
 /** Makes one test, with a run for each mode, in a new directory of the store. */
 async function test(options: TestOptions, seed: number, command: string, host: Host, style: Style) {
-  const store = new Store(options.store, wallMs());
+  const store = new ResultsDirectory(options.store, wallMs());
   const runs: Reported[] = [];
   const results: Results[] = [];
   for (const run of options.runs) {
@@ -178,31 +177,31 @@ async function perform(
   run: RunOptions,
   { runs, dataDir, keepsData, listen, checkBudgetMs, availability }: TestOptions,
   command: string,
-  store: Store,
-  { narrator, interrupted, trace }: Host,
+  store: ResultsDirectory,
+  { printer, interrupted, trace }: Host,
 ): Promise<Reported> {
   const { workload } = run;
   const part = runs.length === 1 ? '' : (workload.mode ?? '');
   const data = run.durableArgs === null ? null : store.dataDirOf(part, dataDir);
-  for (const line of prologue(run)) narrator?.say(line);
+  for (const line of prologue(run)) printer?.say(line);
   const running = new Run(run, {
     nowMs: monotonicMs,
     logDir: store.logDirOf(part),
     dataDir: data,
     listen,
     interrupted,
-    tell: (timeMs, text) => narrator?.tell(timeMs, text),
+    tell: (timeMs, text) => printer?.tell(timeMs, text),
     // With --json and --quiet, stdout is only for the result.
     log: (timeMs, text) =>
-      narrator ? narrator.tell(timeMs, text) : process.stderr.write(`${formatMoment(timeMs)}  ${text}\n`),
+      printer ? printer.tell(timeMs, text) : process.stderr.write(`${formatMoment(timeMs)}  ${text}\n`),
     trace,
   });
-  narrator?.showProgress(running.recorder.samples, () => running.sinceStartMs());
+  printer?.showProgress(running.recorder.samples, () => running.sinceStartMs());
   await running.start();
-  narrator?.stop();
+  printer?.stop();
   const { events } = running.recorder;
   store.writeHistory(events, part);
-  if (events.length > 0) narrator?.tell(running.sinceStartMs(), 'checking the history');
+  if (events.length > 0) printer?.tell(running.sinceStartMs(), 'checking the history');
   const untilMs = monotonicMs() + checkBudgetMs;
   const checked = workload.check(events, {
     isCancelled: () => monotonicMs() > untilMs,
@@ -216,7 +215,7 @@ async function perform(
   const verdict = checkRun(running, checked, summary.servedShare, interrupted.aborted, availability);
   const { valid, headlines } = verdict;
   if (data !== null && (keepsData || valid === false))
-    narrator?.say(`The data directories of the nodes are in ${data}.`);
+    printer?.say(`The data directories of the nodes are in ${data}.`);
   else if (data !== null) rmSync(data, { recursive: true, force: true });
   const last = headlines.at(-1);
   running.trace?.close(
@@ -248,7 +247,7 @@ function prologue(run: RunOptions): string[] {
  */
 async function report(
   wanted: string | boolean,
-  store: Store,
+  store: ResultsDirectory,
   sources: readonly RunSource[],
 ): Promise<string | null> {
   if (wanted === false || sources.length === 0) return null;

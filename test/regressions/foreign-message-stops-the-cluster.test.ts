@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { lastIndex } from '../../machines/raft/log.ts';
-import { impossibility } from '../../machines/raft/possible.ts';
+import { impossibility } from '../../machines/raft/message-validation.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createReceiver } from '../../src/protocol/receiver.ts';
 import { ClusterIdentity, identityOf } from '../../src/replica/cluster-identity.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
+import { LogRun } from '../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
-import { LogRun } from '../../src/testing/simulator/simulation.ts';
 
 /**
  * Found by the simulator (seed 5040503). It reported that a node had not applied the last entry after recovery.

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
+import { LogRun, simulate } from '../../src/testing/simulator/log-run.ts';
 import { readMoves } from '../../src/testing/simulator/moves.ts';
 import {
   CALM,
@@ -7,7 +8,6 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../src/testing/simulator/options.ts';
-import { LogRun, simulate } from '../../src/testing/simulator/simulation.ts';
 
 /**
  * Found by the simulator. With values of 20 KB on lossy links of 1 MB/s, a healthy majority served no write for 6 s.

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
+import { simulate } from '../../src/testing/simulator/log-run.ts';
 import { drawOptions, simulatedNodes } from '../../src/testing/simulator/options.ts';
-import { simulate } from '../../src/testing/simulator/simulation.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../src/trace/format.ts';
 import { parseHeader, parseRecord } from '../../src/trace/reader.ts';
 import { recordsOf } from './records.ts';

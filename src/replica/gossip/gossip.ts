@@ -6,7 +6,7 @@ import type { Json } from '../../../machines/json.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
-import { answer, itemBytes, MESSAGE_BYTES, opening } from './comparison.ts';
+import { answer, itemBytes, MESSAGE_BYTES, opening } from './anti-entropy.ts';
 import { placeOf } from './digest-trie.ts';
 import { Items, idOf, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
 import { Link } from './link.ts';

@@ -13,7 +13,7 @@ import type {
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
 import { isMember, membershipOf } from '../../../machines/raft/membership.ts';
-import { impossibility } from '../../../machines/raft/possible.ts';
+import { impossibility } from '../../../machines/raft/message-validation.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Result, Submission } from '../../../machines/requests/events.ts';
 import { adminEventOf } from '../../../machines/requests/forwarding.ts';

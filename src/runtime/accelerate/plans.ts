@@ -44,7 +44,7 @@ export type Configuration = {
   readonly value: unknown;
   readonly tags: ReadonlySet<string>;
   /** The snapshot of the recording copy for this configuration. */
-  readonly likeness: Snapshot;
+  readonly copySnapshot: Snapshot;
   readonly choices: Map<string, Choice>;
   /** The compiled programs, by type of event. */
   readonly programs: Map<string, Program>;
@@ -129,34 +129,34 @@ export class Plans {
 
   /** The error that XState throws when the predicate of a choice throws `error`. */
   errorOf({ configuration, type, answers }: Choice, error: unknown): unknown {
-    return configuration.copy.errorOf(configuration.likeness, type, answers, error);
+    return configuration.copy.errorOf(configuration.copySnapshot, type, answers, error);
   }
 
   /** The error that XState throws when the machine exceeds the limit of microsteps. */
-  limitError({ copy, likeness }: Configuration, limit: number): unknown {
-    return copy.limitError(likeness, limit);
+  limitError({ copy, copySnapshot }: Configuration, limit: number): unknown {
+    return copy.limitError(copySnapshot, limit);
   }
 
   #learn(configuration: Configuration, type: string | null, answers: readonly boolean[]): Choice {
     this.#grow();
-    const { copy, likeness } = configuration;
-    const { test, transitions } = copy.select(likeness, type, answers);
+    const { copy, copySnapshot } = configuration;
+    const { test, transitions } = copy.select(copySnapshot, type, answers);
     const isTaken = transitions !== null && transitions.length > 0;
     const plan = isTaken ? this.#plan(configuration, transitions) : null;
     return { configuration, type, answers, test, plan, uses: 0, yes: null, no: null };
   }
 
   #plan(configuration: Configuration, transitions: Parameters<RecordingCopy['take']>[1]): Plan {
-    const { copy, likeness, plans } = configuration;
+    const { copy, copySnapshot, plans } = configuration;
     const name = copy.nameOf(transitions);
     const known = plans.get(name);
     if (known !== undefined) return known;
     this.#grow();
-    const { operations, snapshot } = copy.take(likeness, transitions);
+    const { operations, snapshot } = copy.take(copySnapshot, transitions);
     const plan = {
       operations,
-      next: snapshot._nodes === likeness._nodes ? configuration : this.#reached(snapshot),
-      isNew: snapshot !== likeness,
+      next: snapshot._nodes === copySnapshot._nodes ? configuration : this.#reached(snapshot),
+      isNew: snapshot !== copySnapshot,
       isDone: snapshot.status === 'done',
       output: snapshot.output,
     };
@@ -172,17 +172,17 @@ export class Plans {
 
   /** The configuration of a snapshot that was not created here. */
   #meet(snapshot: Snapshot, orders: readonly number[]): Configuration {
-    const likeness = this.#copy.snapshotAt(snapshot, orders, snapshot.value);
-    return this.#keep(this.#copy.recomputed(likeness), orders);
+    const copySnapshot = this.#copy.snapshotAt(snapshot, orders, snapshot.value);
+    return this.#keep(this.#copy.recomputed(copySnapshot), orders);
   }
 
   #keep(like: Snapshot, orders: readonly number[]): Configuration {
     this.#grow();
-    const likeness = this.#copy.snapshotAt(like, orders, like.value);
+    const copySnapshot = this.#copy.snapshotAt(like, orders, like.value);
     const nodes = orders.map((order) => this.#nodes[order] as StateNode);
-    const { value, tags } = likeness;
+    const { value, tags } = copySnapshot;
     const learnt = { choices: new Map(), programs: new Map(), eventless: null, plans: new Map() };
-    const configuration: Configuration = { copy: this.#copy, nodes, value, tags, likeness, ...learnt };
+    const configuration: Configuration = { copy: this.#copy, nodes, value, tags, copySnapshot, ...learnt };
     this.#configurations.set(orders.join(), configuration);
     note(nodes, { configuration, value });
     return configuration;

@@ -3,7 +3,7 @@ import type { HistoryEvent } from './history.ts';
 import type { IndicesResult } from './indices.ts';
 import { show } from './json.ts';
 import type { LinearizabilityResult } from './linearizability.ts';
-import { type Circumstances, explainLosses } from './losses.ts';
+import { type Circumstances, explainLosses } from './lost-writes.ts';
 import { type Operation, operations } from './operations.ts';
 import type { SessionsResult } from './sessions.ts';
 import { outcomesOf } from './survival.ts';

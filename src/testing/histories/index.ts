@@ -21,7 +21,7 @@ export type { KafkaResult, Offsets, Polled } from './kafka.ts';
 export { checkKafka } from './kafka.ts';
 export type { KeyResult, LinearizabilityOptions, LinearizabilityResult } from './linearizability.ts';
 export { checkLinearizability, linearizableEvents } from './linearizability.ts';
-export type { Circumstances, LossReason } from './losses.ts';
+export type { Circumstances, LossReason } from './lost-writes.ts';
 export type { Operation } from './operations.ts';
 export { operations } from './operations.ts';
 export type { ReadEvent } from './parse.ts';

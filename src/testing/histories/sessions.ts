@@ -48,25 +48,28 @@ export type SessionsOptions = {
 };
 
 /** An earlier operation of a session, and its log index. Later operations must not return an older state. */
-type Bond = { readonly operation: Operation; readonly index: number };
+type Predecessor = { readonly operation: Operation; readonly index: number };
 
 /** The earlier operations that count for an operation, as of its invocation. */
-type Bonds = {
+type Predecessors = {
   /** The acknowledged write of the session with the highest index. */
-  readonly write: Bond | undefined;
+  readonly write: Predecessor | undefined;
   /** The read of the session whose reply has the highest index. */
-  readonly read: Bond | undefined;
+  readonly read: Predecessor | undefined;
   /** The read that saw the latest write, as shown by its value, and the lowest possible index of that write. */
-  readonly saw: Bond | undefined;
+  readonly saw: Predecessor | undefined;
   /** The same for the operation's key: the session's latest write, and the latest write that its reads saw. */
-  readonly wroteKey: Bond | undefined;
-  readonly sawKey: Bond | undefined;
+  readonly wroteKey: Predecessor | undefined;
+  readonly sawKey: Predecessor | undefined;
 };
 
 /** The same for a session at present, with one entry for each key. */
-type Session = Pick<{ -readonly [name in keyof Bonds]: Bonds[name] }, 'write' | 'read' | 'saw'> & {
-  readonly wroteKeys: Map<string, Bond>;
-  readonly sawKeys: Map<string, Bond>;
+type Session = Pick<
+  { -readonly [name in keyof Predecessors]: Predecessors[name] },
+  'write' | 'read' | 'saw'
+> & {
+  readonly wroteKeys: Map<string, Predecessor>;
+  readonly sawKeys: Map<string, Predecessor>;
 };
 
 /**
@@ -107,7 +110,7 @@ class SessionsChecker {
   readonly #observedVersions: ObservedVersions;
   readonly #maxViolations: number;
   readonly #sessions = new Map<string, Session>();
-  readonly #bonds = new Map<Operation, Bonds>();
+  readonly #predecessors = new Map<Operation, Predecessors>();
   readonly #violations: SessionViolation[] = [];
   readonly #checked = each(() => 0);
   readonly #broken = each(() => 0);
@@ -123,23 +126,29 @@ class SessionsChecker {
     const session = this.#session(name);
     const key = canonicalJson(operation.key);
     const { write, read, saw, wroteKeys, sawKeys } = session;
-    this.#bonds.set(operation, { write, read, saw, wroteKey: wroteKeys.get(key), sawKey: sawKeys.get(key) });
+    this.#predecessors.set(operation, {
+      write,
+      read,
+      saw,
+      wroteKey: wroteKeys.get(key),
+      sawKey: sawKeys.get(key),
+    });
   }
 
   ended(operation: Operation): void {
-    const bonds = this.#bonds.get(operation);
-    if (bonds === undefined) return;
-    this.#bonds.delete(operation);
+    const predecessors = this.#predecessors.get(operation);
+    if (predecessors === undefined) return;
+    this.#predecessors.delete(operation);
     const session = this.#session(operation.invocation.session as string);
     const observed = this.#observedVersions.of(operation);
     if (this.#observedVersions.isObservation(operation)) {
-      this.#checkRead('read-your-writes', operation, observed, bonds.write, bonds.wroteKey);
-      this.#checkRead('monotonic-reads', operation, observed, bonds.read, bonds.sawKey);
+      this.#checkRead('read-your-writes', operation, observed, predecessors.write, predecessors.wroteKey);
+      this.#checkRead('monotonic-reads', operation, observed, predecessors.read, predecessors.sawKey);
     }
     const version = operation.outcome === 'ok' ? this.#observedVersions.versionOf(operation) : undefined;
     if (version?.placeKnown === true) {
-      this.#checkWrite('monotonic-writes', operation, version.low, [bonds.write]);
-      this.#checkWrite('writes-follow-reads', operation, version.low, [bonds.read, bonds.saw]);
+      this.#checkWrite('monotonic-writes', operation, version.low, [predecessors.write]);
+      this.#checkWrite('writes-follow-reads', operation, version.low, [predecessors.read, predecessors.saw]);
     }
     // The reply to a refused cas contains no index, so the client cannot include it in its token.
     if (observed !== undefined && operation.outcome === 'ok') learnRead(session, operation, observed);
@@ -164,8 +173,8 @@ class SessionsChecker {
     guarantee: Guarantee,
     read: Operation,
     observed: ObservedVersion | undefined,
-    shown: Bond | undefined,
-    held: Bond | undefined,
+    shown: Predecessor | undefined,
+    held: Predecessor | undefined,
   ): void {
     const claim = claimOf(read);
     const checkedByClaim = shown !== undefined && claim !== undefined;
@@ -188,11 +197,11 @@ class SessionsChecker {
     guarantee: Guarantee,
     write: Operation,
     index: number,
-    bonds: readonly (Bond | undefined)[],
+    predecessors: readonly (Predecessor | undefined)[],
   ): void {
-    const known = bonds.filter((bond) => bond !== undefined);
+    const known = predecessors.filter((predecessor) => predecessor !== undefined);
     if (known.length > 0) this.#checked[guarantee] += 1;
-    const broken = known.find((bond) => index <= bond.index);
+    const broken = known.find((predecessor) => index <= predecessor.index);
     if (broken === undefined) return;
     const problem = `The write took effect at index ${index}, but the session had already seen index ${broken.index}.`;
     this.#report(guarantee, broken.operation, write, problem);
@@ -218,8 +227,8 @@ class SessionsChecker {
       write: undefined,
       read: undefined,
       saw: undefined,
-      wroteKeys: new Map<string, Bond>(),
-      sawKeys: new Map<string, Bond>(),
+      wroteKeys: new Map<string, Predecessor>(),
+      sawKeys: new Map<string, Predecessor>(),
     };
     this.#sessions.set(name, session);
     return session;
@@ -239,12 +248,12 @@ function learnWrite(session: Session, operation: Operation, index: number, place
   learnKey(session.wroteKeys, operation.key, wrote);
 }
 
-function learnKey(bonds: Map<string, Bond>, key: Json, bond: Bond): void {
+function learnKey(predecessors: Map<string, Predecessor>, key: Json, predecessor: Predecessor): void {
   const name = canonicalJson(key);
-  bonds.set(name, later(bonds.get(name), bond));
+  predecessors.set(name, later(predecessors.get(name), predecessor));
 }
 
-function later(known: Bond | undefined, next: Bond): Bond {
+function later(known: Predecessor | undefined, next: Predecessor): Predecessor {
   return known === undefined || next.index > known.index ? next : known;
 }
 

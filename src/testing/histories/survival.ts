@@ -7,7 +7,7 @@ import {
 } from './conflict-store-history.ts';
 import type { HistoryEvent } from './history.ts';
 import { show } from './json.ts';
-import { type Circumstances, explainLosses, type LossReason } from './losses.ts';
+import { type Circumstances, explainLosses, type LossReason } from './lost-writes.ts';
 import type { Verdict } from './search.ts';
 
 export type SurvivalResult = {

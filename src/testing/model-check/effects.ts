@@ -49,7 +49,7 @@ export type Effect = {
 };
 
 /** An event from outside, and the shared state after it. */
-type Intruding = { readonly event: number; readonly shared: number; readonly isCertain: boolean };
+type ExternalStep = { readonly event: number; readonly shared: number; readonly isCertain: boolean };
 
 /** What becomes of a message under way at an actor in a certain state: see `outcomeOf`. */
 export const WAITS = 1;
@@ -84,7 +84,7 @@ export class Effects<L, E, S> {
   readonly #recorded = new PairMap();
   readonly #remainders = new PairMap();
   readonly #timeouts: (readonly number[])[] = [];
-  readonly #intrusions: (readonly Intruding[])[] = [];
+  readonly #externalEvents: (readonly ExternalStep[])[] = [];
 
   constructor(model: Model<L, E, S>, symmetries: Model['symmetries']) {
     if (model.actors.length > MAX_ACTORS) {
@@ -207,17 +207,17 @@ export class Effects<L, E, S> {
     return this.#timeouts[local] as readonly number[];
   }
 
-  intrusionsOf(shared: number): readonly Intruding[] {
-    const known = this.#intrusions[shared];
+  externalEventsOf(shared: number): readonly ExternalStep[] {
+    const known = this.#externalEvents[shared];
     if (known !== undefined) return known;
     const found = this.#model
-      .intrusions(this.shared.values[shared] as S)
+      .externalEvents(this.shared.values[shared] as S)
       .map(({ to, event, shared: after, isCertain = false }) => ({
         event: this.#eventId({ to, event }),
         shared: this.shared.idOf(after, after),
         isCertain,
       }));
-    this.#intrusions[shared] = found;
+    this.#externalEvents[shared] = found;
     return found;
   }
 

@@ -116,7 +116,7 @@ class Graph<L, E, S> {
     for (const [actor, local] of locals.entries()) {
       for (const event of this.#effects.timeoutsOf(actor, local)) take(event, shared, messages, true);
     }
-    for (const { event, shared: after, isCertain } of this.#effects.intrusionsOf(shared)) {
+    for (const { event, shared: after, isCertain } of this.#effects.externalEventsOf(shared)) {
       take(event, after, messages, isCertain);
     }
     return edges;

@@ -16,7 +16,7 @@ export type Outcome<L, E> = {
 export type Sent<E> = { readonly to: string; readonly event: E };
 
 /** An event that comes from outside the actors, such as a request of a client or a crash. */
-export type Intrusion<E, S> = Sent<E> & {
+export type ExternalEvent<E, S> = Sent<E> & {
   /** The shared state after it. */
   readonly shared: S;
   /** For `eventually`: whether the event comes some time, if it stays possible. Default: no. */
@@ -42,7 +42,7 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
   step(actor: string, local: L, event: E): readonly Outcome<L, E>[];
   /** Events that the actor may get at any time without a message, such as timeouts. */
   timeouts(actor: string, local: L): readonly E[];
-  intrusions(shared: S): readonly Intrusion<E, S>[];
+  externalEvents(shared: S): readonly ExternalEvent<E, S>[];
   record(shared: S, actor: string, note: unknown): S;
   /** The data that decides how the actor behaves. Equal data means equal states. Lists of names must not depend on the names' order. */
   view(local: L): unknown;

@@ -62,8 +62,8 @@ function statesAfter<L, E, S>(
   }
   const timeout = model.timeouts(actor, local).find((one) => isSame(one, event));
   if (timeout !== undefined) return take(timeout, state);
-  const intrusion = model.intrusions(state.shared).find(isIt);
-  return intrusion === undefined ? [] : take(intrusion.event, { ...state, shared: intrusion.shared });
+  const external = model.externalEvents(state.shared).find(isIt);
+  return external === undefined ? [] : take(external.event, { ...state, shared: external.shared });
 }
 
 function withOutcome<L, E, S>(

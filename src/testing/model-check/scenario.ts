@@ -95,7 +95,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
     },
     timeouts: (_cluster, world) => pendingIn(scenario, world, roleOf).map(({ to, event }) => ({ to, event })),
     // Clients send at least one event, and may stop at any time after it.
-    intrusions: (count) =>
+    externalEvents: (count) =>
       (count < maxEvents ? requests() : []).map(({ to, event }) => ({
         to: CLUSTER,
         event: { to, event },

@@ -1,12 +1,11 @@
-import { Answers, GROWTH, HEADER, isRepeated, MAX_MESSAGES } from './answers.ts';
+import { type Answer, Answers, GROWTH, HEADER, isRepeated, MAX_MESSAGES } from './answers.ts';
 import { ANSWERED, DEAD, type Effect, Effects, IDLE, isSettled, WAITS } from './effects.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { Frontier, Origins } from './frontier.ts';
-import type { Model } from './model.ts';
+import type { Model, Sent } from './model.ts';
 import { PropertyChecker } from './property-checker.ts';
-import type { Found, Progress, SearchOptions, Violation } from './result.ts';
+import type { Found, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
-import { INTRUSION, type Taken, TIMEOUT, traceOf } from './trace.ts';
 import type { Share, WorkerPool } from './worker-pool.ts';
 
 /**
@@ -223,11 +222,11 @@ export class Search<L, E, S> {
         code += MAX_OUTCOMES;
       }
     }
-    for (const { event, shared: after } of this.#effects.intrusionsOf(shared)) {
+    for (const { event, shared: after } of this.#effects.externalEventsOf(shared)) {
       const actor = this.#effects.receivers[event] as number;
       if (isTouched || ((notes >>> (places[actor] as number)) & 1) === 1) {
         const effects = this.#effects.of(actor, block[locals + actor] as number, event);
-        this.#takeAll(effects, actor, event, after, INTRUSION, false, code);
+        this.#takeAll(effects, actor, event, after, EXTERNAL, false, code);
       }
       code += MAX_OUTCOMES;
     }
@@ -315,7 +314,7 @@ export class Search<L, E, S> {
       return;
     }
     // If several steps lead to a state, an actor sleeps in it only if it may sleep after all of them.
-    const isTouched = cause === INTRUSION || note !== 0;
+    const isTouched = cause === EXTERNAL || note !== 0;
     const notes = notesAfter(asleep, this.#places[symmetry] as readonly number[], isTouched, this.#depth + 1);
     if (!this.#visited.visit(sums.words, symmetry, notes)) return;
     this.#next.keep(end - start);
@@ -345,4 +344,49 @@ export class Search<L, E, S> {
       trace: traceOf(taken, this.#effects, this.#checker),
     };
   }
+}
+
+/** What causes a step, if it is not the delivery of the message at a place in the record. */
+const TIMEOUT = -1;
+const EXTERNAL = -2;
+
+/** A step that the search has taken again, the record after it, and the answers that followed at once. */
+type Taken = {
+  readonly event: number;
+  readonly cause: number;
+  readonly record: Int32Array;
+  readonly answers: readonly Answer[];
+  /** The error that the actor has thrown. */
+  readonly error?: string;
+};
+
+/**
+ * The steps of a trace for people. Answers that changed nothing else were no steps of the search. Those that a later step needs are
+ * added, and messages are shown as they were sent.
+ */
+function traceOf<L, E, S>(
+  taken: readonly Taken[],
+  effects: Effects<L, E, S>,
+  checker: PropertyChecker<L, E, S>,
+): readonly TraceStep<L, S, E>[] {
+  /** A message that was simplified, and what it was. */
+  const originals = new Map<number, number>();
+  const steps = taken.flatMap(({ event, cause, record, answers }) => {
+    const step = { event: originals.get(event) ?? event, rest: event, cause, record, sent: null };
+    for (const answer of answers) {
+      if (answer.rest !== answer.event)
+        originals.set(answer.rest, originals.get(answer.event) ?? answer.event);
+    }
+    return [step, ...answers.map((answer) => ({ ...answer, cause: 0, record }))];
+  });
+  const needed = new Set<number>();
+  const trace: TraceStep<L, S, E>[] = [];
+  for (const { event, sent, rest, cause, record } of steps.reverse()) {
+    if (sent !== null && !sent.some((id) => needed.has(id))) continue;
+    needed.add(event).add(rest);
+    const { to, event: content } = effects.events.values[event] as Sent<E>;
+    const kind = cause === TIMEOUT ? 'timeout' : cause === EXTERNAL ? 'outside' : 'message';
+    trace.push({ actor: to, event: content, cause: kind, world: checker.worldOf(record, 0) });
+  }
+  return trace.reverse();
 }

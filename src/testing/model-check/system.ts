@@ -2,7 +2,7 @@ import type { AnyStateMachine, EventFromLogic, EventObject, SnapshotFrom } from 
 import { inWords, isUsageError, UsageError } from '../../util/usage.ts';
 import { isSame } from './digest.ts';
 import { type ActorOptions, type ActorState, CRASH, MachineActor } from './machine-actor.ts';
-import { type Intrusion, type Model, type Sent, snapshotText, symmetries } from './model.ts';
+import { type ExternalEvent, type Model, type Sent, snapshotText, symmetries } from './model.ts';
 
 /** Anybody's XState machines as a system for the exhaustive search. */
 
@@ -121,7 +121,7 @@ export function system<const A extends Actors>(
     },
     step: (name, state, event) => partOf(name).step(state, event),
     timeouts: (name, state) => partOf(name).timeouts(state),
-    intrusions: (shared) =>
+    externalEvents: (shared) =>
       [
         ...shared.pending.map((one, i) => ({
           ...one,
@@ -135,7 +135,7 @@ export function system<const A extends Actors>(
               event: { type: CRASH },
               shared: { ...shared, crashes: shared.crashes - 1 },
             }))),
-      ] satisfies readonly Intrusion<EventObject, Shared>[],
+      ] satisfies readonly ExternalEvent<EventObject, Shared>[],
     record: (shared) => shared,
     view: ({ snapshot, timers, running }) => {
       const { value, context, status, output, error, historyValue } =

@@ -7,10 +7,9 @@ import {
 } from 'xstate';
 import type { Step } from '../../runtime/step.ts';
 import { build, configOf, setTransitions, stateConfig, transitionList } from './config.ts';
-import { isSame } from './is-same.ts';
-import { type ChartRun, type Stage, stageOf } from './model.ts';
+import { type ChartRun, type Driver, driverOf } from './model.ts';
 import { isIdle, stateName, statesOf, transitionsOf, typeName } from './names.ts';
-import { stilled } from './still.ts';
+import { withoutEffects } from './without-effects.ts';
 
 /** The coverage of a chart. A run is one sequence of events from the chart's start. */
 export type Report = {
@@ -40,8 +39,8 @@ type GuardFunction = (args: unknown, params: unknown) => boolean;
  * inspector reports the transitions. Both must agree after every event. So the coverage of the actor is also that of
  * the stepper.
  */
-export class Coverage<M extends AnyStateMachine> implements Stage<M> {
-  readonly #behindStepper: Stage<M>;
+export class Coverage<M extends AnyStateMachine> implements Driver<M> {
+  readonly #behindStepper: Driver<M>;
   /** The chart with guards that record their answers, separately for each transition. */
   readonly #observed: AnyStateMachine;
   readonly #entered = new Set<unknown>();
@@ -51,8 +50,8 @@ export class Coverage<M extends AnyStateMachine> implements Stage<M> {
   #steps = 0;
 
   constructor(machine: M) {
-    this.#behindStepper = stageOf(machine);
-    this.#observed = this.#observe(stilled(machine));
+    this.#behindStepper = driverOf(machine);
+    this.#observed = this.#observe(withoutEffects(machine));
   }
 
   /** @throws Error when the stepper and plain XState disagree on the initial state */
@@ -189,3 +188,16 @@ function observed(snapshot: unknown, effects: readonly EmittedFrom<AnyStateMachi
   const { value, context, status } = snapshot as AnyMachineSnapshot;
   return { value, context, status, effects };
 }
+
+/** Deep equality for numbers, strings, lists and plain objects. Identical objects are not compared further. */
+export function isSame(a: unknown, b: unknown): boolean {
+  if (Object.is(a, b)) return true;
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
+  if (Array.isArray(a) !== Array.isArray(b)) return false;
+  const names = Object.keys(a);
+  if (names.length !== Object.keys(b).length) return false;
+  const [left, right] = [a as Fields, b as Fields];
+  return names.every((name) => Object.hasOwn(right, name) && isSame(left[name], right[name]));
+}
+
+type Fields = { readonly [name: string]: unknown };

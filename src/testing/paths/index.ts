@@ -7,12 +7,12 @@
 export { Coverage, type Report } from './coverage.ts';
 export {
   type ChartRun,
+  type Driver,
+  driverOf,
   type Model,
   type ObservedStep,
   type PartialModel,
   type Reference,
-  type Stage,
-  stageOf,
 } from './model.ts';
 export { MUTANT_KINDS, type Mutant, type MutantKind, mutantsOf, objectionTo } from './mutants.ts';
 export { type FoundPath, type Path, type Paths, pathsOf, takePath, takeWalk } from './paths.ts';

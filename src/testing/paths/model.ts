@@ -9,7 +9,7 @@ import {
   transition,
 } from 'xstate';
 import { createStepper, type Step, type Stepper } from '../../runtime/step.ts';
-import { isPure } from './still.ts';
+import { isPure } from './without-effects.ts';
 
 /** The events and states of a chart, from which tests are generated. */
 export type Model<M extends AnyStateMachine> = {
@@ -70,7 +70,7 @@ export type ChartRun<M extends AnyStateMachine> = {
 };
 
 /** Starts runs of a chart. */
-export type Stage<M extends AnyStateMachine> = {
+export type Driver<M extends AnyStateMachine> = {
   /** @throws Error when entering the first state fails */
   start(input: InputFrom<M>): ChartRun<M>;
 };
@@ -79,7 +79,7 @@ export type Stage<M extends AnyStateMachine> = {
  * Runs a chart. Charts of this project run through the stepper, as in a node. Others take their steps with XState's pure
  * functions: no actor is started, no time passes, and no action with side effects is executed.
  */
-export function stageOf<M extends AnyStateMachine>(machine: M): Stage<M> {
+export function driverOf<M extends AnyStateMachine>(machine: M): Driver<M> {
   const stepper = stepperOf(machine);
   return {
     start(input) {
@@ -98,7 +98,7 @@ export function stageOf<M extends AnyStateMachine>(machine: M): Stage<M> {
   };
 }
 
-/** Steps a chart as described at `stageOf`. */
+/** Steps a chart as described at `driverOf`. */
 export function stepperOf<M extends AnyStateMachine>(machine: M): Pick<Stepper<M>, 'start' | 'step'> {
   const stepper = isPure(machine) ? createStepper(machine) : pureSteps(machine);
   return {

@@ -10,7 +10,7 @@ import {
   type TransitionConfig,
   transitionList,
 } from './config.ts';
-import { type Reference, stageOf } from './model.ts';
+import { driverOf, type Reference } from './model.ts';
 import { isIdle, type NamedTransition, stateName, statesOf, transitionsOf, typeName } from './names.ts';
 import { type Path, takePath } from './paths.ts';
 
@@ -157,7 +157,7 @@ export function objectionTo<M extends AnyStateMachine>(
   paths: Iterable<Path<M>>,
   reference: Reference<M>,
 ): string | null {
-  const stage = stageOf(machine);
+  const stage = driverOf(machine);
   for (const path of paths) {
     try {
       takePath(path, stage, reference);

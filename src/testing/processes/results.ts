@@ -4,8 +4,8 @@ import { isServed } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import { type Headline, type Verdict, worstOf } from '../workloads/workload.ts';
 import { describeFinding } from './findings.ts';
-import type { Reported } from './report.ts';
 import type { Run } from './run.ts';
+import type { Reported } from './terminal-report.ts';
 
 /** The content of `results.json` for one run, with the results of the workload's checkers under their names. */
 export type Results = ReturnType<typeof resultsOf> & { readonly [detail: string]: unknown };

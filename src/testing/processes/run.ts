@@ -1,7 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
+import { ERROR } from '../../../machines/operations.ts';
 import { sleep } from '../../host/clock.ts';
-import type { Operators } from '../../maelstrom/admin/operators.ts';
+import type { Address } from '../../host/line-server.ts';
+import { Operators } from '../../maelstrom/admin/operators.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { FaultBand, ParameterValue } from '../faults/fault.ts';
@@ -10,15 +12,14 @@ import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
-import { startServer } from './admin-socket.ts';
-import { Client, ClientRunner } from './clients.ts';
+import { Client, ClientRunner, Recorder } from './clients.ts';
 import { Cluster, StartError } from './cluster.ts';
+import type { Body } from './envelope.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
 import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
-import { Recorder } from './recorder.ts';
 import { awaitAgreement, awaitAllAnswers, type RecoveryOptions } from './recovery.ts';
 import { argsOf, type RunHost, type RunOptions, timeoutMsOf } from './run-options.ts';
 import { RunTrace } from './run-trace.ts';
@@ -333,4 +334,35 @@ export class Run {
   #tell(text: string): void {
     this.#host.tell(this.sinceStartMs(), text);
   }
+}
+
+/**
+ * Lets operators and clients on this machine send requests to a running test. A request goes to the node that it names.
+ * If it names none, the nodes take turns.
+ *
+ * @throws Error if the address cannot be used; the message says why
+ */
+async function startServer(
+  address: Address,
+  network: Network,
+  nodes: readonly string[],
+  tell: (text: string) => void,
+): Promise<Operators> {
+  let turns = 0;
+  const operators = await Operators.open(
+    address,
+    ({ src, dest: named, body }) => {
+      turns += 1;
+      const dest = named === '' ? (nodes[turns % nodes.length] as string) : named;
+      if (!nodes.includes(dest)) {
+        const text = `there is no node ${dest}; the nodes are ${nodes.join(', ')}`;
+        return { type: 'error', code: ERROR.abort, text };
+      }
+      network.request({ src, dest, body: body as Body });
+      return null;
+    },
+    tell,
+  );
+  network.attachOperators(operators);
+  return operators;
 }

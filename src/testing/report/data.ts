@@ -53,7 +53,7 @@ export type ShownFault = {
 /** An operation, with the node that got it, and when it began and ended. */
 export type ShownOperation = Asked & {
   /** `write 5`, `cas 1 → 2`, `read → 3` */
-  readonly deed: string;
+  readonly action: string;
   readonly outcome: Outcome;
   /** The reason of a failure or an unknown outcome; empty otherwise. */
   readonly error: string;
@@ -100,7 +100,7 @@ export function dataOf(source: RunSource, share = 1): RunData {
     faults: faults.slice(0, MOST_FAULTS).map((band) => shownFault(band, endMs)),
     // The final reads all take place at the same time, and are not part of the load.
     levels: levelsOf(
-      all.filter(({ deed }) => !deed.startsWith('final ')),
+      all.filter(({ action }) => !action.startsWith('final ')),
       endMs,
     ),
     service: serviceOf(all, nodes, endMs, load ?? { fromMs: 0, toMs: endMs }),
@@ -133,7 +133,7 @@ function shownOperations(all: readonly Operation[], runEndMs: number): ShownOper
     const outcome = outcomeOf(operation);
     const error = completion === undefined ? 'the run ended first' : (completion.error ?? '');
     return {
-      deed: deedOf(operation),
+      action: actionOf(operation),
       outcome,
       served: outcome === 'ok' || outcome === 'refused',
       node: invocation.node ?? '',
@@ -182,7 +182,7 @@ export function outcomeOf({ outcome, completion }: Operation): Outcome {
 }
 
 /** An operation in a few letters: `write 5`, `cas 1 → 2`, `read → 3`. */
-export function deedOf({ f, outcome, invocation, completion }: Operation): string {
+export function actionOf({ f, outcome, invocation, completion }: Operation): string {
   const name = f.replaceAll('_', ' ');
   if (f.endsWith('read')) {
     const seen = completion?.value ?? null;
@@ -246,25 +246,25 @@ export type PackedRun = Omit<RunData, 'operations'> & {
     process: number,
     lane: number,
     key: string,
-    deed: string,
+    action: string,
   ])[];
 };
 
 export function packed(run: RunData): PackedRun {
   const kinds = new Map<string, number>();
-  const all = run.operations.map(({ beganMs, endedMs, process, lane, key, deed, ...kind }) => {
+  const all = run.operations.map(({ beganMs, endedMs, process, lane, key, action, ...kind }) => {
     const name = JSON.stringify(kind);
     const place = kinds.get(name) ?? kinds.size;
     kinds.set(name, place);
-    return [place, tenth(beganMs), tenth(endedMs), process, lane, key, deed] as const;
+    return [place, tenth(beganMs), tenth(endedMs), process, lane, key, action] as const;
   });
   return { ...run, kinds: [...kinds.keys()].map((kind) => JSON.parse(kind)), operations: all };
 }
 
 export function unpacked({ kinds, ...run }: PackedRun): RunData {
-  const all = run.operations.map(([kind, beganMs, endedMs, process, lane, key, deed]) => {
+  const all = run.operations.map(([kind, beganMs, endedMs, process, lane, key, action]) => {
     const common = kinds[kind] as PackedRun['kinds'][number];
-    return { ...common, beganMs, endedMs, process, lane, key, deed };
+    return { ...common, beganMs, endedMs, process, lane, key, action };
   });
   return { ...run, operations: all };
 }

@@ -153,7 +153,9 @@ function figuresOf(data: RunData, hasLeaders: boolean): string[] {
       ['served', 'an operation was served'],
       ['vain', 'clients asked, and none was served'],
     ]),
-    ...(hasLeaders ? [figure(data, ['elections'], 'Leaders and their terms', [['reign', 'leads']])] : []),
+    ...(hasLeaders
+      ? [figure(data, ['elections'], 'Leaders and their terms', [['leader-term', 'leads']])]
+      : []),
     figure(data, ['timeline'], 'Operations of every client', outcomes),
     figure(
       data,

@@ -18,7 +18,7 @@ const COLOURS = `
 .type-5, .p99 { --c: light-dark(#d55e00, #f28a45); }
 .type-6, .writes { --c: light-dark(#8a63d2, #b79bf0); }
 .type-7, .max { --c: #8b95a1; }
-.served, .reign { --c: var(--good); }
+.served, .leader-term { --c: var(--good); }
 .vain, .culprit { --c: var(--bad); }
 .witness { --c: light-dark(#2b6cb8, #6aa5e8); }
 .call { --c: light-dark(#007a59, #35c79a); }
@@ -34,7 +34,7 @@ svg text { font: 12px system-ui, sans-serif; fill: var(--ink); }
 svg .tick, svg .empty, svg .window, svg .row-name { fill: var(--soft); }
 svg .window, svg .row-name { font-size: 11px; paint-order: stroke; stroke: var(--panel); stroke-width: 3px; }
 svg .empty { font-style: italic; }
-svg .row-name, svg .deed-name { font-weight: 600; }
+svg .row-name, svg .action-name { font-weight: 600; }
 svg .grid, svg .lane { stroke: var(--line); }
 svg .phase { stroke: var(--soft); stroke-dasharray: 5 4; }
 svg .axis { stroke: var(--soft); }
@@ -49,7 +49,7 @@ svg .start { stroke: var(--c); stroke-opacity: 0.45; }
 .plot .chosen { fill: none; stroke: var(--ink); stroke-width: 2; }
 .plot .in-bar { font-size: 11.5px; pointer-events: none; }
 .plot .on-dark { fill: light-dark(#ffffff, #10141a); }
-.contradiction .deed { stroke-width: 2; stroke: var(--c); fill: color-mix(in srgb, var(--c) 20%, var(--panel)); }
+.contradiction .action { stroke-width: 2; stroke: var(--c); fill: color-mix(in srgb, var(--c) 20%, var(--panel)); }
 .contradiction .open { stroke-dasharray: 5 4; }
 .cycle .precedes { fill: none; stroke: var(--bad); stroke-width: 2; stroke-linejoin: round; }
 .cycle { margin-inline: auto; } .cycle .step { font-family: ui-monospace, monospace; }

@@ -11,9 +11,9 @@ import { actorsWorkload } from '../scenario/workload.ts';
 import type { Figure } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
 import type { SimulatedHost } from './host.ts';
+import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
-import { type Course, until } from './run.ts';
-import { LogRun } from './simulation.ts';
+import { type Phase, until } from './run.ts';
 import { Subscribers } from './subscribers.ts';
 
 /** The time between the arrival of input at a node and its turn. */
@@ -69,7 +69,7 @@ export class ActorRun extends LogRun {
     if (f === 'send' && shownIndex !== undefined) this.#subscribers.add(String(key), shownIndex);
   }
 
-  protected override *recover(): Course {
+  protected override *recover(): Phase {
     yield until(this.schedule.nowMs + SETTLE_MS);
     yield* super.recover();
     this.#subscribers.end();

@@ -186,7 +186,7 @@ export class Clients {
       const isUp = this.#network.isUp(node);
       if (isUp || !isRepeated) {
         request.sent += 1;
-        this.#network.sendCalmly(name, node, body);
+        this.#network.sendForClient(name, node, body);
       }
       if (isRepeated) this.#schedule.after(isUp ? REPEAT_MS : RECONNECT_MS, send);
     };

@@ -7,12 +7,12 @@ import type { Prng } from '../../util/prng.ts';
 import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
-import { BUGS } from './bugs.ts';
 import type { Refusal } from './drive.ts';
 import { type HostWatcher, SimulatedHost } from './host.ts';
+import { MembershipTracker } from './membership-tracker.ts';
 import type { Network } from './network.ts';
 import { type SimulationOptions, simulatedNodes, spareNodes } from './options.ts';
-import { Roster } from './roster.ts';
+import { BUGS } from './planted-bugs.ts';
 import type { Schedule } from './schedule.ts';
 
 /** Is told what happens in a cluster. */
@@ -47,7 +47,7 @@ export class Cluster {
   readonly hosts: readonly SimulatedHost[];
   /** The names of the nodes that run or have run, in the order of their first start. Clients may use them. */
   readonly names: string[];
-  readonly roster = new Roster();
+  readonly memberships = new MembershipTracker();
   /** Nodes that refused to start. */
   readonly refused: string[] = [];
   readonly faults: FaultScheduler;
@@ -63,7 +63,7 @@ export class Cluster {
     this.#syncMs = options.options.syncMs;
     this.names = simulatedNodes(options.options);
     const founders = this.names.slice();
-    this.roster.see('', [{ index: 0, membership: membershipOf(founders) }]);
+    this.memberships.see('', [{ index: 0, membership: membershipOf(founders) }]);
     this.hosts = [
       ...founders.map((name) => this.#create(name, founders, false)),
       ...spareNodes(options.options).map((name) => this.#create(name, [name], true)),
@@ -118,8 +118,8 @@ export class Cluster {
       /** The number of commits to the disk of each node. */
       commits: Object.fromEntries(this.hosts.map(({ name, drive }) => [name, drive.commits])),
       /** The numbers of acknowledged syncs, and of starts at which a node restored all acknowledged data. */
-      syncs: sum(({ witness }) => witness.syncs),
-      restarts: sum(({ witness }) => witness.restarts),
+      syncs: sum(({ diskChecker }) => diskChecker.syncs),
+      restarts: sum(({ diskChecker }) => diskChecker.restarts),
       refused: this.refused,
     };
   }
@@ -145,7 +145,7 @@ export class Cluster {
       onFailure: () => this.#reviveLater(host),
       onRefusal: (refusal) => this.#refuse(host, refusal),
       send: (src, dest, body) => {
-        if (dest.startsWith('c')) network.sendCalmly(src, dest, body);
+        if (dest.startsWith('c')) network.sendForClient(src, dest, body);
         else network.send(src, dest, body);
       },
     });
@@ -196,10 +196,14 @@ export class Cluster {
     const cause = text.split(/[:;]/, 1)[0];
     tracer?.fault({ fault: 'crash', nodes: [name], text: `${name} does not run: ${cause}` });
     if (refused !== 'damaged') return;
-    invariant(this.roster.damaged.has(name), 'a disk that nothing has damaged lets its node start', () => ({
-      name,
-      text,
-    }));
+    invariant(
+      this.memberships.damaged.has(name),
+      'a disk that nothing has damaged lets its node start',
+      () => ({
+        name,
+        text,
+      }),
+    );
     if (!this.refused.includes(name)) this.refused.push(name);
     watcher.onLoss?.(host);
   }
@@ -220,22 +224,24 @@ export class Cluster {
       start: (node) => this.#start(hostOf(node)),
       revive: (node) => this.#revive(hostOf(node)),
       mayLose: ({ name }) => {
-        const { damaged } = this.roster;
-        if (damaged.has(name) || !this.roster.canLose(name, schedule.nowMs)) return false;
+        const { damaged } = this.memberships;
+        if (damaged.has(name) || !this.memberships.canLose(name, schedule.nowMs)) return false;
         damaged.add(name);
         return true;
       },
       isFounded: () => {
         const founders = simulatedNodes(this.#options.options);
         this.#isFounded ||= this.hosts.every(
-          ({ name, witness }) => !founders.includes(name) || witness.hasLog,
+          ({ name, diskChecker }) => !founders.includes(name) || diskChecker.hasLog,
         );
         return this.#isFounded;
       },
       canMakeUpFor: (node) => {
-        const { name, witness } = hostOf(node);
-        const others = this.hosts.filter((host) => host.name !== name && host.witness.covers(witness));
-        return this.roster.needsOneOf(new Set(others.map((host) => host.name)), name);
+        const { name, diskChecker } = hostOf(node);
+        const others = this.hosts.filter(
+          (host) => host.name !== name && host.diskChecker.covers(diskChecker),
+        );
+        return this.memberships.needsOneOf(new Set(others.map((host) => host.name)), name);
       },
       members: () => this.#members(),
       changeMembers: (change) => this.#changeMembers(change),
@@ -300,14 +306,15 @@ export class Cluster {
     if (at === undefined) return null;
     const target = changed(at.membership, change);
     const { voters } = target;
-    if (voters.length === 0 || voters.length > MOST_VOTERS || !this.roster.canBecome(target)) return null;
-    this.roster.ask(target, schedule.nowMs);
+    if (voters.length === 0 || voters.length > MOST_VOTERS || !this.memberships.canBecome(target))
+      return null;
+    this.memberships.ask(target, schedule.nowMs);
     const joining = [...change.add, ...change.learners];
     for (const host of this.hosts) if (joining.includes(host.name) && !host.hasRun) this.#start(host);
     const via = prng.pick(this.names);
     this.#requests += 1;
     const body = { type: 'change_members', ...change, if_index: at.index, msg_id: this.#requests };
-    network.sendCalmly(OPERATOR, via, body);
+    network.sendForClient(OPERATOR, via, body);
     return via;
   }
 }

@@ -14,7 +14,7 @@ import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
 import { LeaderlessRun } from './leaderless-run.ts';
 import type { SimulationOptions } from './options.ts';
-import { type Course, type RunResult, until } from './run.ts';
+import { type Phase, type RunResult, until } from './run.ts';
 
 /** After the nodes agree, there are no requests for this time. Nodes may forget tombstones, and nothing else may change. */
 const QUIET_MS = 3000;
@@ -48,7 +48,7 @@ export class StoreRun extends LeaderlessRun<StoreStats> implements ClusterWatche
   readonly #tombstones: [number, number] = [0, 0];
   readonly #acknowledged: Acknowledged[] = [];
 
-  protected override *recover(): Course {
+  protected override *recover(): Phase {
     yield* this.converge();
     this.#tombstones[0] = this.#countTombstones();
     yield* this.readEverything();

@@ -12,7 +12,7 @@ import type { Disk, DiskFailure, Restored } from '../../runtime/ports.ts';
 import { StorageError } from '../../storage/storage-error.ts';
 import { Prng } from '../../util/prng.ts';
 import type { DiskCopy, FaultyNode, WriteOutcome } from '../faults/fault.ts';
-import { DiskWitness } from './disk-witness.ts';
+import { DiskChecker } from './disk-checker.ts';
 import type { Opening, Refusal, SimulatedDrive } from './drive.ts';
 import { createDrive, type DriveOptions } from './journaled-drive.ts';
 import type { Body } from './network.ts';
@@ -40,7 +40,7 @@ export type HostWatcher = {
 };
 
 /** What a simulated machine needs from the simulation. */
-export type Surroundings = Pick<NodeOptions, 'raftStepper' | 'createCore'> & {
+export type HostEnvironment = Pick<NodeOptions, 'raftStepper' | 'createCore'> & {
   readonly schedule: Schedule;
   readonly prng: Prng;
   send(src: string, dest: string, body: Body): void;
@@ -75,7 +75,7 @@ export type Surroundings = Pick<NodeOptions, 'raftStepper' | 'createCore'> & {
 export class SimulatedHost implements FaultyNode {
   readonly name: string;
   readonly drive: SimulatedDrive<unknown>;
-  readonly witness: DiskWitness;
+  readonly diskChecker: DiskChecker;
   /** The extra duration of each sync, in milliseconds: the least and the most. */
   slowMs: readonly [least: number, most: number] = [0, 0];
   /** The error of its wall clock, in milliseconds. */
@@ -95,7 +95,7 @@ export class SimulatedHost implements FaultyNode {
   failure: DiskFailure | null = null;
   /** The Raft state that the node restored at its latest start. */
   restored: RestoredState | undefined;
-  readonly #world: Surroundings;
+  readonly #world: HostEnvironment;
   readonly #cluster: readonly string[];
   #receiver: Receiver | null = null;
   #paused = false;
@@ -107,11 +107,11 @@ export class SimulatedHost implements FaultyNode {
   /** Timers that expired during a pause. */
   #overdue: (() => void)[] = [];
 
-  constructor(name: string, cluster: readonly string[], world: Surroundings) {
+  constructor(name: string, cluster: readonly string[], world: HostEnvironment) {
     this.name = name;
     this.#cluster = cluster;
     this.#world = world;
-    this.witness = new DiskWitness(name);
+    this.diskChecker = new DiskChecker(name);
     const { drive = { prng: new Prng(0) } } = world;
     this.#drivePrng = drive.prng;
     this.drive = createDrive(
@@ -155,7 +155,7 @@ export class SimulatedHost implements FaultyNode {
   /** Replaces its disk by one with these records. */
   replaceDisk(records: DiskCopy): void {
     this.drive.replace(records);
-    this.witness.replaced();
+    this.diskChecker.replaced();
   }
 
   /** Starts the machine. The node runs as soon as the state that it has restored from its disk is durable. */
@@ -176,9 +176,9 @@ export class SimulatedHost implements FaultyNode {
     // The items can be iterated only once.
     const items = store === null ? [] : [...store.items];
     const restored = { ...opening.restored, store: store === null ? null : { ...store, items } };
-    this.witness.restarted(restored);
+    this.diskChecker.restarted(restored);
     this.restored = raft ?? undefined;
-    const disk = this.witness.before(opening.disk, {
+    const disk = this.diskChecker.before(opening.disk, {
       checkpoint: () => this.#world.watcher.onCheckpoint?.(this),
     });
     this.#begin(disk, restored);
@@ -228,7 +228,7 @@ export class SimulatedHost implements FaultyNode {
         wire: {
           send: (src, dest, body) => {
             if (dest === 'init') return;
-            this.witness.sends(dest, body);
+            this.diskChecker.sends(dest, body);
             this.#world.send(src, dest, body);
           },
         },
@@ -239,7 +239,7 @@ export class SimulatedHost implements FaultyNode {
         handler: HANDLERS[workload],
         rywWaitMs: this.#world.rywWaitMs,
         raftStepper: this.#world.raftStepper,
-        isNew: this.witness.syncs === 0,
+        isNew: this.diskChecker.syncs === 0,
         store: { ...(this.#world.store ?? DEFAULT_STORE), incarnationId: `life${this.incarnation}` },
         open: (_node, _cluster, opened) => opened({ disk, restored, isDurable: true }),
         ...(settings === undefined ? {} : { settings }),

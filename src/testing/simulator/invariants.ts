@@ -68,7 +68,7 @@ export class Invariants {
    * Called when a node has crashed. Entries that were only in its log may not have been durable, so they do not count
    * any more: a sole voter may forget a term that it has led. Durable entries are checked again after the restart.
    *
-   * @param durableTerm the term on its disk. The node has sent nothing as the leader of a later term (`DiskWitness`
+   * @param durableTerm the term on its disk. The node has sent nothing as the leader of a later term (`DiskChecker`
    *   checks that), so another node may still win such a term.
    */
   forget(name: string, durableTerm = Number.POSITIVE_INFINITY): void {

@@ -6,7 +6,7 @@ import { isServed } from '../histories/history.ts';
 import { NodeAvailability } from './availability.ts';
 import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
 import type { SimulatedHost } from './host.ts';
-import { type Course, SimulatedRun, until } from './run.ts';
+import { type Phase, SimulatedRun, until } from './run.ts';
 
 /** After the end of all faults, all nodes must hold exactly the same data within this time. */
 const CONVERGENCE_LIMIT_MS = 20_000;
@@ -39,7 +39,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
   }
 
   /** Waits for the last requests and for the agreement of all nodes, and records the time. */
-  protected *converge(): Course {
+  protected *converge(): Phase {
     const healedMs = this.schedule.nowMs;
     // The last requests may still be on their way, or wait at a node that was paused.
     yield until(healedMs + CLIENT_TIMEOUT_MS);
@@ -51,7 +51,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
    * Waits until all nodes hold the same data. If a disk failed just before the end of the faults, its node has to
    * restart first. It then lacks its unsynced writes until another node sends them.
    */
-  protected *awaitAgreement(): Course {
+  protected *awaitAgreement(): Phase {
     let untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
     // A late message of a node with a damaged disk may have the only copy of a write.
     const isSilent = ({ name, isDown }: SimulatedHost) =>
@@ -71,7 +71,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
     }
   }
 
-  protected *readEverything(): Course {
+  protected *readEverything(): Phase {
     let waiting = this.survivors.length;
     for (const { name } of this.survivors) {
       this.clients.finish(name, () => {
@@ -94,12 +94,12 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
 /** A run of a leaderless handler. The checker of its workload checks the answers. */
 export class HandlerRun extends LeaderlessRun<object> {
   /** The checker of echo requires an answer to every request, so its clients wait for `init`, as in Maelstrom. */
-  protected override *beforeClients(): Course {
+  protected override *beforeClients(): Phase {
     if (this.options.workload !== 'echo') return;
     yield until(this.options.seconds * 1000, () => this.survivors.every(({ node }) => node !== null));
   }
 
-  protected override *recover(): Course {
+  protected override *recover(): Phase {
     yield* this.converge();
     yield* this.readEverything();
   }

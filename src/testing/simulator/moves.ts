@@ -1,6 +1,6 @@
 import { inWords, UsageError } from '../../util/usage.ts';
 
-/** What a player can do to a run, and the arguments of each move. `mover.ts` carries them out. */
+/** What a player can do to a run, and the arguments of each move. `move-runner.ts` carries them out. */
 const FORMS = {
   kill: ['NODE'],
   start: ['NODE'],

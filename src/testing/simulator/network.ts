@@ -76,7 +76,7 @@ export class Network {
   lost = 0;
   duplicated = 0;
   /** Called for each message between nodes that is lost or delayed by chance, and not by a cut link. */
-  onMishap: (src: string, dest: string, type: string) => void = () => {};
+  onLossOrDelay: (src: string, dest: string, type: string) => void = () => {};
   /** Called for each request of a client, and each answer, that is lost by chance. */
   onClientLoss: (client: string, msgId: unknown) => void = () => {};
 
@@ -159,7 +159,7 @@ export class Network {
     const [firstMs, secondMs] = deliveriesOf(fault, this.#prng);
     if (firstMs === undefined) {
       this.lost += 1;
-      this.onMishap(src, dest, type);
+      this.onLossOrDelay(src, dest, type);
       this.#tracer?.lost(id, 'loss');
       this.#trace.add(`${this.#schedule.moment} ${src} -x ${dest} ${type} lost`);
       return;
@@ -169,7 +169,7 @@ export class Network {
     const [leastMs, mostMs] = this.#delayMs;
     const queuedMs = Number.isFinite(fault.bandwidthMb) ? this.#queue(packet, fault.bandwidthMb) : 0;
     const tookMs = this.#prng.between(leastMs, mostMs) + firstMs + queuedMs;
-    if (tookMs > mostMs) this.onMishap(src, dest, type);
+    if (tookMs > mostMs) this.onLossOrDelay(src, dest, type);
     this.#carry(packet, body, asLine, tookMs, id);
     if (secondMs === undefined) return;
     this.duplicated += 1;
@@ -177,7 +177,7 @@ export class Network {
   }
 
   /** Sends a message between a client and a node. If the node takes only lines, a request need not be JSON. */
-  sendCalmly(src: string, dest: string, body: Body): void {
+  sendForClient(src: string, dest: string, body: Body): void {
     const id = this.#traced(src, dest, body);
     const { clientLoss } = this.#links.faultOf(src, dest);
     if (clientLoss > 0 && this.#prng.chance(clientLoss)) {
@@ -223,7 +223,7 @@ export class Network {
     this.onTransit?.({ number, src, dest, body, sentMs, dueMs: sentMs + delayMs });
     this.#schedule.after(delayMs, () => {
       const isDropped = this.dropped.has(number);
-      if (isDropped) this.onMishap(src, dest, String(body.type));
+      if (isDropped) this.onLossOrDelay(src, dest, String(body.type));
       const isCut = isDropped || this.#links.isCut(src, dest);
       this.#trace.message(this.#schedule.nowMs, carried, isCut);
       if (isCut) {

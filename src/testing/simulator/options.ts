@@ -12,8 +12,8 @@ import {
   type TimedFault,
 } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
-import type { BugName } from './bugs.ts';
 import { formatMoves, type Move } from './moves.ts';
+import type { BugName } from './planted-bugs.ts';
 
 /** The options of a simulation. The seed draws each one that is not given. */
 export type SimulationOptions = {

@@ -16,7 +16,7 @@ import { Clients, type EndedCall } from './clients.ts';
 import { Cluster, type ClusterWatcher } from './cluster.ts';
 import { Coverage } from './coverage.ts';
 import type { SimulatedHost } from './host.ts';
-import { Mover } from './mover.ts';
+import { MoveRunner } from './move-runner.ts';
 import type { Move } from './moves.ts';
 import { Network } from './network.ts';
 import { type SimulationOptions, WITH_LARGE_VALUES } from './options.ts';
@@ -29,7 +29,7 @@ export type RunResult<Stats extends object = object> = ReturnType<SimulatedRun<S
 /** A period of a run: events happen until this virtual time, or until `isDone` holds. */
 export type Period = { readonly untilMs: number; readonly isDone: () => boolean };
 /** A part of a run. It yields each period, so that a page can show the run while it happens. */
-export type Course<Result = void> = Generator<Period, Result, undefined>;
+export type Phase<Result = void> = Generator<Period, Result, undefined>;
 
 /** The user's machines, and the workload that uses them. */
 export type OwnActors = Pick<NodeOptions, 'createCore'> & { readonly workload: Workload };
@@ -61,11 +61,11 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   readonly #faults = new Map<string, number>();
   readonly #leaderships: Leadership[] = [];
   #events = 0;
-  readonly #course = this.#wholeCourse();
+  readonly #phases = this.#allPhases();
   /** The current period; null when the run is over. */
   #period: Period | null = until(0);
   #failure: string | null = null;
-  readonly #mover: Mover;
+  readonly #moveRunner: MoveRunner;
 
   constructor(
     options: SimulationOptions,
@@ -106,7 +106,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       valueBytes: actors === undefined && WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
       onEnd: (ended) => this.onEnd(ended),
     });
-    this.#mover = new Mover(this, options.seconds * 1000);
+    this.#moveRunner = new MoveRunner(this, options.seconds * 1000);
   }
 
   /** Whether the run has ended, after its recovery or with a failure. */
@@ -132,7 +132,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
           this.#events += 1;
           if (pauses()) return;
         } else if (!isDone() && untilMs > toMs) return;
-        else this.#period = this.#course.next().value ?? null;
+        else this.#period = this.#phases.next().value ?? null;
       }
     } catch (error) {
       this.#failure = failureOf(error);
@@ -141,7 +141,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   }
 
   /** Runs load and faults, ends all faults, and then checks that the cluster recovers. */
-  *#wholeCourse(): Course {
+  *#allPhases(): Phase {
     const { seconds, concurrency, opsPerSecond, moves = [] } = this.options;
     this.cluster.start();
     for (const move of moves) this.add(move);
@@ -154,13 +154,13 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
 
   /** Schedules a move, which must not be in the past. The run is the same as with this move in its options. */
   add(move: Move): void {
-    this.schedule.last(move.atMs, () => this.#mover.make(move));
+    this.schedule.last(move.atMs, () => this.#moveRunner.make(move));
   }
 
   /** What the clients wait for. By default, they also meet nodes that are still starting. */
-  protected *beforeClients(): Course {}
+  protected *beforeClients(): Phase {}
   /** Checks that the cluster recovers after the end of all faults. */
-  protected abstract recover(): Course;
+  protected abstract recover(): Phase;
   /** Additional statistics of this kind of cluster. */
   protected abstract stats(): Stats & { readonly invariantChecks: number };
   /** The same statistics as texts. */

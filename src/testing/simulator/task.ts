@@ -6,10 +6,10 @@ import type { SurvivalResult } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import { StoreRun } from './conflict-store-run.ts';
 import { HandlerRun } from './leaderless-run.ts';
+import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
 import { linesAbout, sourceOf, type Wanted } from './report.ts';
 import type { SimulatedRun } from './run.ts';
-import { LogRun } from './simulation.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
 export type Task = {

@@ -12,7 +12,7 @@ export type Script = {
   readonly steps: readonly Step[];
 };
 
-export type Step = When & Deed;
+export type Step = When & Action;
 
 type When = {
   /** The earliest time at which a step begins. */
@@ -21,7 +21,7 @@ type When = {
   readonly after?: { readonly id: string; readonly ms: number };
 };
 
-type Deed =
+type Action =
   /** A client writes, with the context of its last read or write. A `restarted` client has no context. */
   | {
       readonly type: 'write';

@@ -68,10 +68,10 @@ type Node = {
 
 /** Runs a script under a strategy in virtual time. The result depends only on the arguments. */
 export function tell(script: Script, strategy: Strategy, settings: StrategySettings): Story {
-  return new Teller(script, strategy, settings).tell();
+  return new ScriptRunner(script, strategy, settings).tell();
 }
 
-class Teller {
+class ScriptRunner {
   readonly #script: Script;
   readonly #strategy: Strategy;
   readonly #settings: StrategySettings;

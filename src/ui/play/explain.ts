@@ -3,8 +3,8 @@ import type { Move } from '../../testing/simulator/moves.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
 import type { RunResult } from '../../testing/simulator/run.ts';
 import { createRun } from '../../testing/simulator/task.ts';
+import { propertyOf } from './labels.ts';
 import { type Note, Session } from './session.ts';
-import { propertyOf } from './words.ts';
 
 /** The number of futures from each moment. */
 export const FUTURES = 20;

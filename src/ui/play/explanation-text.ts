@@ -1,7 +1,7 @@
 import { replayCommand } from '../../testing/simulator/options.ts';
 import { counted } from '../../util/format.ts';
 import { type Explanation, FUTURES, type Rise } from './explain.ts';
-import { timeText } from './words.ts';
+import { timeText } from './labels.ts';
 
 /** The words of an explanation, for the page and for `actorum sim --explain`. */
 

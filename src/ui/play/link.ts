@@ -1,5 +1,5 @@
-import { checkNames, optionsFor, RUN_OPTIONS, readFixed } from '../../testing/simulator/given.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
+import { checkNames, optionsFor, RUN_OPTIONS, readFixed } from '../../testing/simulator/read-options.ts';
 import { inWords, numberOption, UsageError } from '../../util/usage.ts';
 
 /** Five nodes without random faults or clients. Messages are slow enough to be followed with the eye. */

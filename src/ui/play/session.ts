@@ -8,8 +8,8 @@ import type { SimulationOptions } from '../../testing/simulator/options.ts';
 import type { RunResult, SimulatedRun } from '../../testing/simulator/run.ts';
 import { createRun } from '../../testing/simulator/task.ts';
 import { messageText } from '../../util/html/messages.ts';
+import { historyText } from './labels.ts';
 import { type Rule, reasonsOf } from './reasons.ts';
-import { historyText } from './words.ts';
 
 /** Something that has happened, in one sentence: a transition, a fault, or a request or reply of a client. */
 export type Note = {
@@ -48,7 +48,7 @@ export class Session {
   readonly notes: Note[] = [];
   readonly seen = new Map<string, Seen>();
   /** Each change of the leader; `node` is null while there is none. */
-  readonly reigns: { readonly fromMs: number; readonly node: string | null }[] = [];
+  readonly leaderTerms: { readonly fromMs: number; readonly node: string | null }[] = [];
   /** When each message has arrived or will arrive, in the order of sending. */
   readonly arrivalsMs: number[] = [];
   #transits: Worded[] = [];
@@ -173,7 +173,7 @@ export class Session {
 
   #noteLeader(): void {
     const node = this.leader?.name ?? null;
-    if (node !== this.reigns.at(-1)?.node) this.reigns.push({ fromMs: this.nowMs, node });
+    if (node !== this.leaderTerms.at(-1)?.node) this.leaderTerms.push({ fromMs: this.nowMs, node });
   }
 }
 

@@ -7,7 +7,7 @@ import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import type { Step } from '../../../src/runtime/step.ts';
-import { type ObservedStep, type Reference, stageOf } from '../../../src/testing/paths/index.ts';
+import { driverOf, type ObservedStep, type Reference } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { MORE } from '../../support/more.ts';
@@ -63,7 +63,7 @@ class Witness {
     else if (check !== undefined) check(step);
     else {
       // The node creates this actor before it can be watched, so the reference starts from the initial state.
-      const io = watch(maelstromIoReference, IO_INPUT, stageOf(maelstromIoMachine).start(IO_INPUT).first);
+      const io = watch(maelstromIoReference, IO_INPUT, driverOf(maelstromIoMachine).start(IO_INPUT).first);
       this.#checks.set(name, io);
       io(step);
     }

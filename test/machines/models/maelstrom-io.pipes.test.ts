@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { ClientRequest, MaelstromEffect, MaelstromEvent } from '../../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.machine.ts';
 import type { Operation } from '../../../machines/operations.ts';
-import { type Model, type Path, pathsOf, stageOf, takeWalk } from '../../../src/testing/paths/index.ts';
+import { driverOf, type Model, type Path, pathsOf, takeWalk } from '../../../src/testing/paths/index.ts';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
 import { operate } from './register.model.ts';
@@ -112,7 +112,7 @@ const isLine = ({ type }: MaelstromEvent) => type !== 'answers.ready' && type !=
  */
 async function drive(events: readonly MaelstromEvent[]): Promise<void> {
   const node = new NodeProcess();
-  const run = stageOf(maelstromIoMachine).start(undefined);
+  const run = driverOf(maelstromIoMachine).start(undefined);
   const check = maelstromIoReference(undefined, run.first);
   const store = new Map();
   const said: Body[] = [];
@@ -191,7 +191,7 @@ describe('a node behind real pipes', () => {
   it(
     'replies on long random walks as its chart does',
     async () => {
-      const stage = stageOf(maelstromIoMachine);
+      const stage = driverOf(maelstromIoMachine);
       const choices = fc.array(fc.nat(), { minLength: 150, maxLength: 150, size: 'max' });
       const staying: Model<Machine> = {
         ...model,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { linearRegisterMachine, type RegisterEvent } from '../../../machines/register/linear.machine.ts';
-import { pathsOf, stageOf } from '../../../src/testing/paths/index.ts';
+import { driverOf, pathsOf } from '../../../src/testing/paths/index.ts';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
 import { registerModel } from './register.model.ts';
 
@@ -25,7 +25,7 @@ describe('the registers of a real node', () => {
       const requests: object[] = [];
       const answers: object[] = [];
       for (const [key, { input, events }] of paths.entries()) {
-        const run = stageOf(linearRegisterMachine).start(input);
+        const run = driverOf(linearRegisterMachine).start(input);
         for (const event of events) {
           const msgId = 100 + requests.length;
           requests.push(request(event, key, msgId));

@@ -8,7 +8,7 @@ import type {
 } from '../../../machines/session/ryw-read.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
-import { type Model, type Path, pathsOf, stageOf } from '../../../src/testing/paths/index.ts';
+import { driverOf, type Model, type Path, pathsOf } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { RYW_READ_INPUTS, rywReadReference } from './ryw-read.model.ts';
@@ -168,14 +168,14 @@ const observed = ({ value, context, status }: SnapshotFrom<Machine>) => ({ value
 function drive({ input, events }: Path<Machine>): { states: string[]; read: OneRead } {
   const read = new OneRead(input);
   const states: string[] = [];
-  let run: ReturnType<ReturnType<typeof stageOf<Machine>>['start']> | null = null;
+  let run: ReturnType<ReturnType<typeof driverOf<Machine>>['start']> | null = null;
   let check = (_: ReturnType<NonNullable<typeof run>['step']>): void => {};
   read.onSeen = (event, after, effects) => {
     if (run === null) {
       const { outcome, waitedMs, remembers, ...began } = after.context;
       expect({ outcome, waitedMs, remembers }).toEqual({ outcome: null, waitedMs: 0, remembers: true });
       expect(began).toMatchObject({ leads: input.leads, appliedIndex: input.appliedIndex });
-      run = stageOf(rywReadMachine).start(began);
+      run = driverOf(rywReadMachine).start(began);
       check = rywReadReference(began, run.first);
     }
     const chart = run.step(event);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
 import { Sessions } from '../../../src/replica/raft/readers.ts';
-import { pathsOf, stageOf } from '../../../src/testing/paths/index.ts';
+import { driverOf, pathsOf } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { sessionModel } from './session.model.ts';
@@ -59,7 +59,7 @@ describe('the sessions of a node', () => {
   it('remember for every client the same index as the chart, on every path', () => {
     for (const list of indices) {
       const sessions = new Sessions(10);
-      const run = stageOf(sessionMachine).start(undefined);
+      const run = driverOf(sessionMachine).start(undefined);
       for (const index of list) {
         sessions.show('c1', index);
         sessions.show('c2', 3 - index);
@@ -74,7 +74,7 @@ describe('the sessions of a node', () => {
     'in a cluster remember the index that their replies have shown: %i, then %i',
     (...list) => {
       const cluster = new Showing();
-      const run = stageOf(sessionMachine).start(undefined);
+      const run = driverOf(sessionMachine).start(undefined);
       for (const index of list) {
         const reply = cluster.show('c1', index);
         expect(reply).toMatchObject({ type: 'ryw_read_ok', served_by: 'n3', follower_applied_index: index });

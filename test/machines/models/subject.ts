@@ -4,6 +4,7 @@ import type { AnyMachineSnapshot, AnyStateMachine, EventFromLogic } from 'xstate
 import {
   Coverage,
   coverageFaults,
+  driverOf,
   type Model,
   type MutantKind,
   mutantsOf,
@@ -13,7 +14,6 @@ import {
   type Reasons,
   type Reference,
   type Row,
-  stageOf,
   takePath,
   takeWalk,
 } from '../../../src/testing/paths/index.ts';
@@ -108,7 +108,7 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
           const isKnown = Object.hasOwn(equivalent, mutant.name);
           const objection =
             objectionTo(mutant.machine, all(), reference) ??
-            (isKnown ? objectionTo(mutant.machine, all(), likenessTo(machine)) : null) ??
+            (isKnown ? objectionTo(mutant.machine, all(), snapshotFor(machine)) : null) ??
             alarms.map((alarm) => silence(mutant.machine, alarm)).find((text) => text !== null);
           const { name, kind } = mutant;
           return { chart, mutant: name, kind, objection: objection?.split('\n')[0] ?? null };
@@ -119,9 +119,9 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
 }
 
 /** A reference that accepts only steps with the same state, context and effects as the chart. */
-function likenessTo<M extends AnyStateMachine>(machine: M): Reference<M> {
+function snapshotFor<M extends AnyStateMachine>(machine: M): Reference<M> {
   return (input) => {
-    const run = stageOf(machine).start(input);
+    const run = driverOf(machine).start(input);
     return ({ event, after, effects }) => {
       const own = run.step(event);
       assert.deepEqual([plain(after), effects], [plain(own.after), own.effects]);
@@ -136,7 +136,7 @@ function plain(snapshot: AnyMachineSnapshot) {
 
 /** Returns an error text if the last event of a path causes no error, although an assertion should fail. */
 function silence<M extends AnyStateMachine>(machine: M, { input, events }: Path<M>): string | null {
-  const run = stageOf(machine).start(input);
+  const run = driverOf(machine).start(input);
   for (const event of events.slice(0, -1)) run.step(event);
   try {
     run.step(events.at(-1) as EventFromLogic<M>);
@@ -148,7 +148,7 @@ function silence<M extends AnyStateMachine>(machine: M, { input, events }: Path<
 
 /** Returns the random walks of the original chart as paths, on which the mutants are tested, too. */
 function sampleWalks<M extends AnyStateMachine>({ walks, machine, reference }: Subject<M>): Path<M>[] {
-  const stage = stageOf(machine);
+  const stage = driverOf(machine);
   return walks.flatMap(({ model, steps, seed, count }) =>
     fc
       .sample(choices(steps), { seed, numRuns: count })

@@ -103,9 +103,9 @@ describe('the membership of a log', () => {
   const entries = fc.array(fc.option(membership, { freq: 2 }), { maxLength: 6 });
 
   it('is the latest one in the log, after any appends and truncations', () => {
-    const deeds = fc.array(fc.tuple(fc.nat({ max: 20 }), entries), { maxLength: 8 });
+    const actions = fc.array(fc.tuple(fc.nat({ max: 20 }), entries), { maxLength: 8 });
     fc.assert(
-      fc.property(membership, deeds, (first, steps) => {
+      fc.property(membership, actions, (first, steps) => {
         let log: Entry[] = [];
         let cluster = clusterAt('a', 0, first);
         for (const [cut, appended] of steps) {

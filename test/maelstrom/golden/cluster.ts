@@ -117,7 +117,7 @@ export class ScriptedCluster {
       const { in_reply_to, msg_id: _, ...rest } = answer;
       this.#tell(`#${in_reply_to} ${src} -> ${client}  ${JSON.stringify(rest)}`);
     });
-    this.#network.sendCalmly(client, node, { ...body, msg_id: number });
+    this.#network.sendForClient(client, node, { ...body, msg_id: number });
     return number;
   }
 
@@ -194,7 +194,7 @@ export class ScriptedCluster {
   }
 
   #send(src: string, dest: string, body: Body): void {
-    if (dest.startsWith('c')) return this.#network.sendCalmly(src, dest, body);
+    if (dest.startsWith('c')) return this.#network.sendForClient(src, dest, body);
     if (/^(forward|admin)/.test(String(body.type))) this.#tell(`${src} -> ${dest}  ${body.type}`);
     const lagMs = body.type === 'append.request' ? (this.#lagMs.get(dest) ?? 0) : 0;
     if (lagMs === 0) this.#network.send(src, dest, body);

@@ -44,9 +44,8 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/runtime/step.ts': 'it is the stepper',
       'src/runtime/accelerate/': 'the stepper uses it to step charts',
       'src/testing/paths/coverage.ts': 'it compares the stepper with a normal XState actor',
-      'src/testing/model-check/detached-machine.ts':
+      'src/testing/model-check/machine-actor.ts':
         'it steps machines of users, which may also wait for actors and delays',
-      'src/testing/model-check/machine-actor.ts': 'it recognises machines',
       'src/actors/xstate-internals.ts': 'it runs the machines of users as real actors',
       'src/testing/paths/model.ts':
         'it also steps machines that wait for actors and delays, which the stepper would start',

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { VectorPairs } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
-import { MESSAGE_BYTES } from '../../../src/replica/gossip/comparison.ts';
+import { MESSAGE_BYTES } from '../../../src/replica/gossip/anti-entropy.ts';
 import { CALM, ReplicaCluster, type Sent } from '../../support/replica-cluster.ts';
 
 const node = fc.nat(4);

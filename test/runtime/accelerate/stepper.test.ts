@@ -5,8 +5,8 @@ import { simCommand } from '../../../src/cli/sim.ts';
 import { readArguments, readOptions } from '../../../src/cli/test-options.ts';
 import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts';
 import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
+import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
-import { simulate } from '../../../src/testing/simulator/simulation.ts';
 
 afterEach(() => {
   stepWithStockXState(false);

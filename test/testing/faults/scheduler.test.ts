@@ -2,10 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { FaultyCluster } from '../../../src/testing/faults/fault.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
-import { FaultScheduler } from '../../../src/testing/faults/scheduler.ts';
-import { turnsOf } from '../../../src/testing/faults/turns.ts';
+import { FaultScheduler, turnsOf } from '../../../src/testing/faults/scheduler.ts';
+import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
-import { simulate } from '../../../src/testing/simulator/simulation.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
 /** What the nemesis did, as `time fault nodes`. */

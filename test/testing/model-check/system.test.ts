@@ -12,10 +12,10 @@ import {
   setup,
 } from 'xstate';
 import { check } from '../../../src/testing/model-check/check.ts';
+import { formatTrace } from '../../../src/testing/model-check/counterexample.ts';
 import { searchForever } from '../../../src/testing/model-check/liveness.ts';
 import { jsonText } from '../../../src/testing/model-check/model.ts';
 import { replay } from '../../../src/testing/model-check/replay.ts';
-import { tellTrace } from '../../../src/testing/model-check/story.ts';
 import { always, eventually, sometimes, system } from '../../../src/testing/model-check/system.ts';
 
 type Any = { readonly [name: string]: { readonly value: unknown; readonly context: unknown } };
@@ -32,7 +32,7 @@ function wayTo(options: Omit<Parameters<typeof system>[0], 'properties'>, holds:
   if (found.violation === null) return found.verdict;
   const pasted = JSON.parse(jsonText(found.violation.trace.map(({ actor, event }) => ({ actor, event }))));
   expect(replay(model, pasted), 'a test can repeat the steps').toBe('never');
-  return tellTrace(model as never, found as never)
+  return formatTrace(model as never, found as never)
     .split('\n')
     .map((line) => line.replace(/^ *\d+ +/, '').replace(/ {2,}/g, ' | '));
 }
@@ -259,7 +259,7 @@ describe('properties', () => {
     });
     const found = resultOf({ one: machine }, eventually('one is at b', isAtB('one')));
     expect(found).toMatchObject({ verdict: 'violated', cycle: [] });
-    expect(tellTrace(system({ actors: { one: machine }, properties: [] }) as never, found as never)).toBe(
+    expect(formatTrace(system({ actors: { one: machine }, properties: [] }) as never, found as never)).toBe(
       '   1  one  after 2 ms  c\n      and nothing more can happen',
     );
   });

@@ -1,17 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise, setup } from 'xstate';
+import { isSame } from '../../../src/testing/paths/coverage.ts';
 import {
   Coverage,
   coverageFaults,
+  driverOf,
   mutantsOf,
   pathsOf,
   type Reference,
-  stageOf,
   takePath,
   takeWalk,
 } from '../../../src/testing/paths/index.ts';
-import { isSame } from '../../../src/testing/paths/is-same.ts';
 import { player } from '../../ui/charts/player.ts';
 import { lamp, lampModel } from './toys.ts';
 
@@ -21,7 +21,7 @@ describe('paths', () => {
     // Off, on with the light 10 or 6, and broken with each light. A lamp that is dimmed to 0 is off.
     const ends = new Set(
       paths.map(({ events }) => {
-        const { step, first } = stageOf(lamp).start(undefined);
+        const { step, first } = driverOf(lamp).start(undefined);
         let { snapshot } = first;
         for (const event of events) snapshot = step(event).after;
         return lampModel.serialize(snapshot);
@@ -205,14 +205,14 @@ const unbroken: Reference<typeof lamp> = () => {
 describe('a failure', () => {
   it('lists all events before it', () => {
     const path = { input: undefined, events: [{ type: 'press' }, { type: 'break' }] } as const;
-    expect(() => takePath(path, stageOf(lamp), unbroken)).toThrow(
+    expect(() => takePath(path, driverOf(lamp), unbroken)).toThrow(
       'broken at step 2\nafter:\n  input undefined\n  {"type":"press"}\n  {"type":"break"}',
     );
   });
 
   it('on a random walk is reduced to the necessary events', () => {
     const walk = fc.property(fc.array(fc.nat(), { maxLength: 50, size: 'max' }), (choices) => {
-      takeWalk(lampModel, choices, stageOf(lamp), unbroken);
+      takeWalk(lampModel, choices, driverOf(lamp), unbroken);
     });
     const { counterexample } = fc.check(walk, { seed: 1 });
     // The input, and the fifth possible event.
@@ -225,7 +225,7 @@ describe('random walks', () => {
     fc.assert(
       fc.property(fc.array(fc.nat()), (choices) => {
         const seen: string[] = [];
-        const path = takeWalk(lampModel, choices, stageOf(lamp), () => ({ event, before }) => {
+        const path = takeWalk(lampModel, choices, driverOf(lamp), () => ({ event, before }) => {
           expect(before.status).toBe('active');
           seen.push(event.type);
         });

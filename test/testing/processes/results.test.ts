@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
-import { reportLines } from '../../../src/testing/processes/report.ts';
 import { notExercised, recoveryMsOf } from '../../../src/testing/processes/results.ts';
+import { reportLines } from '../../../src/testing/processes/terminal-report.ts';
 import { summaryOf } from '../../../src/testing/report/summary.ts';
 import { plain } from '../../../src/util/format.ts';
 import { band, Script, sourceWith } from '../report/history.ts';

@@ -5,9 +5,9 @@ import { pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { reportPage } from '../../../src/testing/report/index.ts';
+import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { sourceOf } from '../../../src/testing/simulator/report.ts';
-import { simulate } from '../../../src/testing/simulator/simulation.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
 import { LAYOUT, type Layout } from '../../support/layout.ts';
 import { violatedRun } from './violated-run.ts';
@@ -119,8 +119,8 @@ describe.skipIf(executable === null)(
 );
 
 /** The beginning of the visible time range, in seconds. */
-function from(stretch: string): number {
-  return Number.parseFloat(stretch);
+function from(range: string): number {
+  return Number.parseFloat(range);
 }
 
 /** The visible time range according to the page, after it has been drawn. */

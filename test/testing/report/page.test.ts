@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { FaultBand } from '../../../src/testing/faults/fault.ts';
 import { checkLinearizability, contradictionsIn } from '../../../src/testing/histories/index.ts';
 import { dataOf, packed } from '../../../src/testing/report/data.ts';
-import { reignsOf } from '../../../src/testing/report/draw/pictures.ts';
+import { leaderTermsOf } from '../../../src/testing/report/draw/pictures.ts';
 import { headlineOf } from '../../../src/testing/report/headline.ts';
 import { reportPage } from '../../../src/testing/report/index.ts';
 import { pageOf } from '../../../src/testing/report/page.ts';
@@ -45,10 +45,10 @@ describe('the page of a run', () => {
 
   it('draws the smallest group of contradicting operations, and marks the impossible ones', () => {
     const { document } = parsed([violatedRun()]);
-    const deeds = [...document.querySelectorAll('.contradiction rect.deed')];
-    expect(deeds.map((deed) => deed.getAttribute('class'))).toEqual([
-      'deed writes ok',
-      'deed reads ok culprit',
+    const actions = [...document.querySelectorAll('.contradiction rect.action')];
+    expect(actions.map((action) => action.getAttribute('class'))).toEqual([
+      'action writes ok',
+      'action reads ok culprit',
     ]);
     expect(document.querySelector('.violation pre')?.textContent).toContain('is not linearizable');
     expect(document.querySelector('.verdict.bad h1')?.textContent).toContain('returned nothing after');
@@ -231,7 +231,7 @@ describe('leaderships', () => {
       { timeMs: 70, node: 'n3', term: 4 },
     ];
     const data = dataOf(sourceWith([], { faults, leaderships, load: { fromMs: 0, toMs: 100 } }));
-    expect(reignsOf(data)).toEqual([
+    expect(leaderTermsOf(data)).toEqual([
       { node: 'n1', term: 1, fromMs: 10, toMs: 30 },
       { node: 'n2', term: 2, fromMs: 30, toMs: 40 },
       { node: 'n3', term: 4, fromMs: 70, toMs: 100 },

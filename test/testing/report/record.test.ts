@@ -22,7 +22,7 @@ describe('the record of a run', () => {
     expect(endMs).toBe(12);
     expect(
       operations.map(
-        (one) => `${one.deed}|${one.outcome}|${one.node}|${one.beganMs}-${one.endedMs}|${one.error}`,
+        (one) => `${one.action}|${one.outcome}|${one.node}|${one.beganMs}-${one.endedMs}|${one.error}`,
       ),
     ).toEqual([
       'write 5|ok|n1|1-4|',
@@ -80,7 +80,7 @@ describe('the data of a page', () => {
     );
     const { operations } = unpacked(JSON.parse(JSON.stringify(packed(known))));
     expect(operations[0]).toEqual({
-      deed: 'write "a</script>"',
+      action: 'write "a</script>"',
       outcome: 'ok',
       served: true,
       node: 'n1',
@@ -93,7 +93,7 @@ describe('the data of a page', () => {
     });
     expect(operations[1]).toMatchObject({
       key: '"__proto__"',
-      deed: 'read → "a</script>"',
+      action: 'read → "a</script>"',
       beganMs: 3,
       lane: 1,
     });

@@ -1,6 +1,6 @@
 import { Scenario, type ScenarioOptions } from '../../../src/testing/scenario/scenario.ts';
 import { ActorRun } from '../../../src/testing/simulator/actor-run.ts';
-import { optionsFor, readFixed } from '../../../src/testing/simulator/given.ts';
+import { optionsFor, readFixed } from '../../../src/testing/simulator/read-options.ts';
 
 /** A short run of three nodes without faults. */
 export const CALM = { nodes: '3', seconds: '3', ops: '60', nemesis: 'none', 'max-delay-ms': '3' };

@@ -3,8 +3,8 @@ import { membershipOf } from '../../../machines/raft/membership.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { Availability, NodeAvailability, Unavailable } from '../../../src/testing/simulator/availability.ts';
 import { HandlerRun } from '../../../src/testing/simulator/leaderless-run.ts';
+import { LogRun, simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
-import { LogRun, simulate } from '../../../src/testing/simulator/simulation.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const LIMIT_MS = 2000;

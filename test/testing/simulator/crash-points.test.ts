@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import {
   CALM,
   CRASH_POINT_MS,
@@ -6,7 +7,6 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
-import { simulate } from '../../../src/testing/simulator/simulation.ts';
 
 /**
  * One run of a cluster, and then the same run once for every moment between two operations of any disk: there its node

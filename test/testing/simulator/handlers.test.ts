@@ -6,13 +6,13 @@ import { StoreJournal } from '../../../src/replica/gossip/item-journal.ts';
 import type { LeaderlessHandler, LogHandler } from '../../../src/replica/handler.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
+import type { SimulationStats } from '../../../src/testing/simulator/log-run.ts';
 import {
   CALM,
   drawOptions,
   replayCommand,
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
-import type { SimulationStats } from '../../../src/testing/simulator/simulation.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { MORE } from '../../support/more.ts';
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
-import { simulate } from '../../../src/testing/simulator/simulation.ts';
 
 // Catches a log that is not compacted, or is kept for a follower that is not there; and a follower that nobody sends
 // what is not in the log any more. Virtual time is cheap where little happens: a write every two or three seconds is enough.

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
+import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { Network } from '../../../src/testing/simulator/network.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
-import { simulate } from '../../../src/testing/simulator/simulation.ts';
 import type { Body } from '../../../src/testing/simulator/trace.ts';
 import { Trace } from '../../../src/testing/simulator/trace.ts';
 import { Prng } from '../../../src/util/prng.ts';

@@ -12,13 +12,13 @@ const CLIENTS = ['a', 'b', 'c', 'd'];
 const PACE_MS = 10;
 const LATENCY_MS = 15;
 
-type Deed =
+type Action =
   | { readonly type: 'write' | 'delete' | 'read'; readonly node: string; readonly client: string }
   | { readonly type: 'send'; readonly from: string; readonly to: string };
 
 const node = fc.constantFrom(...NODES);
 const client = fc.constantFrom(...CLIENTS);
-const deed: fc.Arbitrary<Deed> = fc.oneof(
+const action: fc.Arbitrary<Action> = fc.oneof(
   { weight: 5, arbitrary: fc.record({ type: fc.constant('write' as const), node, client }) },
   { weight: 1, arbitrary: fc.record({ type: fc.constant('delete' as const), node, client }) },
   { weight: 4, arbitrary: fc.record({ type: fc.constant('read' as const), node, client }) },
@@ -29,14 +29,14 @@ const deed: fc.Arbitrary<Deed> = fc.oneof(
  * Clients write, delete and read at any node, and replicas sometimes exchange their state. At the end, all of
  * them do.
  */
-export const histories: fc.Arbitrary<Script> = fc.array(deed, { maxLength: 40 }).map(scriptOf);
+export const histories: fc.Arbitrary<Script> = fc.array(action, { maxLength: 40 }).map(scriptOf);
 
 /** The operations in order, `PACE_MS` apart. A message may arrive after the next operation. */
-export function scriptOf(deeds: readonly Deed[]): Script {
-  const steps = deeds
+export function scriptOf(actions: readonly Action[]): Script {
+  const steps = actions
     .filter((one) => one.type !== 'send' || one.from !== one.to)
     .map((one, i) => stepOf(one, i + 1));
-  const settledMs = (deeds.length + 10) * PACE_MS;
+  const settledMs = (actions.length + 10) * PACE_MS;
   return {
     nodes: NODES,
     skewMs: {},
@@ -45,7 +45,7 @@ export function scriptOf(deeds: readonly Deed[]): Script {
   };
 }
 
-function stepOf(one: Deed, number: number): Step {
+function stepOf(one: Action, number: number): Step {
   const atMs = number * PACE_MS;
   switch (one.type) {
     case 'write':

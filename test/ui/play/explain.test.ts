@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
-import { linkOf } from '../../../src/testing/simulator/given.ts';
+import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { type Explanation, explain, FUTURES } from '../../../src/ui/play/explain.ts';
 import { readLink } from '../../../src/ui/play/link.ts';

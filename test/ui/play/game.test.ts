@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { linkOf } from '../../../src/testing/simulator/given.ts';
+import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { Game } from '../../../src/ui/play/game.ts';
 import { readLink } from '../../../src/ui/play/link.ts';

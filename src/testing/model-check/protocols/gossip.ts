@@ -10,10 +10,10 @@ import {
 import type { Findings } from '../../../../machines/gossip/messages.ts';
 import { siblingsRegisterMachine } from '../../../../machines/register/siblings.machine.ts';
 import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/register/versions.ts';
-import { answer, opening } from '../../../replica/gossip/comparison.ts';
+import { answer, opening } from '../../../replica/gossip/anti-entropy.ts';
 import { Items, idOf, serializeItem } from '../../../replica/gossip/items.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import type { Intrusion, Model, Outcome, Property, Sent } from '../model.ts';
+import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
 
 /**
  * One key of the conflict store at each node, with version vectors: clients write without having seen anything, or after a read.
@@ -178,7 +178,7 @@ export function gossipModel(
       Object.entries(peers).flatMap(([peer, { value }]) =>
         JSON.stringify(value).includes('idle') ? [] : [{ type: 'reply', peer }],
       ),
-    intrusions: (world) => intrusionsOf(nodes, world),
+    externalEvents: (world) => externalEventsOf(nodes, world),
     record(world, _id, note) {
       const { value, saw } = note as Note;
       return {
@@ -254,12 +254,12 @@ function messageOf(by: string, node: Node, effect: GossipEffect): Event | null {
   }
 }
 
-function intrusionsOf(
+function externalEventsOf(
   nodes: readonly string[],
   world: GossipWorld,
-): readonly Intrusion<Event, GossipWorld>[] {
+): readonly ExternalEvent<Event, GossipWorld>[] {
   const { writes, rounds } = world;
-  const found: Intrusion<Event, GossipWorld>[] = [];
+  const found: ExternalEvent<Event, GossipWorld>[] = [];
   for (const to of nodes) {
     for (const isInformed of writes === 0 ? [] : [false, true]) {
       found.push({

@@ -3,7 +3,7 @@ import type { RaftContext, RestoredState } from '../../../../machines/raft/conte
 import type { RaftEvent } from '../../../../machines/raft/events.ts';
 import { entryAt, type Log, lastIndex, termAt } from '../../../../machines/raft/log.ts';
 import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
-import type { Intrusion, Property } from '../model.ts';
+import type { ExternalEvent, Property } from '../model.ts';
 import { complete, invoke, isLinearizable, type Operations } from '../operations.ts';
 
 /** What may happen to a Raft cluster in a check, what its properties remember, and the properties. */
@@ -108,12 +108,12 @@ export function propertiesOf({ writes, reads }: RaftLimits): readonly Property<R
   ];
 }
 
-export function intrusionsOf(
+export function externalEventsOf(
   nodes: readonly string[],
   world: RaftWorld,
-): readonly Intrusion<NodeEvent, RaftWorld>[] {
+): readonly ExternalEvent<NodeEvent, RaftWorld>[] {
   const { left, operations } = world;
-  const found: Intrusion<NodeEvent, RaftWorld>[] = [];
+  const found: ExternalEvent<NodeEvent, RaftWorld>[] = [];
   const offer = (
     what: keyof typeof left,
     events: (node: string) => readonly NodeEvent[],

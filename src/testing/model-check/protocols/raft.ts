@@ -1,15 +1,15 @@
-import type { RaftInput } from '../../../../machines/raft/context.ts';
+import type { Progress, RaftContext, RaftInput } from '../../../../machines/raft/context.ts';
 import { defersTo } from '../../../../machines/raft/election.ts';
 import type { Entry, RaftEffect, RaftEvent, RaftMessage } from '../../../../machines/raft/events.ts';
-import { entryAt, type Log, lastIndex, slice } from '../../../../machines/raft/log.ts';
+import { entryAt, type Log, lastIndex, slice, termAt } from '../../../../machines/raft/log.ts';
 import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../../machines/raft/terms.ts';
+import type { Membership } from '../../../../machines/raft/types.ts';
 import { createStepper, type Stepper } from '../../../runtime/step.ts';
 import { type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
-import { isDead, remainder, viewOf } from './raft-view.ts';
 import {
   type Disk,
-  intrusionsOf,
+  externalEventsOf,
   type Mark,
   type NodeEvent,
   type Note,
@@ -145,7 +145,7 @@ export function raftModel(
         events.push({ type: 'synced' });
       return events;
     },
-    intrusions: (world) => intrusionsOf(actors, world),
+    externalEvents: (world) => externalEventsOf(actors, world),
     record: (world, id, note) => record(world, id, note as Note),
     view: viewOf,
     show: ({ snapshot: { value, context } }) =>
@@ -270,3 +270,89 @@ function valueAt(log: Log, index: number): number | null {
   }
   return null;
 }
+
+/** What decides how a node goes on, and which messages it will not need any more. */
+
+/**
+ * Whether the node will ignore the message for ever: it is an answer of an earlier term, or to a campaign of this term that is
+ * over. Terms never decrease.
+ */
+function isDead({ snapshot }: RaftNode, event: NodeEvent): boolean {
+  const { term } = snapshot.context;
+  switch (event.type) {
+    case 'vote.response':
+      return event.term < term || (event.term === term && !snapshot.matches({ candidate: 'vote' }));
+    case 'prevote.response':
+    case 'append.response':
+    case 'requests.proposed':
+      return event.term < term;
+    default:
+      return false;
+  }
+}
+
+/**
+ * What is left of an answered message. Of an earlier term, only its sender matters, which gets this node's term. An
+ * `append.request` that brings nothing new still shows that the leader is alive, and after a crash what was committed. An
+ * acknowledgement that the leader knows still shows that the follower is alive.
+ */
+function remainder(context: RaftContext, event: NodeEvent, mayCrash: boolean): NodeEvent {
+  const { term, log, commitIndex, progress } = context;
+  if (!('from' in event) || !('term' in event) || event.term > term) return event;
+  const { type, from } = event;
+  if (event.term < term) return { type, from, term: -1 } as NodeEvent;
+  if (event.type === 'append.request') {
+    const { match = 0, readmits } = event;
+    const through = event.prevIndex + event.entries.length;
+    if (through > commitIndex || readmits !== undefined || match > (mayCrash ? 0 : commitIndex)) return event;
+    const index = mayCrash ? Math.min(event.commitIndex, through) : 0;
+    const shown = { prevIndex: index, prevTerm: termAt(log, index), commitIndex: index };
+    return { type, from, term, ...shown, entries: [], round: 0, isAnswered: true } as NodeEvent;
+  }
+  if (event.type === 'append.response' && event.success && Object.hasOwn(progress, from)) {
+    const { match, ackedRound } = progress[from] as Progress;
+    if (event.index <= match && event.round <= ackedRound) return { ...event, index: 0, round: 0 };
+  }
+  return event;
+}
+
+/** All that decides what a node does next. Timers, random numbers and statistics do not. */
+function viewOf({ snapshot, disk, incarnation }: RaftNode): unknown {
+  const { value, context } = snapshot;
+  const {
+    log,
+    memberships,
+    settings: _settings,
+    electionTimeout: _timeout,
+    decided: _decided,
+    dropped: _dropped,
+    peers: _peers,
+    membership: _membership,
+    adminRequests,
+    ...rest
+  } = context;
+  return {
+    ...rest,
+    value,
+    incarnation,
+    // Their keys are "incarnation node".
+    adminRequests: new Set(Object.entries(adminRequests).map(([key, number]) => [...key.split(' '), number])),
+    log: slice(log, 1, lastIndex(log)).map(entryView),
+    memberships: memberships.map(({ index, membership }) => [index, membershipView(membership)]),
+    disk: [disk.term, disk.votedFor, disk.recovering === true, disk.entries.map(entryView)],
+  };
+}
+
+const entryView = ({ term, number, origin, op }: Entry) => [
+  term,
+  number,
+  origin?.node ?? null,
+  op?.type === 'members' ? membershipView(op.membership) : null,
+];
+
+/** The lists of a membership are sorted by name, so an exchange of names changes their order. */
+const membershipView = ({ voters, outgoing, learners }: Membership) => [
+  new Set(voters),
+  new Set(outgoing),
+  new Set(learners),
+];

@@ -4,7 +4,7 @@ import type { RequestEvent, Submission } from '../../../../machines/requests/eve
 import { requestMachine } from '../../../../machines/requests/request.machine.ts';
 import { Origins } from '../../../replica/raft/origins.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import type { Intrusion, Model, Outcome, Property, Sent } from '../model.ts';
+import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
 import { stateText, symmetries } from '../model.ts';
 
 /**
@@ -148,7 +148,7 @@ export function requestsModel(
       const open = (local as Receiver).charts.filter(({ status }) => status === 'active');
       return open.map(({ context }) => ({ type: 'deadline', number: context.first }));
     },
-    intrusions: (world) => intrusionsOf(nodes, world),
+    externalEvents: (world) => externalEventsOf(nodes, world),
     record: (world, _id, note) => record(world, note as Note),
     view: (local) =>
       'charts' in local
@@ -220,10 +220,10 @@ function stepLog(nodes: readonly string[], log: Log, event: Event): readonly Out
   }));
 }
 
-function intrusionsOf(
+function externalEventsOf(
   nodes: readonly string[],
   world: RequestWorld,
-): readonly Intrusion<Event, RequestWorld>[] {
+): readonly ExternalEvent<Event, RequestWorld>[] {
   const { writes, elections } = world;
   return [
     ...(writes === 0

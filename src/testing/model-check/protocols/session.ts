@@ -3,7 +3,7 @@ import type { RywReadEffect, RywReadEvent } from '../../../../machines/session/r
 import { rywReadMachine } from '../../../../machines/session/ryw-read.machine.ts';
 import { sessionMachine } from '../../../../machines/session/session.machine.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import { type Intrusion, type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
+import { type ExternalEvent, type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
 
 /**
  * Reads of a client that writes and reads at any node: with its token, or with what the node remembers of it. The leader, n1, never changes,
@@ -184,7 +184,7 @@ export function sessionModel(
       }
     },
     timeouts: (_id, { read }) => (read?.matches('waitingForApply') ? [{ type: 'wait.timeout' }] : []),
-    intrusions: (world) => intrusionsOf(nodes, world),
+    externalEvents: (world) => externalEventsOf(nodes, world),
     record(world, id, note) {
       const { number, index, isRead } = note as Note;
       const { open, shown } = world;
@@ -221,14 +221,14 @@ export function sessionModel(
 }
 
 /** The client begins its next operation when it has the answer to the last one, or when the node that it asked has crashed. */
-function intrusionsOf(
+function externalEventsOf(
   nodes: readonly string[],
   world: SessionWorld,
-): readonly Intrusion<Event, SessionWorld>[] {
+): readonly ExternalEvent<Event, SessionWorld>[] {
   const { writes, reads, crashes, open, begun, shown } = world;
   const seen = Math.max(0, ...Object.values(shown));
   const number = begun + 1;
-  const found: Intrusion<Event, SessionWorld>[] = [];
+  const found: ExternalEvent<Event, SessionWorld>[] = [];
   for (const to of nodes) {
     if (crashes > 0) {
       const left = open?.at === to ? null : open;

@@ -1,7 +1,7 @@
 import { formatMs, shortened } from '../../../util/format.ts';
 import { element, escaped, line, rounded, text } from '../../../util/html/markup.ts';
 import { type Contradiction, KEY_DOES_NOT_EXIST, type Operation } from '../../histories/index.ts';
-import { deedOf, outcomeOf } from '../data.ts';
+import { actionOf, outcomeOf } from '../data.ts';
 
 const NAME = 66;
 const ROW = 54;
@@ -42,7 +42,7 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
   const shown = operations.slice(0, MOST);
   const processes = [...new Set(shown.map(({ process }) => process))];
   const labelOf = (one: Operation) =>
-    shortened(labels?.[shown.indexOf(one)] ?? deedOf(one), MOST_LABEL_LETTERS);
+    shortened(labels?.[shown.indexOf(one)] ?? actionOf(one), MOST_LABEL_LETTERS);
   const { places, end } = placesOf(shown, labelOf);
   const bars = shown.map((operation): Bar => {
     const { f, process, invocation } = operation;
@@ -133,12 +133,12 @@ function markupOf({ operation, kind, label, detail, from, to, y }: Bar): string 
   const when = `from ${formatMs(invocation.timeMs)} ${until}`;
   const onKey = key === null ? '' : `, key ${shortened(JSON.stringify(key), 26)}`;
   const about = `${label} ${detail}${onKey}, process ${process}, ${when}`;
-  const appearance = { class: `deed ${kind}${isOpen ? ' open' : ''}` };
+  const appearance = { class: `action ${kind}${isOpen ? ' open' : ''}` };
   const size = { x: from, y: y - BAR / 2, width: Math.max(4, to - from), height: BAR, rx: 5 };
   return [
     element('rect', { ...appearance, ...size }, element('title', {}, escaped(about))),
-    text(from + 8, y - 2, label, `deed-name ${kind}`),
-    text(from + 8, y + 13, detail, 'deed-detail'),
+    text(from + 8, y - 2, label, `action-name ${kind}`),
+    text(from + 8, y + 13, detail, 'action-detail'),
   ].join('');
 }
 

@@ -54,13 +54,13 @@ export function drawCycle({ title, operations, labels = [], cycle = [] }: Contra
         ? `V${rounded(y - 2)}m-5 -8l5 8l5 -8`
         : `V${rounded(y - 14)}q0 8 -8 8H12q-8 0 -8 -8V${TOP + 24}q0 -8 8 -8H${LEFT - 2}m-8 -5l8 5l-8 5`;
     return [
-      element('rect', { class: `deed reads${isOpen ? ' open' : ''}`, ...box }),
-      text(LEFT + PADDING, top + LINE + 2, `T${place + 1}`, 'deed-name'),
+      element('rect', { class: `action reads${isOpen ? ' open' : ''}`, ...box }),
+      text(LEFT + PADDING, top + LINE + 2, `T${place + 1}`, 'action-name'),
       text(width - PADDING - 2, top + LINE + 2, origin, 'tick', 'end'),
       ...own.map((step, row) => text(LEFT + PADDING, top + (row + 2) * LINE + 3, step, 'step')),
       element('path', { class: 'precedes', d: `M${ARROW_X} ${rounded(bottom)}${course}` }),
-      text(ARROW_X + 14, bottom + 21, NAMES[kind] ?? kind, 'deed-name'),
-      ...reason.map((line, row) => text(ARROW_X + 14, bottom + 37 + row * LINE, line, 'deed-detail')),
+      text(ARROW_X + 14, bottom + 21, NAMES[kind] ?? kind, 'action-name'),
+      ...reason.map((line, row) => text(ARROW_X + 14, bottom + 37 + row * LINE, line, 'action-detail')),
     ];
   });
   const size = {

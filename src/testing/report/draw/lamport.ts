@@ -2,7 +2,7 @@ import { counted, formatNumber, shortened } from '../../../util/format.ts';
 import { element, escaped, legend, line, text } from '../../../util/html/markup.ts';
 import type { LoggedMessage } from '../../../util/message-log.ts';
 import type { ShownFault } from '../data.ts';
-import { type Excerpt, excerptOf, isClient } from '../excerpt.ts';
+import { type Excerpt, excerptOf, isClient } from '../message-selection.ts';
 import type { RunSource } from '../source.ts';
 import { faultAppearance, faultWords } from './frame.ts';
 

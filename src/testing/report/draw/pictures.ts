@@ -206,10 +206,15 @@ const service: Draw = (run, view) => {
   });
 };
 
-type Reign = { readonly node: string; readonly term: number; readonly fromMs: number; readonly toMs: number };
+type LeaderTerm = {
+  readonly node: string;
+  readonly term: number;
+  readonly fromMs: number;
+  readonly toMs: number;
+};
 
 /** The periods in which nodes led: each ends when another node leads with a higher term, or when the leader fails. */
-export function reignsOf({ leaderships, faults: all, endMs }: RunData): Reign[] {
+export function leaderTermsOf({ leaderships, faults: all, endMs }: RunData): LeaderTerm[] {
   const ordered = leaderships.toSorted((a, b) => a.term - b.term || a.timeMs - b.timeMs);
   return ordered.map(({ node, term, timeMs }, place) => {
     const next = ordered.find((other, later) => later > place && other.timeMs >= timeMs);
@@ -221,29 +226,29 @@ export function reignsOf({ leaderships, faults: all, endMs }: RunData): Reign[] 
 /** The leaders and their terms, with a row for each node. */
 const elections: Draw = (run, view) => {
   const { nodes } = run;
-  const reigns = reignsOf(run);
+  const leaderTerms = leaderTermsOf(run);
   const middle = (row: number) => (row + 0.5) * ROW + 2;
-  const bars = reigns.map(({ node, term, fromMs, toMs }) =>
+  const bars = leaderTerms.map(({ node, term, fromMs, toMs }) =>
     bar(view, {
       fromMs,
       toMs,
       y: middle(nodes.indexOf(node)) - 8,
       height: 16,
-      appearance: { class: 'reign' },
+      appearance: { class: 'leader-term' },
       title: `${node} led term ${term}, ${formatMs(fromMs)} to ${formatMs(toMs)}`,
       labels: [`term ${term}`, String(term)],
     }),
   );
   return picture(run, view, {
     name: 'elections',
-    label: `Leaders over time: ${reigns.map(({ node, term }) => `${node} in term ${term}`).join(', ')}.`,
+    label: `Leaders over time: ${leaderTerms.map(({ node, term }) => `${node} in term ${term}`).join(', ')}.`,
     height: nodes.length * ROW + 4,
     left: nodes.map((node, row) => [middle(row), shortened(node, 10)]),
     marks: [
       ...nodes.map((_, row) => line(0, middle(row), plotWidth(view), middle(row), { class: 'lane' })),
       ...bars,
     ],
-    nothing: reigns.length === 0 && 'no leader was seen',
+    nothing: leaderTerms.length === 0 && 'no leader was seen',
   });
 };
 

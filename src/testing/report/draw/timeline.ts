@@ -39,7 +39,7 @@ export const drawTimeline: Draw = (run, view) => {
   /** The last stroke of each outcome in each lane. */
   const latest = new Map<string, Stroke>();
   const labels: string[] = [];
-  for (const { beganMs, endedMs, lane, outcome, deed, key } of operations) {
+  for (const { beganMs, endedMs, lane, outcome, action, key } of operations) {
     if (beganMs > view.toMs) break;
     if (endedMs < view.fromMs) continue;
     const y = TOP + (lane + 0.5) * each;
@@ -56,7 +56,7 @@ export const drawTimeline: Draw = (run, view) => {
     }
     const room = end - Math.max(0, from) - 8;
     if (each < 12 || room < 3 * LETTER || labels.length >= MOST_LABELS) continue;
-    const label = [key === '' ? deed : `${deed} @ ${key}`, deed, deed.split(' ')[0] ?? ''].find(
+    const label = [key === '' ? action : `${action} @ ${key}`, action, action.split(' ')[0] ?? ''].find(
       (words) => words.length * LETTER <= room,
     );
     labels.push(

@@ -4,7 +4,7 @@ import type { RunData, ShownOperation } from '../data.ts';
 import { LEFT, plotWidth, type View } from '../draw/frame.ts';
 import { PICTURES } from '../draw/pictures.ts';
 import { laneAt } from '../draw/timeline.ts';
-import { type Stretch, within, zoomed } from './window.ts';
+import { type TimeRange, within, zoomed } from './window.ts';
 
 /** How far the pointer may be from an operation to select it, in pixels. */
 const REACH = 6;
@@ -48,7 +48,7 @@ export class RunView {
     next: () => this.#choose(1),
     previous: () => this.#choose(-1),
   };
-  #stretch: Stretch;
+  #range: TimeRange;
   #chosen: ShownOperation | undefined;
   #isDue = false;
 
@@ -56,7 +56,7 @@ export class RunView {
     this.#root = root;
     this.#run = run;
     this.#panels = [...root.querySelectorAll<HTMLElement>('[data-panel]')];
-    this.#stretch = { fromMs: 0, toMs: run.endMs };
+    this.#range = { fromMs: 0, toMs: run.endMs };
     for (const hidden of root.querySelectorAll<HTMLElement>('.tools, .keys')) hidden.hidden = false;
     for (const button of root.querySelectorAll<HTMLElement>('[data-do]')) {
       button.addEventListener('click', () => this.#actions[button.dataset.do ?? '']?.());
@@ -122,12 +122,12 @@ export class RunView {
     this.#show({ fromMs, toMs: fromMs + width * msPerPixel });
   }
 
-  #zoom(factor: number, aroundMs = (this.#stretch.fromMs + this.#stretch.toMs) / 2): void {
-    this.#show(zoomed(this.#stretch, factor, aroundMs, this.#run.endMs));
+  #zoom(factor: number, aroundMs = (this.#range.fromMs + this.#range.toMs) / 2): void {
+    this.#show(zoomed(this.#range, factor, aroundMs, this.#run.endMs));
   }
 
   #move(share: number): void {
-    const { fromMs, toMs } = this.#stretch;
+    const { fromMs, toMs } = this.#range;
     this.#show({ fromMs: fromMs + share * this.#length, toMs: toMs + share * this.#length });
   }
 
@@ -146,20 +146,20 @@ export class RunView {
   }
 
   get #length(): number {
-    return this.#stretch.toMs - this.#stretch.fromMs;
+    return this.#range.toMs - this.#range.fromMs;
   }
 
   get #view(): View {
-    return { ...this.#stretch, width: Math.floor(this.#panels[0]?.clientWidth ?? 1), chosen: this.#chosen };
+    return { ...this.#range, width: Math.floor(this.#panels[0]?.clientWidth ?? 1), chosen: this.#chosen };
   }
 
   #timeAt(x: number): number {
     const share = (x - LEFT) / plotWidth(this.#view);
-    return this.#stretch.fromMs + Math.min(1, Math.max(0, share)) * this.#length;
+    return this.#range.fromMs + Math.min(1, Math.max(0, share)) * this.#length;
   }
 
-  #show(stretch: Stretch): void {
-    this.#stretch = within(stretch, this.#run.endMs);
+  #show(range: TimeRange): void {
+    this.#range = within(range, this.#run.endMs);
     if (this.#isDue) return;
     this.#isDue = true;
     requestAnimationFrame(() => this.#draw());
@@ -220,9 +220,9 @@ export class RunView {
   }
 }
 
-function describe({ process, deed, key, node, outcome, error, beganMs, endedMs }: ShownOperation): string {
+function describe({ process, action, key, node, outcome, error, beganMs, endedMs }: ShownOperation): string {
   const where = node === '' ? '' : ` at ${node}`;
   const how = `${OUTCOMES[outcome]}${error === '' ? '' : `: ${error}`}`;
   const tookMs = (endedMs - beganMs).toFixed(1);
-  return `process ${process}: ${deed}${key === '' ? '' : `, key ${key}`}${where}: ${how} after ${tookMs} ms (${(beganMs / 1000).toFixed(4)} s)`;
+  return `process ${process}: ${action}${key === '' ? '' : `, key ${key}`}${where}: ${how} after ${tookMs} ms (${(beganMs / 1000).toFixed(4)} s)`;
 }

@@ -1,18 +1,23 @@
 /** The visible period of a run, in milliseconds. It is always within the run, and never empty. */
-export type Stretch = { readonly fromMs: number; readonly toMs: number };
+export type TimeRange = { readonly fromMs: number; readonly toMs: number };
 
 /** The shortest visible period. */
 export const LEAST_MS = 2;
 
 /** Moves a period into the run, and changes its length if necessary. */
-export function within({ fromMs, toMs }: Stretch, endMs: number): Stretch {
+export function within({ fromMs, toMs }: TimeRange, endMs: number): TimeRange {
   const length = Math.min(endMs, Math.max(LEAST_MS, toMs - fromMs));
   const from = Math.min(Math.max(0, fromMs), endMs - length);
   return { fromMs: from, toMs: from + length };
 }
 
 /** Zooms in (factor below 1) or out. `aroundMs` keeps its place on the screen. */
-export function zoomed({ fromMs, toMs }: Stretch, factor: number, aroundMs: number, endMs: number): Stretch {
+export function zoomed(
+  { fromMs, toMs }: TimeRange,
+  factor: number,
+  aroundMs: number,
+  endMs: number,
+): TimeRange {
   const length = Math.min(endMs, Math.max(LEAST_MS, (toMs - fromMs) * factor));
   const from = aroundMs - ((aroundMs - fromMs) / (toMs - fromMs)) * length;
   return within({ fromMs: from, toMs: from + length }, endMs);

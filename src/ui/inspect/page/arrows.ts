@@ -1,5 +1,5 @@
+import { eventText } from './labels.ts';
 import { type Arrow, beganMs, type Picture } from './picture.ts';
-import { eventText } from './words.ts';
 
 /** What a diagram shows, and where. */
 export type Scene = {

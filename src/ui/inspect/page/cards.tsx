@@ -1,8 +1,8 @@
 import { activeIds } from '../../../trace/world.ts';
 import { drawingOf, type StateNode } from './charts.ts';
+import { tint } from './labels.ts';
 import { mainActorOf, statusesOf } from './node-status.ts';
 import { chosenActor, type Props } from './view.ts';
-import { tint } from './words.ts';
 
 /** The most cards. Of more actors, those are shown that exchange messages. */
 const MAX_CARDS = 60;

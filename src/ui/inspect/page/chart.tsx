@@ -2,8 +2,8 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { type ActorView, activeIds, type World } from '../../../trace/world.ts';
 import { drawingOf, isBeingDrawn } from './charts.ts';
 import { useSize } from './frames.tsx';
+import { stateText } from './labels.ts';
 import type { SetView } from './view.ts';
-import { stateText } from './words.ts';
 
 /** The smallest scale at which a drawing is made to fit, and the step of the buttons. */
 const LEAST_SCALE = 0.5;

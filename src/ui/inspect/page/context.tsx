@@ -1,7 +1,7 @@
 import type { Json } from '../../../../machines/json.ts';
 import type { TraceRecord } from '../../../trace/format.ts';
 import type { ActorView } from '../../../trace/world.ts';
-import { eventText } from './words.ts';
+import { eventText } from './labels.ts';
 
 type ContextProps = { readonly actor: ActorView | undefined; readonly changed: readonly string[] };
 

@@ -1,8 +1,8 @@
 import { zoomed } from './diagram.tsx';
+import { speedText, Transport, useKeys } from './playback-buttons.tsx';
 import { SPEEDS } from './player.ts';
 import { MESSAGE_MS } from './recording.ts';
 import { nextRecord } from './records.ts';
-import { speedText, Transport, useKeys } from './transport.tsx';
 import type { Props } from './view.ts';
 
 /** The controls of the player: play, step, jump and speed; for a running cluster also "live". */

@@ -3,10 +3,10 @@ import { shortened } from '../../../util/format.ts';
 import { ticksOf, timeText } from '../../../util/html/ticks.ts';
 import { type Placed, placedArrows, type Scene, withNames } from './arrows.ts';
 import { useSize } from './frames.tsx';
+import { eventText, senderText, tint } from './labels.ts';
 import { type Arrow, beganMs, CLIENTS, familyOf } from './picture.ts';
 import type { Recording } from './recording.ts';
 import type { Props, View } from './view.ts';
-import { eventText, senderText, tint } from './words.ts';
 
 const SPAN_MS = { min: 5, max: 30_000 } as const;
 /** The space for the names of the columns, and below the current moment, in pixels. */

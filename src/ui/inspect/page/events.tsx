@@ -1,7 +1,7 @@
 import type { TraceRecord } from '../../../trace/format.ts';
+import { tint } from './labels.ts';
 import { describe, findRecords, MAX_SEARCHED } from './records.ts';
 import type { Filter, Props } from './view.ts';
-import { tint } from './words.ts';
 
 const CHOICES = { steps: 'steps', messages: 'messages', faults: 'faults', all: 'routine' } as const;
 /** The actors of one process have no faults, and a step for each message. */

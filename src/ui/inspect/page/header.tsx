@@ -1,5 +1,5 @@
+import { tint } from './labels.ts';
 import type { Recording } from './recording.ts';
-import { tint } from './words.ts';
 
 type BarProps = { readonly recording: Recording; readonly open: (file: File) => void };
 

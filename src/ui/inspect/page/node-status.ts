@@ -1,7 +1,7 @@
 import { greatest } from 'd3-array';
 import { SERVICE_NAMES } from '../../../trace/format.ts';
 import { type ActorView, activeIds, type NodeView, type World } from '../../../trace/world.ts';
-import { stateText } from './words.ts';
+import { stateText } from './labels.ts';
 
 /** The state of a node at one moment, for pictures, cards and the headline. */
 export type NodeStatus = {

@@ -2,8 +2,8 @@ import { bisector } from 'd3-array';
 import { SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
 import type { World } from '../../../trace/world.ts';
 import { messageText } from '../../../util/html/messages.ts';
+import { eventText, stateText } from './labels.ts';
 import { isDurable, type Role, roleOf, termOf } from './node-status.ts';
-import { eventText, stateText } from './words.ts';
 
 /** A message, as the pictures of a run need it. */
 export type Arrow = {

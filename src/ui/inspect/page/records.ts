@@ -1,9 +1,9 @@
 import type { TraceRecord } from '../../../trace/format.ts';
 import { activeIds } from '../../../trace/world.ts';
+import { eventText, senderText, stateText } from './labels.ts';
 import { isHeartbeat, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
 import type { Filter } from './view.ts';
-import { eventText, senderText, stateText } from './words.ts';
 
 /** The most records in a list. */
 const MAX_FOUND = 120;

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import type { World } from '../../../trace/world.ts';
+import { tint } from './labels.ts';
 import { isCut, type NodeStatus } from './node-status.ts';
-import { tint } from './words.ts';
 
 /** The parts of the picture of a cluster, for the live view and for the page of `actorum play`. */
 

@@ -2,8 +2,8 @@ import { useMemo } from 'preact/hooks';
 import { ticksOf, timeText } from '../../../util/html/ticks.ts';
 import { spanOf } from './diagram.tsx';
 import { useSize } from './frames.tsx';
+import { tint } from './labels.ts';
 import type { Props } from './view.ts';
-import { tint } from './words.ts';
 
 const LANE = 13;
 /** The space below for the times, and on the left for the names of nodes or of actors, in pixels. */

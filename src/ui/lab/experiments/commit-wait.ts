@@ -27,9 +27,9 @@ export function chainScript(nodes: number, errorMs: number, seed: number): Scrip
   const prng = new Prng(seed);
   const names = namesOf(nodes);
   const steps = Array.from({ length: LINKS }, (_, i): Step => {
-    const deed = { type: 'write', node: prng.pick(names), client: `c${i + 1}`, id: `w${i + 1}` } as const;
+    const action = { type: 'write', node: prng.pick(names), client: `c${i + 1}`, id: `w${i + 1}` } as const;
     const ms = 1 + prng.below(10);
-    return { ...(i === 0 ? { atMs: 0 } : after(`w${i}`, ms)), ...deed };
+    return { ...(i === 0 ? { atMs: 0 } : after(`w${i}`, ms)), ...action };
   });
   const errors = names.map((_, i) => [errorMs, -errorMs][i] ?? prng.between(-errorMs, errorMs));
   const skewMs = Object.fromEntries(names.map((name, i) => [name, Math.round(errors[i] ?? 0)]));

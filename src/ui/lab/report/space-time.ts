@@ -125,9 +125,9 @@ function linesOf({ happening, clockMs, versions }: StoryEvent): Words[] {
   switch (happening.type) {
     case 'write':
     case 'delete': {
-      const deed = happening.type === 'write' ? 'writes' : 'deletes,';
+      const action = happening.type === 'write' ? 'writes' : 'deletes,';
       return [
-        [`${happening.client} ${deed} ${happening.id}`, 'deed'],
+        [`${happening.client} ${action} ${happening.id}`, 'action'],
         [`clock ${clockMs} ms`, 'reading'],
         ...folded(happening.stamp).map((part): Words => [part, 'stamp']),
       ];

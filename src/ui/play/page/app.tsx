@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks';
-import { BUGS } from '../../../testing/simulator/bugs.ts';
+import { BUGS } from '../../../testing/simulator/planted-bugs.ts';
 import { useMoves } from '../../inspect/page/frames.tsx';
 import { headlineOf } from '../../inspect/page/headline.ts';
-import { useKeys } from '../../inspect/page/transport.tsx';
+import { useKeys } from '../../inspect/page/playback-buttons.tsx';
 import type { Game } from '../game.ts';
 import { STORIES } from '../stories/index.ts';
 import { Actions } from './actions.tsx';

@@ -18,9 +18,9 @@ import {
   type Ring,
   ringOf,
 } from '../../inspect/page/ring.tsx';
-import { clockText, entriesOf, valuesOf } from '../holdings.ts';
+import { operationText, outcomeText } from '../labels.ts';
+import { clockText, entriesOf, valuesOf } from '../node-contents.ts';
 import type { Session } from '../session.ts';
-import { operationText, outcomeText } from '../words.ts';
 import { type Props, worldOf } from './view.ts';
 
 const MOST_MESSAGES = 60;

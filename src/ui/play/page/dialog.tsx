@@ -25,7 +25,9 @@ export function Dialog({ game: { session }, view: { dialog }, setView }: Props) 
       ) : (
         <>
           {session.options.bug ? (
-            <p class="bad">This is the correct code. src/testing/simulator/bugs.ts has the planted bug.</p>
+            <p class="bad">
+              This is the correct code. src/testing/simulator/planted-bugs.ts has the planted bug.
+            </p>
           ) : null}
           <Code title="The transition" passage={passageOf(rule, RAFT_SOURCES)} margin={3} />
           {rule.guard === '' ? null : (

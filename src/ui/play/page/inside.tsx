@@ -4,9 +4,9 @@ import type { StateValue } from '../../../trace/format.ts';
 import { activeIds } from '../../../trace/world.ts';
 import { inWords } from '../../../util/usage.ts';
 import { light } from '../../inspect/page/chart.tsx';
-import { entriesOf, valuesOf } from '../holdings.ts';
+import { timeText } from '../labels.ts';
+import { entriesOf, valuesOf } from '../node-contents.ts';
 import type { Note, Seen } from '../session.ts';
-import { timeText } from '../words.ts';
 import type { Props } from './view.ts';
 
 /** docs/charts/raft-overview.svg, from the build. */
@@ -79,7 +79,7 @@ function votesOf({ name, raft, witness, isRunning }: SimulatedHost): string[] {
 
 function timersOf({ raft }: SimulatedHost, seen: Seen | undefined, nowMs: number): string[] {
   const leader = raft?.context.leader;
-  const deeds: { readonly [timer: string]: string } = {
+  const actions: { readonly [timer: string]: string } = {
     election: leader
       ? `Without a heartbeat, it stops trusting ${leader}`
       : 'Without a leader, it asks for votes',
@@ -88,8 +88,8 @@ function timersOf({ raft }: SimulatedHost, seen: Seen | undefined, nowMs: number
     transfer: 'It gives up handing over',
   };
   return [...(seen?.timers ?? [])]
-    .filter(([timer, { dueMs }]) => timer in deeds && dueMs > nowMs)
-    .map(([timer, { dueMs }]) => `${deeds[timer]} in ${Math.ceil(dueMs - nowMs)} ms.`);
+    .filter(([timer, { dueMs }]) => timer in actions && dueMs > nowMs)
+    .map(([timer, { dueMs }]) => `${actions[timer]} in ${Math.ceil(dueMs - nowMs)} ms.`);
 }
 
 function Overview({ seen: { change }, state }: { readonly seen: Seen; readonly state: StateValue }) {

@@ -1,5 +1,5 @@
-import { speedText, Transport } from '../../inspect/page/transport.tsx';
-import { timeText } from '../words.ts';
+import { speedText, Transport } from '../../inspect/page/playback-buttons.tsx';
+import { timeText } from '../labels.ts';
 import type { Props } from './view.ts';
 
 const SPEEDS = [0, 0.01, 0.02, 0.1, 0.25, 1, 10, 100];
@@ -17,7 +17,7 @@ export function Player({ game }: Props) {
     left: `${(100 * fromMs) / endMs}%`,
     width: `${(100 * (toMs - fromMs)) / endMs}%`,
   });
-  const reigns = furthest.reigns.slice(-MOST_MARKS);
+  const leaderTerms = furthest.leaderTerms.slice(-MOST_MARKS);
   const setSpeed = (text: string) => {
     game.speed = text === 'null' ? null : Number(text);
     if (game.speed === 0) game.pause();
@@ -52,9 +52,9 @@ export function Player({ game }: Props) {
       <div class="strip">
         <div aria-hidden="true">
           <i class="known" style={span(0, knownMs)} />
-          {reigns.map(({ node, fromMs }, at) =>
+          {leaderTerms.map(({ node, fromMs }, at) =>
             node === null ? null : (
-              <i key={at} class="reign" style={span(fromMs, reigns[at + 1]?.fromMs ?? knownMs)}>
+              <i key={at} class="leader-term" style={span(fromMs, leaderTerms[at + 1]?.fromMs ?? knownMs)}>
                 {node} leads
               </i>
             ),

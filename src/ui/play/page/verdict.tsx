@@ -1,8 +1,8 @@
-import { linkOf } from '../../../testing/simulator/given.ts';
+import { linkOf } from '../../../testing/simulator/read-options.ts';
 import { pathOf } from '../../inspect/page/ring.tsx';
 import { type Explanation, FUTURES, type Point } from '../explain.ts';
 import { CURVE_TEXT, faultsText, findingsOf } from '../explanation-text.ts';
-import { propertyOf, timeText } from '../words.ts';
+import { propertyOf, timeText } from '../labels.ts';
 import { Notes } from './inside.tsx';
 import type { Props } from './view.ts';
 

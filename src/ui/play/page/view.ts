@@ -1,5 +1,5 @@
-import { linkOf } from '../../../testing/simulator/given.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
+import { linkOf } from '../../../testing/simulator/read-options.ts';
 import { type ActorView, emptyWorld, type World } from '../../../trace/world.ts';
 import type { Game } from '../game.ts';
 import type { Note, Session } from '../session.ts';

@@ -1,4 +1,4 @@
-import { valuesOf } from '../holdings.ts';
+import { valuesOf } from '../node-contents.ts';
 import { all, type Fact, holds, noted, waited } from './facts.ts';
 import type { Story } from './story.ts';
 

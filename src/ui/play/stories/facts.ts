@@ -1,5 +1,5 @@
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
-import { entriesOf, valuesOf } from '../holdings.ts';
+import { entriesOf, valuesOf } from '../node-contents.ts';
 import type { Session } from '../session.ts';
 
 /** Something that is true or false at a moment of a run. Several nodes are written as `n1 n2`. */

@@ -19,7 +19,7 @@ export const vote: Story = {
       text: 'n2 chooses n1. But no answer leaves yet: n2 first writes the vote to its disk.',
       until: each(
         'n2',
-        ({ raft, witness }) => raft?.context.votedFor === 'n1' && witness.durable.votedFor === null,
+        ({ raft, diskChecker }) => raft?.context.votedFor === 'n1' && diskChecker.durable.votedFor === null,
       ),
     },
     {

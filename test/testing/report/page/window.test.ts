@@ -12,8 +12,8 @@ const stretches = fc
 
 it('the visible range stays within the run and never becomes empty, for any sequence of actions', () => {
   fc.assert(
-    fc.property(stretches, fc.double({ min: 0.01, max: 50, noNaN: true }), (stretch, factor) => {
-      const start = within(stretch, END);
+    fc.property(stretches, fc.double({ min: 0.01, max: 50, noNaN: true }), (range, factor) => {
+      const start = within(range, END);
       for (const view of [start, zoomed(start, factor, (start.fromMs + start.toMs) / 2, END)]) {
         expect(view.fromMs).toBeGreaterThanOrEqual(0);
         expect(view.toMs).toBeLessThanOrEqual(END + 1e-6);

@@ -14,20 +14,20 @@ type Refusal = Extract<Outcome, { type: 'error' }>;
 export const MAX_MEMBERS = 50;
 
 /** The first reason against a change; null if the leader can make it. */
-export function objectionTo(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
+export function rejectionOf(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
   return (
-    temporaryObjection(context) ??
-    ifIndexObjection(context, change) ??
-    changeObjection(context.membership, change) ??
-    learnerObjection(context, change)
+    temporaryRejection(context) ??
+    ifIndexRejection(context, change) ??
+    changeRejection(context.membership, change) ??
+    learnerRejection(context, change)
   );
 }
 
 /** The reason against a leadership transfer to that node. */
-export function objectionToTransfer(context: RaftContext, to: string): Refusal {
+export function rejectionOfTransfer(context: RaftContext, to: string): Refusal {
   const { membership } = context;
   if (isVoter(membership, to)) {
-    const reason = temporaryObjection(context);
+    const reason = temporaryRejection(context);
     invariant(reason !== null, 'a leader that serves transfers its leadership to any voter', () => to);
     return reason;
   }
@@ -40,7 +40,7 @@ export function objectionToTransfer(context: RaftContext, to: string): Refusal {
 }
 
 /** The reason for which no change is possible at the moment. */
-function temporaryObjection(context: RaftContext): Refusal | null {
+function temporaryRejection(context: RaftContext): Refusal | null {
   const { term, log, commitIndex, membership, memberships, transferee, settings } = context;
   if (transferee !== null)
     return refuseForNow(`${settings.id} is transferring its leadership to ${transferee}`);
@@ -61,14 +61,14 @@ function temporaryObjection(context: RaftContext): Refusal | null {
   return isLeaving ? refuseForNow(`${settings.id} has been removed and is about to step down`) : null;
 }
 
-function ifIndexObjection({ memberships }: RaftContext, { ifIndex }: ChangeMembersOperation): Refusal | null {
+function ifIndexRejection({ memberships }: RaftContext, { ifIndex }: ChangeMembersOperation): Refusal | null {
   const { index } = latest(memberships);
   if (ifIndex === null || index <= ifIndex) return null;
   const text = `"if_index" is ${ifIndex}, but the members have changed at index ${index}`;
   return { type: 'error', code: ERROR.preconditionFailed, text };
 }
 
-function changeObjection(membership: Membership, change: ChangeMembersOperation): Refusal | null {
+function changeRejection(membership: Membership, change: ChangeMembersOperation): Refusal | null {
   const { voters, learners } = membership;
   for (const node of change.add) {
     if (voters.includes(node) || learners.includes(node)) continue;
@@ -90,7 +90,7 @@ function changeObjection(membership: Membership, change: ChangeMembersOperation)
  * A voter that is far behind delays the cluster: commits may have to wait until it has caught up (thesis section
  * 4.2.1).
  */
-function learnerObjection(context: RaftContext, { add }: ChangeMembersOperation): Refusal | null {
+function learnerRejection(context: RaftContext, { add }: ChangeMembersOperation): Refusal | null {
   const { membership, memberships, progress, log, commitIndex, settings } = context;
   for (const node of add) {
     const known = progress[node];

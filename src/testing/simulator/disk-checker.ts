@@ -36,7 +36,7 @@ const NOTHING: Held = { term: 0, votedFor: null, log: emptyLog(), incoming: null
  *
  * Like the disk, it survives crashes of the node.
  */
-export class DiskWitness {
+export class DiskChecker {
   readonly #node: string;
   /** What is known to be durable: the Raft state, and the items and counters of the conflict store. */
   #durable = NOTHING;
@@ -110,7 +110,7 @@ export class DiskWitness {
    * Whether this node can make up for the loss of another disk: no candidate can win with this node's vote if it lacks
    * a committed entry of that disk, or if the other node has voted against it.
    */
-  covers(lost: DiskWitness): boolean {
+  covers(lost: DiskChecker): boolean {
     const { term, votedFor, log } = this.#durable;
     const other = lost.#durable;
     const hasVoted = votedFor !== null || other.votedFor === null;

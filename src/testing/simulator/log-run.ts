@@ -15,7 +15,7 @@ import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
 import { Invariants, type RaftView } from './invariants.ts';
 import { type SimulationOptions, simulatedNodes } from './options.ts';
-import { type Course, type OwnActors, type RunResult, SimulatedRun, until } from './run.ts';
+import { type OwnActors, type Phase, type RunResult, SimulatedRun, until } from './run.ts';
 
 /** After the end of all faults, every node must answer every read within this time. */
 const RECOVERY_LIMIT_MS = 10_000;
@@ -66,13 +66,13 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
       schedule: this.schedule,
       network: this.network,
       hosts: this.cluster.hosts,
-      memberships: () => this.cluster.roster.latest,
+      memberships: () => this.cluster.memberships.latest,
       limitMs: availabilityLimitMs(options.maxDelayMs),
     });
-    this.network.onMishap = (src, dest, type) => this.#availability.messageFailed(src, dest, type);
+    this.network.onLossOrDelay = (src, dest, type) => this.#availability.messageFailed(src, dest, type);
   }
 
-  protected override *recover(): Course {
+  protected override *recover(): Phase {
     const members = yield* this.#awaitAnswers();
     yield* this.#checkReplicas();
     this.#checkReaders(members);
@@ -121,7 +121,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
    * Waits until every member has answered a read of every key. The cluster may have to elect a leader first.
    * @returns the members
    */
-  *#awaitAnswers(): Course<readonly SimulatedHost[]> {
+  *#awaitAnswers(): Phase<readonly SimulatedHost[]> {
     const healedMs = this.schedule.nowMs;
     // A slow disk may not have finished a commit yet.
     const isUp = () => this.cluster.hosts.every(({ isDown, raft }) => isDown || raft !== null);
@@ -156,7 +156,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     return members;
   }
 
-  *#checkReplicas(): Course {
+  *#checkReplicas(): Phase {
     // A late request may still change the members, and a removed node gets no further entries.
     const applied = () =>
       this.#members().map(({ raft, node }) => raft && node?.raftReplica?.registers.appliedIndex);
@@ -198,7 +198,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   onCrash(host: SimulatedHost): void {
     const { raft } = host;
     if (raft !== null) this.#invariants.check(host.name, viewOf(host, raft));
-    this.#invariants.forget(host.name, host.witness.durableTerm);
+    this.#invariants.forget(host.name, host.diskChecker.durableTerm);
   }
 
   override onStep(host: SimulatedHost, step: ActorStep): void {
@@ -207,7 +207,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     const snapshot = step.snapshot as RaftSnapshot;
     const { context } = snapshot;
     this.#invariants.check(host.name, viewOf(host, snapshot));
-    if (this.cluster.roster.see(host.name, context.memberships)) this.#availability.disturb();
+    if (this.cluster.memberships.see(host.name, context.memberships)) this.#availability.disturb();
   }
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseHTML } from 'linkedom';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { writeIndex } from '../../../src/testing/processes/store-index.ts';
+import { writeIndex } from '../../../src/testing/processes/results-directory.ts';
 import { HOSTILE } from '../report/violated-run.ts';
 
 let root = '';

@@ -4,9 +4,9 @@ import type { Entry } from '../../../machines/raft/events.ts';
 import { NO_BASE } from '../../../machines/raft/log.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Disk, DiskFailure, Restored } from '../../../src/runtime/ports.ts';
-import { DiskWitness } from '../../../src/testing/simulator/disk-witness.ts';
+import { DiskChecker } from '../../../src/testing/simulator/disk-checker.ts';
 
-/** The witness is shown disks that break their word, each in one way. */
+/** The disk checker is shown disks that break their word, each in one way. */
 
 type Done = (failure: DiskFailure | null) => void;
 
@@ -17,8 +17,8 @@ function entry(term: number, value: number): Entry {
 const [FIRST, SECOND] = [entry(1, 1), entry(1, 2)];
 const CHECKPOINT = { index: 1, term: 1, membership: membershipOf(['n1']) };
 
-/** A disk that remembers nothing and acknowledges when it is told to; and the witness before it. */
-function witnessed() {
+/** A disk that remembers nothing and acknowledges when it is told to; and the disk checker before it. */
+function checkedDisk() {
   const syncs: Done[] = [];
   const checkpoints: Done[] = [];
   const bare: Disk = {
@@ -27,9 +27,9 @@ function witnessed() {
     checkpoint: (_checkpoint, _changes, done) => checkpoints.push(done),
     openSnapshot: () => null,
   };
-  const witness = new DiskWitness('n1');
-  witness.restarted(found(1, null));
-  const disk = witness.before(bare, { checkpoint: () => {} });
+  const checker = new DiskChecker('n1');
+  checker.restarted(found(1, null));
+  const disk = checker.before(bare, { checkpoint: () => {} });
   const vote = (term: number, votedFor: string | null) =>
     disk.write({ type: 'persist', hardState: { term, votedFor }, log: null });
   const append = (from: number, ...entries: Entry[]) =>
@@ -38,7 +38,7 @@ function witnessed() {
     disk.sync(() => {});
     for (const done of syncs.splice(0)) done(null);
   };
-  return { witness, disk, vote, append, sync, checkpoints };
+  return { checker, disk, vote, append, sync, checkpoints };
 }
 
 function found(
@@ -52,20 +52,20 @@ function found(
 
 const LOST = /acknowledged writes survive a crash/;
 
-describe('the witness before a disk', () => {
+describe('the disk checker', () => {
   it('lets what was not acknowledged be there or not, write by write', () => {
     for (const raft of [
       { term: 1, votedFor: 'n2', entries: [FIRST] },
       { term: 2, entries: [FIRST] },
       { term: 2, entries: [FIRST, SECOND] },
     ]) {
-      const { witness, vote, append, sync } = witnessed();
+      const { checker, vote, append, sync } = checkedDisk();
       vote(1, 'n2');
       append(1, FIRST);
       sync();
       vote(2, null);
       append(2, SECOND);
-      witness.restarted(found(2, raft));
+      checker.restarted(found(2, raft));
     }
   });
 
@@ -80,53 +80,53 @@ describe('the witness before a disk', () => {
       { term: 1, votedFor: 'n2', entries: [FIRST, FIRST] },
     ],
   ])('sees a disk that forgets %s', (_what, raft) => {
-    const { witness, vote, append, sync } = witnessed();
+    const { checker, vote, append, sync } = checkedDisk();
     vote(1, 'n2');
     append(1, FIRST);
     sync();
     append(2, SECOND);
-    expect(() => witness.restarted(found(2, raft))).toThrow(LOST);
+    expect(() => checker.restarted(found(2, raft))).toThrow(LOST);
   });
 
   it('sees a disk that takes back what it gave back once', () => {
-    const { witness, append } = witnessed();
+    const { checker, append } = checkedDisk();
     append(1, FIRST);
-    witness.restarted(found(2, { entries: [FIRST] }));
-    expect(() => witness.restarted(found(3, null))).toThrow(LOST);
+    checker.restarted(found(2, { entries: [FIRST] }));
+    expect(() => checker.restarted(found(3, null))).toThrow(LOST);
   });
 
   it('sees a checkpoint that is taken back, and one that was never asked for', () => {
-    const { witness, disk, append, sync, checkpoints } = witnessed();
+    const { checker, disk, append, sync, checkpoints } = checkedDisk();
     append(1, FIRST);
     sync();
     disk.checkpoint(CHECKPOINT, [], () => {});
     for (const done of checkpoints) done(null);
-    witness.restarted(found(2, { entries: [FIRST], checkpoint: CHECKPOINT }));
-    expect(() => witness.restarted(found(3, { entries: [FIRST] }))).toThrow(/checkpoint never goes back/);
+    checker.restarted(found(2, { entries: [FIRST], checkpoint: CHECKPOINT }));
+    expect(() => checker.restarted(found(3, { entries: [FIRST] }))).toThrow(/checkpoint never goes back/);
     const other = { ...CHECKPOINT, term: 2 };
-    expect(() => witness.restarted(found(4, { entries: [FIRST], checkpoint: other }))).toThrow(
+    expect(() => checker.restarted(found(4, { entries: [FIRST], checkpoint: other }))).toThrow(
       /never goes back/,
     );
   });
 
   it('knows what an installed snapshot takes the place of', () => {
-    const { witness, disk, append, sync } = witnessed();
+    const { checker, disk, append, sync } = checkedDisk();
     append(1, FIRST, SECOND);
     const checkpoint = { ...CHECKPOINT, index: 7, term: 3 };
     disk.write({ type: 'snapshot.stage', checkpoint, after: null, items: [], next: null });
     disk.write({ type: 'snapshot.install', checkpoint });
     sync();
-    expect(() => witness.restarted(found(2, { entries: [FIRST, SECOND] }))).toThrow(LOST);
-    witness.restarted(found(3, { base: { index: 7, term: 3 }, checkpoint }));
+    expect(() => checker.restarted(found(2, { entries: [FIRST, SECOND] }))).toThrow(LOST);
+    checker.restarted(found(3, { base: { index: 7, term: 3 }, checkpoint }));
   });
 
   it('sees an incarnation that is not after the one before', () => {
-    expect(() => witnessed().witness.restarted(found(1, null))).toThrow(/greater incarnation/);
+    expect(() => checkedDisk().checker.restarted(found(1, null))).toThrow(/greater incarnation/);
   });
 
   it('sees items and counters of the conflict store that are missing', () => {
     const store = (items: [string, string][], count: number) => ({ items, counters: { count } });
-    const { witness, disk, sync } = witnessed();
+    const { checker, disk, sync } = checkedDisk();
     disk.write({
       type: 'store',
       changes: [
@@ -137,7 +137,7 @@ describe('the witness before a disk', () => {
     });
     sync();
     disk.write({ type: 'store', changes: [['a', null]], counters: { count: 2 } });
-    witness.restarted(
+    checker.restarted(
       found(
         2,
         null,
@@ -150,8 +150,8 @@ describe('the witness before a disk', () => {
         ),
       ),
     );
-    expect(() => witness.restarted(found(3, null, store([['b', '2']], 2)))).toThrow(LOST);
-    expect(() => witness.restarted(found(4, null, store([['a', '1']], 1)))).toThrow(LOST);
+    expect(() => checker.restarted(found(3, null, store([['b', '2']], 2)))).toThrow(LOST);
+    expect(() => checker.restarted(found(4, null, store([['a', '1']], 1)))).toThrow(LOST);
   });
 
   it.each([
@@ -162,16 +162,16 @@ describe('the witness before a disk', () => {
     ['a term', { type: 'append.response', term: 2, success: false, index: 9 }],
     ['a snapshot', { type: 'snapshot.response', term: 1, done: true, index: 7 }],
   ])('sees a promise (%s) that leaves before it is durable', (_what, body) => {
-    const { witness, disk, vote, append, sync } = witnessed();
+    const { checker, disk, vote, append, sync } = checkedDisk();
     vote(1, 'n2');
     append(1, FIRST);
     sync();
     append(2, SECOND);
     vote(2, 'n3');
     const checkpoint = { ...CHECKPOINT, index: 7, term: 1 };
-    expect(() => witness.sends('n3', body)).toThrow(/only after it is durable/);
+    expect(() => checker.sends('n3', body)).toThrow(/only after it is durable/);
     disk.write({ type: 'snapshot.install', checkpoint });
     sync();
-    witness.sends('n3', body);
+    checker.sends('n3', body);
   });
 });

@@ -2,7 +2,6 @@ import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, WORKLOADS } from '../../../machines/operations.ts';
 import { concurrencyOption, inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
 import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.ts';
-import { BUG_NAMES } from './bugs.ts';
 import { readMoves } from './moves.ts';
 import {
   drawOptions,
@@ -15,6 +14,7 @@ import {
   simulatedNodes,
   spareNodes,
 } from './options.ts';
+import { BUG_NAMES } from './planted-bugs.ts';
 
 /** Reads the options of a run from texts. The command line and links have the same ones. */
 

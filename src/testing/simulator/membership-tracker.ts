@@ -13,7 +13,7 @@ const REQUEST_LIFETIME_MS = 5000;
  * good. A membership may take effect if it is in the log of any node, running or down, or if it was requested and the
  * request is not answered yet.
  */
-export class Roster {
+export class MembershipTracker {
   readonly #known = new Map<string, readonly MembershipAt[]>();
   #latest: readonly Membership[] | null = null;
   #asked: { readonly membership: Membership; readonly untilMs: number }[] = [];

@@ -12,7 +12,7 @@ const DEFAULT_COLUMNS = 80;
 const ERASE_LINE = '\r\u001b[K';
 
 /** Prints the events of a run as they happen and, on a terminal, a progress line below them. */
-export class Narrator {
+export class ProgressPrinter {
   readonly #screen: Screen;
   readonly #style: Style;
   #refresh: NodeJS.Timeout | undefined;

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Narrator, progressText } from '../../../src/testing/processes/narrator.ts';
+import { ProgressPrinter, progressText } from '../../../src/testing/processes/progress-printer.ts';
 import { formatTable, plain } from '../../../src/util/format.ts';
 
 beforeEach(() => {
@@ -19,13 +19,13 @@ function narrate(isTTY: boolean, columns: number): string {
   const write = (text: string): void => {
     written += text;
   };
-  const narrator = new Narrator({ isTTY, columns, write }, plain);
-  narrator.showProgress([], () => performance.now());
+  const printer = new ProgressPrinter({ isTTY, columns, write }, plain);
+  printer.showProgress([], () => performance.now());
   vi.advanceTimersByTime(600);
-  narrator.tell(600, 'n1 leads, term 1\nand more');
+  printer.tell(600, 'n1 leads, term 1\nand more');
   vi.advanceTimersByTime(600);
-  narrator.stop();
-  narrator.say('done');
+  printer.stop();
+  printer.say('done');
   vi.advanceTimersByTime(1000);
   return written;
 }

@@ -20,7 +20,7 @@ type Parts = {
 };
 
 /** Carries out the moves of a player. They become ordinary faults and operations, so all checks apply to them. */
-export class Mover {
+export class MoveRunner {
   readonly #parts: Parts;
   readonly #untilMs: number;
   #nextWrite: Scheduled | null = null;

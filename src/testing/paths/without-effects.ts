@@ -18,7 +18,7 @@ export function isPure({ root, implementations }: AnyStateMachine): boolean {
 }
 
 /** A machine that takes the same transitions. Its actors do nothing, and so do its actions with side effects. */
-export function stilled<M extends AnyStateMachine>(machine: M): M {
+export function withoutEffects<M extends AnyStateMachine>(machine: M): M {
   if (isPure(machine)) return machine;
   const { actions, actors } = machine.implementations;
   return build(still(configOf(machine), '') as StateConfig, machine).provide({

@@ -47,7 +47,7 @@ function alsoChanged(
 }
 
 /** The trace in words, one line for each step: the actor, what it gets, and its state after that. */
-export function tellTrace(model: Model, { violation, cycle }: CheckResult): string {
+export function formatTrace(model: Model, { violation, cycle }: CheckResult): string {
   if (violation === null) return '';
   const all = linesOf(model, violation.start, [...violation.trace, ...(cycle ?? [])]);
   const lines = all.slice(0, violation.trace.length);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
-import { answer, MESSAGE_BYTES, opening } from '../../../src/replica/gossip/comparison.ts';
+import { answer, MESSAGE_BYTES, opening } from '../../../src/replica/gossip/anti-entropy.ts';
 import { Items, idOf, serializeItem } from '../../../src/replica/gossip/items.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 

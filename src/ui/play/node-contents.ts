@@ -14,11 +14,11 @@ export type Held = {
 
 /** The last `count` entries in the log of a node. If the node is down, they are those on its disk. */
 export function entriesOf(
-  { raft, witness }: SimulatedHost,
+  { raft, diskChecker }: SimulatedHost,
   count = Number.POSITIVE_INFINITY,
   seen?: Pick<Seen, 'commitIndex'>,
 ): Held[] {
-  const { log } = raft?.context ?? witness.durable;
+  const { log } = raft?.context ?? diskChecker.durable;
   const first = Math.max(log.base.index, lastIndex(log) - count) + 1;
   return slice(log, first, lastIndex(log)).map((entry, at) => ({
     index: first + at,

@@ -1,0 +1,53 @@
+import { describe, expect, it } from 'vitest';
+import { membershipOf } from '../../../machines/raft/membership.ts';
+import { MembershipTracker } from '../../../src/testing/simulator/membership-tracker.ts';
+
+const at = (index: number, ...voters: string[]) => ({ index, membership: membershipOf(voters) });
+
+describe('the roster', () => {
+  it('lets as many disks be damaged as a cluster can do without', () => {
+    const memberships = new MembershipTracker();
+    memberships.see('n1', [at(0, 'n1', 'n2', 'n3', 'n4', 'n5')]);
+    expect(memberships.canLose('n2', 0)).toBe(true);
+    memberships.damaged.add('n2');
+    expect(memberships.canLose('n3', 0)).toBe(true);
+    memberships.damaged.add('n3');
+    expect(memberships.canLose('n4', 0)).toBe(false);
+  });
+
+  it('never lets the only node be damaged, nor one of two', () => {
+    const memberships = new MembershipTracker();
+    memberships.see('n1', [at(0, 'n1', 'n2')]);
+    expect(memberships.canLose('n1', 0)).toBe(false);
+  });
+
+  it('thinks of what stands in any log, and of what was asked for', () => {
+    const memberships = new MembershipTracker();
+    memberships.see('n1', [at(0, 'n1', 'n2', 'n3')]);
+    expect(memberships.canLose('n3', 0)).toBe(true);
+    memberships.see('n2', [at(0, 'n1', 'n2', 'n3'), at(9, 'n3')]);
+    expect(memberships.canLose('n3', 0)).toBe(false);
+    memberships.see('n2', [at(0, 'n1', 'n2', 'n3')]);
+    memberships.ask(membershipOf(['n1', 'n3']), 1000);
+    expect(memberships.canLose('n3', 1000)).toBe(false);
+    expect(memberships.canLose('n3', 7000)).toBe(true);
+  });
+
+  it('knows whether others can make up for an old copy of a disk', () => {
+    const memberships = new MembershipTracker();
+    const isCovered = (...others: string[]) => memberships.needsOneOf(new Set(others), 'n1');
+    memberships.see('n1', [at(0, 'n1', 'n2', 'n3', 'n4', 'n5')]);
+    expect(isCovered('n2', 'n3'), 'n1, n4 and n5 are a majority').toBe(false);
+    expect(isCovered('n2', 'n3', 'n4')).toBe(true);
+    memberships.see('n2', [at(9, 'n4', 'n5')]);
+    expect(isCovered('n2', 'n3', 'n4'), 'n1 is no voter there').toBe(true);
+  });
+
+  it('needs both majorities of a joint membership', () => {
+    const memberships = new MembershipTracker();
+    memberships.damaged.add('n3');
+    const joint = { voters: ['n1', 'n2', 'n4'], outgoing: ['n2', 'n3'], learners: [] };
+    expect(memberships.canBecome(joint)).toBe(false);
+    expect(memberships.canBecome({ ...joint, outgoing: ['n1', 'n2', 'n3'] })).toBe(true);
+  });
+});
