@@ -7,8 +7,8 @@ import {
   summaryOf,
 } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
+import { hash } from '../../util/hash.ts';
 import { merged } from '../../util/sorted-map.ts';
-import { hash } from '../cluster-identity.ts';
 import { fromSortable, sortable } from './key-registers.ts';
 import { type StateItems, take } from './state-items.ts';
 
