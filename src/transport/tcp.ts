@@ -159,7 +159,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
         if (sender !== null) return hear(word, value, sender);
         const read = word === 'greeting' ? readHandshake(value) : NO_HANDSHAKE;
         const found = typeof read === 'string' ? read : reachable(read, host);
-        const fault = typeof found === 'string' ? found : reasonToRefuse(found);
+        const fault = typeof found === 'string' ? found : refusalOf(found);
         if (typeof found === 'string' || fault !== null) return reject(fault ?? '');
         sender = found.from;
         strangers.delete(connection);
@@ -182,13 +182,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
   }
 
   /** Why this node does not talk to another one; null if it does. */
-  function reasonToRefuse({
-    cluster: theirs,
-    from,
-    to,
-    start: theirStart,
-    addresses,
-  }: Handshake): string | null {
+  function refusalOf({ cluster: theirs, from, to, start: theirStart, addresses }: Handshake): string | null {
     const there = addresses[from]?.address;
     if (theirs !== cluster) return `${from} belongs to the cluster ${theirs}, and ${id} to ${cluster}`;
     if (from === id) {
