@@ -10,7 +10,7 @@ import { markdown, parseOptions, progress, runScript } from './script.ts';
 const HELP = `Usage: npm run bench:invocations -- [options]
 
 Starts three nodes of the build in dist/, and lets actors call a service that does not answer. Then the leader restarts,
-the next one is killed, and all nodes are killed. A client writes a key and sends events all the time. At last the
+the next one is killed, and all nodes are killed. A client of each node creates actors all the time. At last the
 service answers, and every actor must end.
 
   --open N              open invocations (default 10000)
@@ -90,18 +90,17 @@ async function repeat({ open, seconds }: Exclude<ReturnType<typeof readOptions>,
     progress(what);
     const term = await termOf(nodes.url(await leaderOf(urls)));
     Object.assign(seen, { calls: 0, peak: 0 });
-    let [pauseMs, isOver] = [0, false];
+    let [pauseMs, isOver, writtenMs] = [0, false, monotonicMs()];
     const acted = Promise.all([act(), sleep(forMs)]).then(() => (isOver = true));
-    while (!isOver) {
-      const beganMs = monotonicMs();
-      await Promise.all([
-        request(urls, 'PUT', '/kv/a', {}),
-        request(urls, 'PUT', `/actors/mail/idle-${probes++}`, {}),
-      ]);
-      pauseMs = Math.max(pauseMs, monotonicMs() - beganMs);
-      await sleep(20);
-    }
-    await acted;
+    const write = async (one: string) => {
+      while (!isOver) {
+        await request([one], 'PUT', `/actors/mail/idle-${probes++}`, {});
+        pauseMs = Math.max(pauseMs, monotonicMs() - writtenMs);
+        writtenMs = monotonicMs();
+        await sleep(20);
+      }
+    };
+    await Promise.all([acted, ...urls.map(write)]);
     const leader = nodes.url(await leaderOf(urls));
     const count = async (query: string) =>
       ((await (await fetch(`${leader}/actors/mail?${query}&limit=1000`)).json()) as { items: unknown[] })
@@ -157,7 +156,7 @@ runScript({
       ['new terms', ({ terms }) => String(terms)],
       ['calls', ({ calls }) => calls],
       ['most calls at once', ({ peak }) => peak],
-      ['slowest write, ms', ({ pauseMs }) => Math.round(pauseMs)],
+      ['longest pause of writes, ms', ({ pauseMs }) => Math.round(pauseMs)],
       ['failed actors', ({ failed }) => String(failed)],
     ]),
 });

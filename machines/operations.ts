@@ -49,8 +49,10 @@ type OfActor = { readonly actor: string; readonly id: string };
  * Events and inputs are encoded by `src/actors/values.ts`; JSON is such a text.
  */
 export type ActorOperation = Change &
-  OfActor &
-  (
+  OfActor & {
+    /** The span of the request, as in W3C Trace Context. */
+    readonly traceparent?: string;
+  } & (
     | { readonly type: 'send'; readonly event: string }
     | { readonly type: 'create'; readonly input?: string }
     | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }

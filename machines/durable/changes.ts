@@ -36,6 +36,8 @@ export type OutboxMessage = {
   readonly child?: string;
   /** The event, encoded by `src/actors/values.ts`. */
   readonly event: string;
+  /** The span of the step that has sent it, as in W3C Trace Context. */
+  readonly traceparent?: string;
 };
 
 /** The result of one step. A store commits all of it, or nothing. A change without content only proves ownership. */

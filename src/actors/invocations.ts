@@ -6,7 +6,7 @@ import type { ActorType, InvocationResult } from './actor-types.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import { LiveActor, type StepContext } from './live-actor.ts';
 import { load } from './persistence.ts';
-import type { OwnerHost } from './ports.ts';
+import type { AttemptOutcome, Backlog, MonitoredAttempt, OwnerHost } from './ports.ts';
 import { type ChildRecord, type Invocation, invocationsOf, partsOf } from './record.ts';
 import { backoffMsOf, MAX_PROMISES, Slots, type Source } from './sources.ts';
 import { type Cause, type Edit, type StepResult, titleOf } from './step.ts';
@@ -41,9 +41,21 @@ type Open = {
   weight: number;
 };
 /** One start of an invocation. */
-type Attempt = { work?: xstate.Work; hasResult: boolean };
+type Attempt = {
+  work?: xstate.Work;
+  /** Set with its result. */
+  outcome?: AttemptOutcome;
+  error?: unknown;
+  readonly monitored: MonitoredAttempt | undefined;
+};
 /** A call of the user's code. */
-type Task = { readonly open: Open; readonly attempt: Attempt | null; run(): void; hasStalled?: true };
+type Task = {
+  readonly open: Open;
+  readonly attempt: Attempt | null;
+  run(): void;
+  isEnd?: true;
+  hasStalled?: true;
+};
 
 /** An invocation is suspended when this many processes have ended soon after its start. */
 export const MAX_CRASHES = 5;
@@ -99,6 +111,19 @@ export class Invocations {
     return this.#tasks.length + this.#endings.length + this.#unsaved.size > 0;
   }
 
+  /** @see Backlog.sources */
+  get counts(): Backlog['sources'] {
+    const counts = new Map(this.#slots.sources.map(({ name }) => [name, { running: 0, waiting: 0 }]));
+    for (const { open } of this.#actors.values()) {
+      for (const { source, phase } of open.values()) {
+        const count = counts.get(source.name) ?? { running: 0, waiting: 0 };
+        if (phase !== 'ended') count[phase === 'running' ? 'running' : 'waiting'] += 1;
+        counts.set(source.name, count);
+      }
+    }
+    return counts;
+  }
+
   /** Takes the actors that earlier owners have left unfinished. They are read gradually, so that requests need not wait. */
   recover(names: readonly string[]): void {
     this.#unread = names.toReversed();
@@ -144,8 +169,9 @@ export class Invocations {
     const tasks = this.#tasks;
     let done = 0;
     const ended = sandbox.run((hasTime) => {
-      for (const { open, run } of tasks) {
-        sandbox.as(open.actor.name, run);
+      for (const { open, attempt, run } of tasks) {
+        const monitored = attempt?.monitored;
+        sandbox.as(open.actor.name, monitored === undefined ? run : () => monitored.run(run));
         done += 1;
         if (!hasTime()) return;
       }
@@ -174,7 +200,7 @@ export class Invocations {
   close(): void {
     this.#isStopping = true;
     this.#host.timers.clear('invocations');
-    this.#tasks = this.#tasks.filter(({ attempt }) => attempt?.work !== undefined);
+    this.#tasks = this.#tasks.filter(({ attempt, isEnd }) => isEnd || attempt?.work !== undefined);
     for (const { open } of this.#actors.values()) for (const one of open.values()) this.#stop(one);
     this.#actors.clear();
     this.#unsaved.clear();
@@ -292,9 +318,9 @@ export class Invocations {
 
   /** The attempt is committed, and has a slot. */
   #start(open: Open, row: ActorRow): void {
-    const { timers, types, wallMs } = this.#host;
+    const { timers, types, wallMs, monitor } = this.#host;
     const { actor, child, source, invocation } = open;
-    const attempt: Attempt = { hasResult: false };
+    const attempt: Attempt = { monitored: monitor?.attempt(actor.name, child.key, source, invocation) };
     Object.assign(open, { phase: 'running', attempt });
     this.#resuming.delete(open);
     types.standIns?.onStart(actor.name, child.key);
@@ -303,7 +329,7 @@ export class Invocations {
     if (source.timeoutMs !== undefined) {
       timers.set(`delay ${child.key}`, this.#scaled(source.timeoutMs), () => {
         const error = new Error(`${source.name} has not ended within ${source.timeoutMs} ms`);
-        this.#settle(open, attempt, { error: Object.assign(error, { name: 'TimeoutError' }) });
+        this.#settle(open, attempt, { error: Object.assign(error, { name: 'TimeoutError' }) }, 'timeout');
       });
     }
     if (invocation.crashes === undefined) return;
@@ -326,7 +352,15 @@ export class Invocations {
       const isOwn = source.isPromise && from === child.key && to[1] === child.key;
       if (isOwn && event.type === xstate.RESOLVED) this.#settle(open, attempt, { output: event.data });
       else if (isOwn && event.type === xstate.REJECTED) this.#settle(open, attempt, { error: event.data });
-      else context.sendLater(name, from, to, event);
+      // A callback may send events for days. Each begins its own trace.
+      else
+        context.sendLater(
+          name,
+          from,
+          to,
+          event,
+          source.isPromise ? attempt.monitored?.traceparent : undefined,
+        );
     };
     const type = types.get(partsOf(actor.name)[0]) as ActorType;
     const live = new LiveActor(types, type, actor.name, { ...context, sendLater });
@@ -334,7 +368,7 @@ export class Invocations {
       load(live, row);
     } catch (error) {
       // Another attempt cannot help. The step that gets the error reports that the code cannot read the actor.
-      return this.#settle(open, attempt, { error }, false);
+      return this.#settle(open, attempt, { error }, 'unreadable');
     }
     live.phase = 'ended';
     const self = live.actorOf(child.key);
@@ -355,16 +389,25 @@ export class Invocations {
   }
 
   /** Takes the result of an attempt. The machine gets it, unless it is an error that is retried. */
-  #settle(open: Open, attempt: Attempt, result: InvocationResult, mayRetry = true): void {
-    if (attempt.hasResult || open.attempt !== attempt) return;
-    attempt.hasResult = true;
+  #settle(open: Open, attempt: Attempt, result: InvocationResult, why?: 'timeout' | 'unreadable'): void {
+    if (attempt.outcome !== undefined || open.attempt !== attempt) return;
+    attempt.outcome = 'output' in result ? 'resolved' : why === 'timeout' ? why : 'rejected';
+    if ('error' in result) attempt.error = result.error;
     const { actor, child, source, invocation } = open;
     const finish = (last: InvocationResult) => {
-      this.#host.context().sendLater(actor.name, child.key, [actor.name, child.key], endOfInvocation(last));
+      const { sendLater } = this.#host.context();
+      sendLater(
+        actor.name,
+        child.key,
+        [actor.name, child.key],
+        endOfInvocation(last),
+        attempt.monitored?.traceparent,
+      );
       this.#later(open, attempt, () => this.#end(open));
     };
     const retries = Math.min(source.retries ?? 0, this.#host.types.standIns ? STAND_IN_RETRIES : Infinity);
-    if ('output' in result || !mayRetry || (invocation.failures ?? 0) >= retries) return finish(result);
+    if ('output' in result || why === 'unreadable' || (invocation.failures ?? 0) >= retries)
+      return finish(result);
     const run = () => {
       try {
         if (source.retryIf !== undefined && !source.retryIf(result.error)) return finish(result);
@@ -391,6 +434,7 @@ export class Invocations {
     const ms = Math.ceil(this.#scaled(share * backoffMsOf(open.source, failures)));
     const retryMs = this.#host.wallMs() + ms;
     this.#end(open);
+    this.#host.monitor?.retry(open.source.name);
     this.#host.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
     this.#save(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
@@ -416,6 +460,7 @@ export class Invocations {
     const onError = (error: unknown) =>
       this.#host.notify({
         kind: 'failed actor',
+        actor: name,
         text: `${titleOf(name)} has a subscriber that fails: ${reasonOf(error)}`,
       });
     if (open !== undefined)
@@ -455,10 +500,11 @@ export class Invocations {
         attempt?.work?.stop();
       } catch (error) {
         const text = `${titleOf(actor.name)} fails to stop "${child.id}": ${reasonOf(error)}`;
-        this.#host.notify({ kind: 'failed actor', text });
+        this.#host.notify({ kind: 'failed actor', actor: actor.name, text });
       }
+      attempt?.monitored?.end(attempt.outcome ?? 'stopped', attempt.error);
     };
-    if (attempt !== null) this.#tasks.push({ open, attempt, run });
+    if (attempt !== null) this.#tasks.push({ open, attempt, run, isEnd: true });
   }
 
   #stop(open: Open): void {

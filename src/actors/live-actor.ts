@@ -15,13 +15,21 @@ export type StepContext = {
   readonly epoch: string;
   /** No other step has the same. */
   readonly token: string;
+  /** The span of the step. Its invocations and its events for other actors continue that trace. */
+  readonly traceparent?: string;
   /** Takes the output of XState's `log` action. */
   log(name: string, text: string): void;
   /**
    * Takes an event that the user's code sends after the step: from an invocation, or from an asynchronous action.
    * @param from the key of the invocation; null for other senders
    */
-  sendLater(name: string, from: string | null, to: Address, event: AnyEventObject): void;
+  sendLater(
+    name: string,
+    from: string | null,
+    to: Address,
+    event: AnyEventObject,
+    traceparent?: string,
+  ): void;
 };
 
 export type LiveTimer = { -readonly [Field in keyof TimerRecord]: TimerRecord[Field] } & {
@@ -134,8 +142,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
   /** Makes a child one of this logic. Its work, if it has any, does not start within a step. */
   adopt(child: Actor, logic: AnyActorLogic, stored?: Invocation): void {
     const kind = xstate.invocationKindOf(logic);
-    const { nowMs, epoch } = this.#context;
-    const invocation = kind === null ? undefined : { sinceMs: nowMs, epoch, attempts: 1, ...stored, kind };
+    const { nowMs, epoch, traceparent } = this.#context;
+    const invocation =
+      kind === null
+        ? undefined
+        : { ...(stored ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
     this.children.set(child, { logic, invocation });
     const forward = (event: AnyEventObject) => void this.forCallbacks.push([child.sessionId, event]);
     child.logic = kind === null ? logic : xstate.withoutWork(logic, kind, forward);

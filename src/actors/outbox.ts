@@ -29,6 +29,14 @@ export class Outbox {
     this.#deliver = deliver;
   }
 
+  /** The number of messages that no receiver has taken yet. */
+  get size(): number {
+    let size = 0;
+    for (const { waiting, open, held } of this.#mailboxes.values())
+      size += waiting.length + open + held.length;
+    return size;
+  }
+
   /** Takes messages that are committed. */
   add(messages: readonly OutboxMessage[]): void {
     for (const message of messages) {

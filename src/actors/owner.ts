@@ -13,7 +13,7 @@ import { historyOf } from './history.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
-import type { OwnerHost } from './ports.ts';
+import type { Backlog, OwnerHost } from './ports.ts';
 import { recordedCause } from './recent-steps.ts';
 import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
 import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
@@ -110,7 +110,9 @@ export class Owner {
     this.#store = store;
     this.#host = host;
     const submit = (name: string, cause: Cause | Edit) => this.#submit(name, cause);
-    this.#outbox = new Outbox((message) => submit(message.to, { type: 'message', message }));
+    this.#outbox = new Outbox((message) =>
+      submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
+    );
     this.#invocations = new Invocations({
       ...host,
       epoch: store.epoch,
@@ -129,6 +131,17 @@ export class Owner {
   /** Whether all work so far is committed. */
   get isIdle(): boolean {
     return this.#actors.size === 0;
+  }
+
+  get backlog(): Backlog {
+    return { sources: this.#invocations.counts, outbox: this.#outbox.size };
+  }
+
+  /** Logs that this code cannot read an actor, once. */
+  reportUnreadable(actor: string, text: string): void {
+    if (this.#unreadable.has(actor)) return;
+    this.#unreadable.add(actor);
+    this.#host.notify({ kind: 'failed actor', actor, text });
   }
 
   /**
@@ -169,9 +182,9 @@ export class Owner {
   readonly #log: StepContext['log'] = (name, text) => void this.#lines.push(`${titleOf(name)}: ${text}`);
 
   /** The user's code calls this, also within a step that may be interrupted. So it only notes the event. */
-  readonly #sendLater: StepContext['sendLater'] = (name, from, to, event) => {
+  readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
     if (this.#isClosed) return;
-    this.#later.push([name, { type: 'invocation', from, to, event }]);
+    this.#later.push([name, { type: 'invocation', from, to, event, traceparent }]);
     if (!this.#isWorking) this.#host.sandbox.as(null, () => this.#host.wake());
   };
 
@@ -307,7 +320,10 @@ export class Owner {
         if (!hasTime()) return;
       }
     });
-    if (ended !== 'in time') this.#rest();
+    if (ended !== 'in time') {
+      this.#host.monitor?.interrupted();
+      this.#rest();
+    }
     const interrupted = ended === 'in time' ? undefined : jobs[done.length];
     if (interrupted !== undefined && ended === 'stalled' && !interrupted.hasStalled)
       interrupted.hasStalled = true;
@@ -319,7 +335,7 @@ export class Owner {
 
   /** @param isHolding the actor could not take an earlier message of this batch */
   #run(job: Job, { row = null, index }: Pick<Owned, 'row' | 'index'>, isHolding: boolean): Done {
-    const { types, sandbox } = this.#host;
+    const { types, sandbox, monitor } = this.#host;
     const { actor, request, fault = null } = job;
     const { name } = actor;
     const context = this.context();
@@ -339,6 +355,7 @@ export class Owner {
     if (cause.type === 'due') {
       const timer = row?.[2] != null && row[2] <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
       if (timer === undefined) return ended({});
+      if (fault === null) monitor?.timer(name, context.nowMs - timer.dueMs);
       cause = { type: 'timer', key: timer.key };
     }
     if (cause.type === 'expire') {
@@ -348,9 +365,13 @@ export class Owner {
     if (cause.type === 'attempt' || cause.type === 'suspend')
       return ended(row === null ? {} : edited(row, cause));
     const given = cause;
-    const result = sandbox.as(name, () => step(types, name, row, given, context, fault));
-    const full = this.#outbox.faultOf(result.sent ?? []);
-    return ended(full === null ? result : step(types, name, row, given, context, full));
+    const run = (traceparent?: string) => {
+      const own = traceparent === undefined ? context : { ...context, traceparent };
+      const result = sandbox.as(name, () => step(types, name, row, given, own, fault));
+      const full = this.#outbox.faultOf(result.sent ?? []);
+      return full === null ? result : step(types, name, row, given, own, full);
+    };
+    return ended(monitor === undefined ? run() : monitor.step(name, given, run));
   }
 
   #commit(batch: readonly Done[]): void {
@@ -365,10 +386,7 @@ export class Owner {
       }
       if (result.row === null || result.emitted !== undefined)
         Object.assign(actor, { index: result.row === null ? 0 : null, latest: result });
-      if (result.failure?.isUnreadable && !this.#unreadable.has(actor.name)) {
-        this.#unreadable.add(actor.name);
-        this.#host.notify({ kind: 'failed actor', text: result.failure.text });
-      }
+      if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
       const change = this.#changeOf(done);
       if (change !== null) pending.push({ ...done, change, bytes: bytesOf(change) });
       else {
@@ -442,6 +460,7 @@ export class Owner {
       const text = `${failure.text}${row === undefined ? '' : '; it is suspended'}`;
       this.#host.notify({
         kind: 'failed actor',
+        actor: actor.name,
         text: [text, ...frames.map((frame) => frame.trim())].join(' '),
       });
     }

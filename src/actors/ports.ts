@@ -2,6 +2,9 @@ import type { Notice } from '../replica/notices.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Timers } from '../runtime/ports.ts';
 import type { ActorTypes } from './actor-types.ts';
+import type { Invocation } from './record.ts';
+import type { Source } from './sources.ts';
+import type { Cause, StepResult } from './step.ts';
 
 /** The ports of an owner. */
 export type OwnerHost = {
@@ -10,6 +13,7 @@ export type OwnerHost = {
   readonly timers: Timers;
   /** The most promises that run at once; `MAX_PROMISES` by default. */
   readonly maxPromises?: number | undefined;
+  readonly monitor?: Monitor;
   /** Milliseconds since 1970. This clock sets and fires all timers of the actors. */
   wallMs(): number;
   /** Asks for a call of `work` soon, from outside of any other call. */
@@ -17,6 +21,38 @@ export type OwnerHost = {
   notify(notice: Notice): void;
   /** Takes committed steps for the live view; null while nothing observes them. */
   observer(): ((step: ActorStep) => void) | null;
+};
+
+/** Takes what an owner does, for metrics and traces. A `traceparent` names a span, as in W3C Trace Context. */
+export type Monitor = {
+  /** Runs a step. @param run gets the span of the step, if there is one */
+  step(name: string, cause: Cause, run: (traceparent: string | undefined) => StepResult): StepResult;
+  /** The sandbox has interrupted a batch of steps. */
+  interrupted(): void;
+  /** A timer fires, so long after its time. */
+  timer(name: string, lagMs: number): void;
+  /** An attempt of an invocation starts. */
+  attempt(name: string, key: string, source: Source, invocation: Invocation): MonitoredAttempt;
+  /** An attempt has failed, and will be repeated. */
+  retry(source: string): void;
+};
+
+export type MonitoredAttempt = {
+  readonly traceparent: string | undefined;
+  /** Calls the user's code in the context of the attempt's span. */
+  run(call: () => void): void;
+  end(outcome: AttemptOutcome, error: unknown): void;
+};
+
+/** `stopped`: its state was left, or its ownership has ended. */
+export type AttemptOutcome = 'resolved' | 'rejected' | 'timeout' | 'stopped';
+
+/** What waits at an owner. */
+export type Backlog = {
+  /** The open invocations, by the names of all sources that this owner has met. */
+  readonly sources: ReadonlyMap<string, { readonly running: number; readonly waiting: number }>;
+  /** The events between actors that their receivers have not taken yet. */
+  readonly outbox: number;
 };
 
 /** Runs the user's code, so that its bugs do not stop the node. `src/actors/user-code.ts` has the one of real processes. */

@@ -16,7 +16,7 @@ import { type ActorHooks, TRAIL } from '../replica/raft/state-machine.ts';
 import type { Streams } from '../replica/replica.ts';
 import { emit, listen } from '../runtime/chart-actor.ts';
 import { Owner } from './owner.ts';
-import type { OwnerHost } from './ports.ts';
+import type { Backlog, OwnerHost } from './ports.ts';
 import type { TrailPage } from './recent-steps.ts';
 import { detailsOf, explanationOf, nameOf } from './record.ts';
 import { type Shown, show, showAsStored, titleOf, unreadable } from './step.ts';
@@ -76,6 +76,11 @@ export class RaftActors implements ActorHooks {
     return this.#ownership?.owner.isIdle ?? true;
   }
 
+  /** Null unless this node is the owner. */
+  get backlog(): Backlog | null {
+    return this.#ownership?.owner.backlog ?? null;
+  }
+
   /** Lets the owner work. Call it outside of any other call, and end the turn of the replica afterwards. */
   work(): void {
     if (this.#closing.length > 0) {
@@ -132,7 +137,9 @@ export class RaftActors implements ActorHooks {
       sandbox.run(() => {
         shown = sandbox.as(name, () => show(types, name, row, context));
       });
-      return shown ?? unreadable(row, reason);
+      shown ??= unreadable(row, reason);
+      if (shown.fault !== undefined) this.#ownership?.owner.reportUnreadable(name, shown.fault);
+      return shown;
     }) as Outcome;
   }
 

@@ -61,6 +61,8 @@ export type Invocation = {
   readonly retryMs?: number | undefined;
   /** How many owners in a row have ended soon after they started it, before the latest attempt. */
   readonly crashes?: number | undefined;
+  /** The span of the step that has begun it. */
+  readonly traceparent?: string | undefined;
 };
 
 /** A delayed event. The event itself is part of `data`. */

@@ -121,6 +121,11 @@ export class Slots<T extends { readonly source: Source }> {
     this.#free = total;
   }
 
+  /** All sources that have asked for a slot. */
+  get sources(): readonly Source[] {
+    return [...this.#lanes.keys()];
+  }
+
   /** Takes a slot, if the source has room and none of its promises waits. */
   take(source: Source): boolean {
     const lane = this.#laneOf(source);

@@ -33,7 +33,7 @@ import { isRunning, nodesOf, REJECTED, RESOLVED } from './xstate-internals.ts';
  */
 
 /** Why an actor takes a step. Events and inputs in texts are encoded by `values.ts`. */
-export type Cause =
+export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'create'; readonly input?: string | undefined }
   | { readonly type: 'send'; readonly event: string }
   | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' | 'recover' }
@@ -47,7 +47,8 @@ export type Cause =
       readonly from: string | null;
       readonly to: Address;
       readonly event: AnyEventObject;
-    };
+    }
+);
 
 /** Changes of a row that run no code of the user. */
 export type Edit =
@@ -216,7 +217,7 @@ function runMachine(
       row,
       event,
       emitted: emitted.length === 0 ? '[]' : plainText(emitted),
-      sent: messagesOf(instances, context.token),
+      sent: messagesOf(instances, context),
       forCallbacks: instances.flatMap((live) => live.forCallbacks),
       live: stored?.[3] ? instances.at(-1) : undefined,
     };
@@ -277,15 +278,18 @@ function deliveryOf(
 }
 
 /** After a suspension or a pause, the invocations start again under their keys. */
-function restartInvocations(live: LiveActor, { epoch }: StepContext): void {
+function restartInvocations(live: LiveActor, { epoch, traceparent }: StepContext): void {
   for (const child of live.children.values()) {
     if (child.invocation === undefined) continue;
     const { kind, sinceMs, attempts } = child.invocation;
-    child.invocation = { kind, sinceMs, epoch, attempts: attempts + 1 };
+    child.invocation = { kind, sinceMs, epoch, attempts: attempts + 1, traceparent };
   }
 }
 
-function messagesOf(instances: readonly LiveActor[], token: string): readonly OutboxMessage[] {
+function messagesOf(
+  instances: readonly LiveActor[],
+  { token, traceparent }: StepContext,
+): readonly OutboxMessage[] {
   return instances
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
     .map(([live, [to, child], event], place) => {
@@ -298,6 +302,7 @@ function messagesOf(instances: readonly LiveActor[], token: string): readonly Ou
         from: live.name,
         to,
         ...(child === undefined ? {} : { child }),
+        ...(traceparent === undefined ? {} : { traceparent }),
         event: live.types.codec.encode(event, (path) => `event${path} for ${to}`, live),
       };
     });
@@ -361,7 +366,12 @@ function refusalOf(
 }
 
 /** An actor as a read shows it, and the types of events that it takes. */
-export type Shown = { readonly row: ActorRow; readonly takes: readonly string[] };
+export type Shown = {
+  readonly row: ActorRow;
+  readonly takes: readonly string[];
+  /** Why the code cannot read it. */
+  readonly fault?: string;
+};
 
 /** Shows an actor without running the user's code; null if the row has another version, or an unknown state. */
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
@@ -391,7 +401,7 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
 
 /** Shows an actor that the code cannot read. */
 export function unreadable([view, ...rest]: ActorRow, reason: string): Shown {
-  return { row: [failedView(view, reason), ...rest], takes: [] };
+  return { row: [failedView(view, reason), ...rest], takes: [], fault: reason };
 }
 
 /** Carries out an edit. A suspended or paused actor stays as it is. */

@@ -15,6 +15,8 @@ export type Notice = {
     | 'actor log'
     | 'clock skew';
   readonly text: string;
+  /** The durable actor that it concerns, as `type/id`. */
+  readonly actor?: string | undefined;
   /** The sender of a foreign message, and the identity of its cluster. */
   readonly stranger?: { readonly from: string; readonly cluster: string };
 };

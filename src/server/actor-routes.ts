@@ -5,6 +5,7 @@ import { answerText, nameOf } from '../actors/record.ts';
 import { eventsHeard, wallMs } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
+import { traceRequest } from './actor-monitor.ts';
 import type { ChangeStreams } from './change-streams.ts';
 import { HttpError, malformed } from './errors.ts';
 import { checkKey, etag, indexIn, jsonIn, keyIn, queryIn, repetitionIn, wantsEvents } from './headers.ts';
@@ -46,7 +47,11 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
  * @returns the index of the change, and the body of its answer as JSON
  * @throws HttpError when the call is malformed or refused, or its outcome is unknown
  */
-export async function callActor(node: ServedNode, call: ActorCall): Promise<{ index: number; body: string }> {
+export async function callActor(
+  node: ServedNode,
+  call: ActorCall,
+  headers: FastifyRequest['headers'] | null = null,
+): Promise<{ index: number; body: string }> {
   checkType(node, call.actor);
   if (typeof call.id !== 'string') throw malformed(`the id is ${typeof call.id}; it must be a string`);
   checkKey(call.id, 'id');
@@ -55,7 +60,9 @@ export async function callActor(node: ServedNode, call: ActorCall): Promise<{ in
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encoded(node, call[field as keyof ActorCall], field) : null;
   const op = (text === null ? call : { ...call, [field]: text }) as ActorOperation;
-  const { outcome, index } = await node.request(op, (text?.length ?? 0) + ENVELOPE_BYTES);
+  const { outcome, index } = await traceRequest(op, headers, (traced) =>
+    node.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
+  );
   if (index === null || outcome.type === 'error') throw failure(outcome);
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   return { index, body: answerText(index, outcome.view, 'emitted', outcome.emitted) };
@@ -177,11 +184,15 @@ async function change(
   queryIn(request, []);
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);
-  const { index, body } = await callActor(node, {
-    ...call,
-    ...(ifIndex === null ? {} : { ifIndex }),
-    ...(once === null ? {} : { once }),
-  });
+  const { index, body } = await callActor(
+    node,
+    {
+      ...call,
+      ...(ifIndex === null ? {} : { ifIndex }),
+      ...(once === null ? {} : { once }),
+    },
+    request.headers,
+  );
   reply.header('actorum-index', index).type(JSON_TYPE);
   if (call.type !== 'remove') reply.header('etag', etag(index));
   if (call.type === 'create') reply.code(201);

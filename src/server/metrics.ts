@@ -5,6 +5,11 @@ import type { ServedNode } from './served-node.ts';
 /** The upper ends of the buckets for latencies, in seconds: from a local read to the timeout of a write. */
 const LATENCY_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
+const STEP_BUCKETS = [0.0001, 0.00025, ...LATENCY_BUCKETS.slice(0, -3)];
+/** For times that depend on other services, or on an outage. */
+const DELAY_BUCKETS = [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
+const STATUSES = ['active', 'paused', 'done', 'error'];
+
 export type Metrics = {
   /** The metrics as Prometheus reads them. */
   text(): Promise<string>;
@@ -17,6 +22,10 @@ export type Metrics = {
 export function createMetrics(node: ServedNode, streams: () => number): Metrics {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
+  // These gauges have the suffix of counters, which promtool refuses. Others have the same values by type.
+  for (const what of ['handles', 'requests', 'resources'])
+    registry.removeSingleMetric(`nodejs_active_${what}_total`);
+  addActorMetrics(registry, node);
   const gauge = (name: string, help: string, value: () => number) =>
     new Gauge({
       name: `actorum_${name}`,
@@ -47,12 +56,6 @@ export function createMetrics(node: ServedNode, streams: () => number): Metrics 
     "How far the leader's clock is ahead of this node's",
     () => node.clockSkewMs / 1000,
   );
-  const failures = new Counter({
-    name: 'actorum_actor_failures_total',
-    help: 'Steps that have failed, actors that the code cannot read, and errors that no code has handled',
-    registers: [registry],
-  });
-  node.notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
   /** A value of each connection to another node: one that goes up and down, or a count since the start. */
   const ofPeers = (
     Kind: typeof Gauge | typeof Counter,
@@ -117,4 +120,64 @@ export function createMetrics(node: ServedNode, streams: () => number): Metrics 
       requests.inc({ method, route, status: code });
     },
   };
+}
+
+/** Every node counts the stored actors. All else comes from the leader, which runs them. */
+function addActorMetrics(registry: Registry, { actors, notices, measurements }: ServedNode): void {
+  const named = (name: string, help: string, ...labelNames: string[]) => ({
+    name: `actorum_${name}`,
+    help,
+    labelNames,
+    registers: [registry],
+  });
+  const gauge = (options: ReturnType<typeof named>, collect: (self: Gauge) => void) =>
+    new Gauge({
+      ...options,
+      collect() {
+        this.reset();
+        collect(this);
+      },
+    });
+  const histogram = (options: ReturnType<typeof named>, buckets: number[]) =>
+    new Histogram({ ...options, buckets });
+  gauge(named('actors', 'Stored actors', 'type', 'status'), (self) => {
+    for (const type of actors.types.names) {
+      for (const status of STATUSES) self.set({ type, status }, 0);
+      for (const { status, count } of actors.counts(type)) self.inc({ type, status }, count);
+    }
+  });
+  gauge(named('invocations', 'Open invocations that run or wait', 'source', 'state'), (self) => {
+    for (const [source, counts] of actors.backlog?.sources ?? [])
+      for (const [state, count] of Object.entries(counts)) self.set({ source, state }, count);
+  });
+  gauge(named('outbox_events', 'Events between actors that wait for their receivers'), (self) =>
+    self.set(actors.backlog?.outbox ?? 0),
+  );
+  const failures = new Counter(
+    named(
+      'actor_failures_total',
+      'Steps that have failed, actors that the code cannot read, and errors that no code has handled',
+    ),
+  );
+  notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
+  const times = {
+    step: histogram(
+      named('actor_step_duration_seconds', 'Time of a step, without its commit', 'type'),
+      STEP_BUCKETS,
+    ),
+    timer: histogram(named('actor_timer_lag_seconds', 'How late timers fire', 'type'), DELAY_BUCKETS),
+  };
+  const attempts = histogram(
+    named('invocation_duration_seconds', 'Time of an attempt of a promise', 'source', 'outcome'),
+    DELAY_BUCKETS,
+  );
+  const retries = new Counter(
+    named('invocation_retries_total', 'Failed attempts that are repeated', 'source'),
+  );
+  measurements.subscribe((one) => {
+    if (one.kind === 'retry') retries.inc({ source: one.source });
+    else if (one.kind === 'attempt')
+      attempts.observe({ source: one.source, outcome: one.outcome }, one.ms / 1000);
+    else times[one.kind].observe({ type: one.type }, one.ms / 1000);
+  });
 }

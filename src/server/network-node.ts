@@ -14,8 +14,9 @@ import { listen } from '../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
+import { ActorMonitor } from './actor-monitor.ts';
 import { CLIENT, ClusterNode } from './node.ts';
-import type { Answer, Invitation, ServedNode } from './served-node.ts';
+import type { Answer, Invitation, Measurement, ServedNode } from './served-node.ts';
 import { timed } from './timed-disk.ts';
 
 export type NetworkNodeOptions = {
@@ -41,6 +42,7 @@ const LONGEST_TRANSFER_DELAYS = 1000;
 /** A node of `actorum serve`: the clocks of its process, its connections to the other nodes, and requests as promises. */
 export class NetworkNode extends ClusterNode implements ServedNode {
   readonly syncs: Observable<number>;
+  readonly measurements: Observable<Measurement>;
   /** Emits when entries of the log were applied. */
   readonly applied: Observable<unknown>;
   readonly #options: NetworkNodeOptions;
@@ -63,11 +65,21 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
       transport.send(to, encodeForPipe(src, to, body), isOrdered);
     };
+    const monitor = new ActorMonitor();
     super(
       id,
       voters,
       { ...storage, disk: timed(storage.disk, (ms) => syncs.next(ms)) },
-      { nowMs: monotonicMs, wallMs, timers, wire: { send }, defer: afterThisTurn, sandbox, maxPromises },
+      {
+        nowMs: monotonicMs,
+        wallMs,
+        timers,
+        wire: { send },
+        defer: afterThisTurn,
+        sandbox,
+        maxPromises,
+        monitor,
+      },
       {
         workload: 'ryw-kv',
         joins,
@@ -87,6 +99,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#tracers = tracers;
     this.#timers = timers;
     this.syncs = syncs.asObservable();
+    this.measurements = monitor.measurements.asObservable();
     this.applied = streams.applied.asObservable();
     listen(streams.applied, ({ index }) => {
       for (const waiting of this.#waiting)

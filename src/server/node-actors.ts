@@ -53,6 +53,11 @@ export class NodeActors {
     this.changes = merge(steps, snapshots);
   }
 
+  /** Null unless this node is the owner. */
+  get backlog(): RaftActors['backlog'] {
+    return this.#durable.backlog;
+  }
+
   /** Null if only the owner can show the actor, because that takes a migration. */
   readActor(type: string, id: string): Outcome | null {
     return this.#durable.readActor({ type: 'look', actor: type, id });

@@ -26,7 +26,7 @@ import type { Answer, Change, NodeStatus, StoredItem } from './served-node.ts';
 
 /** What a node needs beyond the ports of its replica. */
 export type ClusterPorts = Omit<Ports, 'disk'> &
-  Pick<OwnerHost, 'maxPromises'> & {
+  Pick<OwnerHost, 'maxPromises' | 'monitor'> & {
     /** Calls back when all input that has arrived by now was passed to the node. */
     defer(run: () => void): void;
     readonly sandbox: Sandbox;
@@ -222,6 +222,7 @@ export class ClusterNode implements NodeCore {
   reportStray(actor: string | null, text: string): void {
     this.#notify({
       kind: 'failed actor',
+      actor: actor ?? undefined,
       text: `${actor === null ? 'a module of --actors' : titleOf(actor)}: ${text}`,
     });
   }

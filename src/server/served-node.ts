@@ -2,6 +2,7 @@ import type { Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import type { Membership } from '../../machines/raft/types.ts';
+import type { AttemptOutcome } from '../actors/ports.ts';
 import type { Notice } from '../replica/notices.ts';
 import type { FrozenItems } from '../replica/raft/state-items.ts';
 import type { Tracer } from '../trace/tracer.ts';
@@ -44,6 +45,17 @@ export type NodeStatus = {
   readonly failure: string | null;
 };
 
+/** What actors have done, for the metrics. */
+export type Measurement =
+  | { readonly kind: 'step' | 'timer'; readonly type: string; readonly ms: number }
+  | {
+      readonly kind: 'attempt';
+      readonly source: string;
+      readonly outcome: AttemptOutcome;
+      readonly ms: number;
+    }
+  | { readonly kind: 'retry'; readonly source: string };
+
 export type Invitation = { readonly cluster: string; readonly addresses: Addresses };
 
 /** A running node, as its routes see it. */
@@ -76,6 +88,7 @@ export type ServedNode = {
   status(): NodeStatus;
   /** How long each sync of the disk has taken, in milliseconds. */
   readonly syncs: Observable<number>;
+  readonly measurements: Observable<Measurement>;
   /** Records all steps and messages of this node, until the returned function is called. */
   trace(tracer: Tracer): () => void;
   /** The connections to the other nodes. */

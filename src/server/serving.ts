@@ -2,6 +2,7 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { filter, take } from 'rxjs';
 import type { ActorTypes } from '../actors/actor-types.ts';
+import { partsOf } from '../actors/record.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
@@ -101,9 +102,11 @@ export async function serve(
     const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
     log.info(`${who}, term ${term}`);
   });
-  running.notices.subscribe(({ kind, text }) =>
-    (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text),
-  );
+  running.notices.subscribe(({ kind, text, actor }) => {
+    const [type, name] = actor === undefined ? [] : partsOf(actor);
+    const fields = type === undefined ? {} : { type, id: name as string };
+    (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text, fields);
+  });
   const stopping = new AbortController();
   const stop = async () => {
     stopping.abort();

@@ -17,6 +17,7 @@ export class MemoryNode implements ServedNode {
   readonly actors = { types: new ActorTypes([]), changes: NEVER } as unknown as ServedNode['actors'];
   readonly clockSkewMs = 0;
   readonly notices = NEVER;
+  readonly measurements = NEVER;
   readonly items = new Map<string, StoredItem>();
   readonly requests: ClientOperation[] = [];
   readonly #once = new Map<string, Answer>();

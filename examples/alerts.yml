@@ -1,0 +1,80 @@
+# Alert rules for Prometheus, for one cluster that is scraped as the job "actorum". Adjust the limits to your load.
+# docs/monitoring.md describes the metrics.
+groups:
+  - name: actorum-cluster
+    rules:
+      - alert: ActorumNodeDown
+        expr: up{job="actorum"} == 0 or actorum_healthy == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} does not serve. Its log has the reason.'
+      - alert: ActorumNoLeader
+        expr: max by (job) (actorum_raft_is_leader) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster has no leader, and takes no writes. Bring a majority of its nodes back.
+      - alert: ActorumFrequentElections
+        expr: max by (job) (changes(actorum_raft_term[15m])) > 4
+        labels: { severity: warning }
+        annotations:
+          summary: The leader changes often. Check the network, the disks and the step times.
+      - alert: ActorumSlowDisk
+        expr: histogram_quantile(0.99, rate(actorum_disk_sync_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}.'
+      - alert: ActorumClockSkew
+        expr: abs(actorum_clock_skew_seconds) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Timers would shift by {{ $value | humanizeDuration }} if {{ $labels.instance }} became the leader.'
+
+  - name: actorum-actors
+    rules:
+      - alert: ActorumSuspendedActors
+        expr: max by (job, type) (actorum_actors{status="error"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} actors are suspended. GET /actors/{{ $labels.type }}?status=error lists them.'
+      - alert: ActorumFailingSteps
+        expr: sum by (job) (increase(actorum_actor_failures_total[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The code of an actor fails. The log of the leader names the actor.
+      - alert: ActorumSlowSteps
+        expr: histogram_quantile(0.99, sum by (job, type, le) (rate(actorum_actor_step_duration_seconds_bucket[5m]))) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Steps of {{ $labels.type }} block the leader for {{ $value | humanizeDuration }}.'
+      - alert: ActorumLateTimers
+        expr: histogram_quantile(0.9, sum by (job, type, le) (rate(actorum_actor_timer_lag_seconds_bucket[5m]))) > 5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Timers of {{ $labels.type }} fire {{ $value | humanizeDuration }} late.'
+      - alert: ActorumWaitingInvocations
+        expr: sum by (job, source) (actorum_invocations{state="waiting"}) > 100
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} invocations of {{ $labels.source }} wait. Its service is slow, or its concurrency too low.'
+      - alert: ActorumFailingInvocations
+        expr: >
+          sum by (job, source) (rate(actorum_invocation_duration_seconds_count{outcome=~"rejected|timeout"}[5m]))
+          / sum by (job, source) (rate(actorum_invocation_duration_seconds_count[5m])) > 0.2
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the attempts of {{ $labels.source }} fail.'
+      - alert: ActorumWaitingEvents
+        expr: sum by (job) (actorum_outbox_events) > 100
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} events wait for actors that are suspended, paused or not created.'

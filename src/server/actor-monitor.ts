@@ -1,0 +1,168 @@
+import {
+  type Attributes,
+  context,
+  isSpanContextValid,
+  type ProxyTracerProvider,
+  ROOT_CONTEXT,
+  type Span,
+  type SpanContext,
+  SpanKind,
+  SpanStatusCode,
+  type Tracer,
+  trace,
+} from '@opentelemetry/api';
+import { Subject } from 'rxjs';
+import { headOf } from '../../machines/durable/changes.ts';
+import type { ActorOperation } from '../../machines/operations.ts';
+import type { Monitor } from '../actors/ports.ts';
+import { partsOf } from '../actors/record.ts';
+import { reasonOf } from '../actors/values.ts';
+import { monotonicMs } from '../host/clock.ts';
+import { stateText } from '../runtime/plain-data.ts';
+import type { Answer, Measurement } from './served-node.ts';
+
+/** Times and spans of what actors do. Spans are created only while the process has an OpenTelemetry SDK. */
+
+export class ActorMonitor implements Monitor {
+  readonly measurements = new Subject<Measurement>();
+  /** The step that runs. The sandbox can interrupt it anywhere. */
+  #step: { readonly type: string; readonly beganMs: number; readonly span: Span | undefined } | null = null;
+
+  readonly step: Monitor['step'] = (name, cause, run) => {
+    // A new owner reads all unfinished actors, and few of them take a step.
+    if (cause.type === 'recover') return run(undefined);
+    const [type, id] = partsOf(name);
+    const span = startSpan(`step ${type}`, parse(cause.traceparent));
+    this.#step = { type, beganMs: monotonicMs(), span };
+    const result = span === undefined ? run(undefined) : within(span, () => run(format(span)));
+    if (span?.isRecording()) {
+      const { row, event, refusal } = result;
+      span.setAttributes({
+        ...attributesOf(type, id),
+        'actorum.cause': cause.type,
+        ...(typeof event?.type === 'string' && { 'actorum.event': event.type }),
+        ...(row && { 'actorum.state': stateText(headOf(row[0]).value) }),
+        ...(refusal && { 'actorum.refusal': refusal.text }),
+      });
+    }
+    this.#endStep(result.failure?.text);
+    return result;
+  };
+
+  interrupted(): void {
+    this.#endStep('the step was interrupted at its deadline');
+  }
+
+  timer(name: string, lagMs: number): void {
+    this.measurements.next({ kind: 'timer', type: partsOf(name)[0], ms: Math.max(0, lagMs) });
+  }
+
+  readonly attempt: Monitor['attempt'] = (name, key, source, { attempts, traceparent }) => {
+    const beganMs = monotonicMs();
+    const span = startSpan(`invoke ${source.name}`, parse(traceparent));
+    span?.setAttributes({
+      ...attributesOf(...partsOf(name)),
+      'actorum.invocation.key': key,
+      'actorum.invocation.attempt': attempts,
+    });
+    return {
+      traceparent: span && format(span),
+      run: (call) => (span === undefined ? call() : within(span, call)),
+      end: (outcome, error) => {
+        const ms = monotonicMs() - beganMs;
+        if (source.isPromise) this.measurements.next({ kind: 'attempt', source: source.name, outcome, ms });
+        span?.setAttribute('actorum.invocation.outcome', outcome);
+        if (span !== undefined)
+          end(span, outcome === 'rejected' || outcome === 'timeout' ? reasonOf(error) : undefined);
+      },
+    };
+  };
+
+  retry(source: string): void {
+    this.measurements.next({ kind: 'retry', source });
+  }
+
+  #endStep(failure: string | undefined): void {
+    if (this.#step === null) return;
+    const { type, beganMs, span } = this.#step;
+    this.#step = null;
+    this.measurements.next({ kind: 'step', type, ms: monotonicMs() - beganMs });
+    if (span !== undefined) end(span, failure);
+  }
+}
+
+/**
+ * Passes a request on, within a span. The operation carries the trace to the owner, also from a node without an SDK.
+ * @param headers those of an HTTP request; null for a call of an embedded node
+ */
+export function traceRequest(
+  op: ActorOperation,
+  headers: { readonly [name: string]: unknown } | null,
+  request: (op: ActorOperation) => Promise<Answer>,
+): Promise<Answer> {
+  const remote = parse(headers?.traceparent);
+  if (tracer() === undefined)
+    return request(remote === undefined ? op : { ...op, traceparent: headers?.traceparent as string });
+  // An instrumentation of HTTP has made a span for this request. Any other span was only active when the node started.
+  const active = trace.getActiveSpan();
+  const own = active?.spanContext();
+  const isOwn =
+    headers === null || (remote === undefined ? active?.isRecording() : own?.traceId === remote.traceId);
+  const kind = headers === null || isOwn ? SpanKind.INTERNAL : SpanKind.SERVER;
+  const span = startSpan(`${op.type} ${op.actor}`, isOwn ? own : remote, kind) as Span;
+  span.setAttributes(attributesOf(op.actor, op.id));
+  const traceparent = format(span);
+  return request(traceparent === undefined ? op : { ...op, traceparent }).then((answer) => {
+    end(span, answer.outcome.type === 'error' ? answer.outcome.text : undefined);
+    return answer;
+  });
+}
+
+/** Undefined until an SDK is registered. */
+function tracer(): Tracer | undefined {
+  const provider = trace.getTracerProvider() as Partial<ProxyTracerProvider>;
+  return (provider.getDelegateTracer ?? provider.getTracer)?.call(provider, 'actorum');
+}
+
+/** The parent is always explicit: a turn of the node has the context of whichever request has caused it. */
+function startSpan(
+  name: string,
+  parent: SpanContext | undefined,
+  kind = SpanKind.INTERNAL,
+): Span | undefined {
+  return tracer()?.startSpan(
+    name,
+    { kind },
+    parent ? trace.setSpanContext(ROOT_CONTEXT, parent) : ROOT_CONTEXT,
+  );
+}
+
+function within<T>(span: Span, call: () => T): T {
+  return context.with(trace.setSpan(ROOT_CONTEXT, span), call);
+}
+
+function end(span: Span, failure: string | undefined): void {
+  if (failure !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: failure });
+  span.end();
+}
+
+function attributesOf(type: string, id: string): Attributes {
+  return { 'actorum.actor.type': type, 'actorum.actor.id': id };
+}
+
+/** W3C Trace Context, section 3.2. Later versions may add fields. An invalid value begins a new trace. */
+const TRACEPARENT =
+  /^(?:00(?=.{53}$)|(?!00|ff)[\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:-.{0,200})?$/;
+
+function parse(traceparent: unknown): SpanContext | undefined {
+  if (typeof traceparent !== 'string') return undefined;
+  const [, traceId = '', spanId = '', flags = ''] = TRACEPARENT.exec(traceparent) ?? [];
+  const parent = { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true };
+  return isSpanContextValid(parent) ? parent : undefined;
+}
+
+function format(span: Span): string | undefined {
+  const own = span.spanContext();
+  if (!isSpanContextValid(own)) return undefined;
+  return `00-${own.traceId}-${own.spanId}-${own.traceFlags.toString(16).padStart(2, '0')}`;
+}
