@@ -1,3 +1,4 @@
+import type { RestoreOperation } from './backup.ts';
 import type { StoreOperation, StoreOutcome } from './conflict-store/operations.ts';
 import type { Json } from './json.ts';
 import type { Membership } from './raft/types.ts';
@@ -91,7 +92,11 @@ export type CallOperation = { readonly type: 'call'; readonly body: JsonEvent };
 export type CallOutcome = Extract<Outcome, { type: 'call_ok' | 'error' }>;
 
 /** The operations that go through the log. */
-export type LoggedOperation = Exclude<Operation, ReadOperation> | CallOperation | ForgetOperation;
+export type LoggedOperation =
+  | Exclude<Operation, ReadOperation>
+  | CallOperation
+  | ForgetOperation
+  | RestoreOperation;
 
 /** A read from any replica that has applied everything that the client has seen. */
 export type RywReadOperation = {
@@ -161,6 +166,7 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'delete',
   'call',
   'forget',
+  'restore',
 ]);
 
 const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>([
@@ -239,6 +245,7 @@ export type Outcome =
   | { readonly type: 'cas_ok' }
   | { readonly type: 'delete_ok' }
   | { readonly type: 'forget_ok' }
+  | { readonly type: 'restore_ok' }
   | { readonly type: 'call_ok'; readonly body: JsonEvent }
   | {
       readonly type: 'send_ok';

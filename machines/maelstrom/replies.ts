@@ -102,6 +102,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
       return { type: outcome.type, ...JSON.parse(outcome.view ?? '{}'), takes: outcome.takes };
     case 'delete_ok':
     case 'forget_ok':
+    case 'restore_ok':
       return { type: outcome.type };
     case 'ryw_read_ok':
       return rywFields(outcome);

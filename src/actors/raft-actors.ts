@@ -54,6 +54,8 @@ export class RaftActors implements ActorHooks {
   /** Earlier ownerships that still have invocations to stop. */
   #closing: ReturnType<Owner['close']>[] = [];
   #results: Result[] = [];
+  /** Distinguishes the epochs of one term. */
+  #restores = 0;
 
   /** @param nonce differs between the starts of all nodes of all clusters */
   constructor(id: string, replica: RaftReplica, streams: Streams, host: OwnerHost, nonce: string) {
@@ -88,8 +90,8 @@ export class RaftActors implements ActorHooks {
       this.#closing = this.#closing.filter(({ hasWork }) => hasWork);
       this.#host.wake();
     }
-    if (this.#ownership === null && this.#ledTerm === this.#replica.registers.appliedTerm)
-      this.#own(this.#ledTerm);
+    const { appliedTerm, isRestoring } = this.#replica.registers;
+    if (this.#ownership === null && this.#ledTerm === appliedTerm && !isRestoring) this.#own(appliedTerm);
     const ownership = this.#ownership;
     if (ownership === null) return;
     ownership.owner.work();
@@ -112,6 +114,12 @@ export class RaftActors implements ActorHooks {
   /** A new leader first applies the entries of earlier terms. Only then has it all results. */
   onTerm(term: number): void {
     if (term === this.#ledTerm) this.#host.wake();
+  }
+
+  /** A restore replaces all actors, so the ownership ends. The next one begins in the same term. */
+  onRestore(): void {
+    this.#restores += 1;
+    this.#endOwnership();
   }
 
   onCommit(change: CommitOperation, index: number, term: number): void {
@@ -170,10 +178,14 @@ export class RaftActors implements ActorHooks {
 
   #lead(term: number | null): void {
     if (term === this.#ledTerm) return;
-    if (this.#ownership !== null) this.#closing.push(this.#ownership.owner.close());
-    this.#ownership = null;
     this.#ledTerm = term;
     this.#early = [];
+    this.#endOwnership();
+  }
+
+  #endOwnership(): void {
+    if (this.#ownership !== null) this.#closing.push(this.#ownership.owner.close());
+    this.#ownership = null;
     this.#host.wake();
   }
 
@@ -209,7 +221,7 @@ export class RaftActors implements ActorHooks {
       return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step[1] : '' }, hash };
     };
     return {
-      epoch: `${this.#nonce}${term.toString(36)}`,
+      epoch: `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`,
       load: (name, once, done) =>
         unlessDamaged(() => {
           const { row = null, index = 0 } = tables.get(name) ?? {};

@@ -1,13 +1,23 @@
-import { createReadStream, createWriteStream, renameSync, rmSync } from 'node:fs';
-import { createInterface } from 'node:readline';
+import { createReadStream, createWriteStream, renameSync, rmSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
+import { monotonicMs, sleep } from '../host/clock.ts';
+import { freshSeed } from '../host/entropy.ts';
 import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { openRequest, requestJson } from '../host/request-json.ts';
 import { isFields } from '../protocol/values.ts';
-import { itemsIn, OMITS_HEADER } from '../server/backup-format.ts';
-import { replaceKeys, send } from '../server/restore.ts';
+import { type BackupContent, BackupReader } from '../server/backup-file.ts';
+import { syncDirectory } from '../storage/files/journal-file.ts';
+import { counted } from '../util/html/numbers.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { command, parse, tlsCaOption, tokenFileOption } from './command.ts';
+
+/** A part of a restore has about so many characters, or one larger record. */
+const PART_CHARACTERS = 200 * 1024;
+/** A part is repeated for this long, for example while the cluster elects a leader. */
+const PATIENCE_MS = 60_000;
+const RETRY_MS = 200;
 
 /** What both commands have. */
 const withFile = (name: string, description: string) =>
@@ -27,13 +37,13 @@ Exit status: 0 done, 1 not done, 2 wrong usage.`,
 
 const BACKUP = withFile(
   'backup',
-  'Copies all keys of a running cluster into a file, as they are at one moment. The cluster keeps serving clients. Each line of the file is JSON. "actorum restore" reads it.',
+  'Copies a running cluster into a file, as it is at one moment: keys, and actors with their timers, open invocations, outbox, history and idempotency records. The cluster keeps serving clients. The file appears only when it is complete and its checksum is right.',
 );
 
 const RESTORE = withFile(
   'restore',
-  'Writes the keys of a backup into a running cluster. The cluster must be empty, unless --replace is given. Clients can use it meanwhile, and may see a part of the backup. If the command is interrupted, repeat it.',
-).option('--replace', 'overwrite existing keys, and delete those that are not in the backup');
+  'Writes a backup into a running cluster, which must be empty. It is all or nothing: clients get 503 until it is complete, and after a failure or an interruption the cluster is empty again.',
+);
 
 /** Resolves with the exit code. @throws UsageError */
 export async function backupCommand(args: readonly string[]): Promise<number> {
@@ -41,24 +51,43 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   if (given === null) return 0;
   const [url, file] = given.operands;
   const address = readHttpAddress('URL', url, given);
-  const unfinished = `${file}.unfinished`;
+  const unfinished = `${file}.${process.pid}.unfinished`;
+  const progress = new Progress();
+  const reader = new BackupReader();
+  async function* verified(chunks: AsyncIterable<Buffer>) {
+    for await (const chunk of chunks) {
+      reader.take(chunk);
+      progress.show(() => `copied ${describe(reader.content)}`);
+      yield chunk;
+    }
+    reader.end();
+  }
+  const interrupt = () => {
+    rmSync(unfinished, { force: true });
+    process.exit(130);
+  };
+  process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
-    const answer = await openRequest(`${address.url}/backup`, address);
-    if (answer.statusCode !== 200) throw new Error(await reasonIn(answer));
-    await pipeline(answer, createWriteStream(unfinished, { flush: true, mode: 0o600 })).catch((error) => {
-      throw 'syscall' in error && error.path === unfinished ? unwritable('FILE', file, error) : error;
-    });
-    const keys = await countKeys(unfinished);
-    renameSync(unfinished, file);
-    process.stdout.write(`${file} has ${keys} keys\n`);
-    if (OMITS_HEADER in answer.headers)
-      process.stderr.write(
-        'actorum backup: this cluster also runs actors, which the backup does not contain\n',
-      );
+    const answer = await openRequest(`${address.url}/backup`, { ...address, timeoutMs: PATIENCE_MS });
+    if (answer.statusCode !== 200) throw new Error(reasonIn(await text(answer)));
+    try {
+      await pipeline(answer, verified, createWriteStream(unfinished, { flush: true, mode: 0o600 }));
+      renameSync(unfinished, file);
+    } catch (error) {
+      const { syscall = '', code } = error as NodeJS.ErrnoException;
+      if (code === 'ECONNRESET') throw new Error('the node has closed the connection; no file was written');
+      throw ['open', 'write', 'fsync', 'rename'].includes(syscall) ? unwritable('FILE', file, error) : error;
+    }
+    await syncDirectory(dirname(file));
+    progress.end();
+    process.stdout.write(`${file} has ${describe(reader.content)}, at index ${reader.content.index}\n`);
     return 0;
   } catch (error) {
+    progress.end();
     rmSync(unfinished, { force: true });
-    return fail('backup', address, error);
+    return fail('backup', address.url, error);
+  } finally {
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
   }
 }
 
@@ -68,51 +97,129 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   if (given === null) return 0;
   const [url, file] = given.operands;
   const address = readHttpAddress('URL', url, given);
+  const progress = new Progress();
+  let content: BackupContent;
   try {
-    // Reads the whole file first, so that a damaged backup changes nothing.
-    const keys = new Set<string>();
-    for await (const { key } of itemsIn(linesOf(file))) keys.add(key);
+    // Reads the whole file first, so that a damaged backup never reaches the cluster.
+    content = await readParts(
+      file,
+      async () => {},
+      (share) => progress.show(() => `verified ${share}`),
+    );
+  } catch (error) {
+    progress.end();
+    return fail('restore', file, error, 'nothing has changed');
+  }
+  const id = `${freshSeed()}-${freshSeed()}`;
+  let parts = 0;
+  let isEnding = false;
+  try {
     const { body: node } = await requestJson(`${address.url}/health`, address);
     if (!isFields(node)) throw new Error('no node answers there');
-    const { body } = await send(address, '/kv?limit=1', 'GET');
-    if (isFields(body) && Array.isArray(body.items) && body.items.length > 0 && !given.replace) {
-      throw new Error(
-        'the cluster has keys; --replace overwrites them, and deletes those that are not in the backup',
-      );
-    }
-    const deleted = await replaceKeys(address, keys, itemsIn(linesOf(file)));
-    process.stdout.write(`restored ${keys.size} keys, and deleted ${deleted}\n`);
+    const load = async (records: readonly string[]) => {
+      await send(address, {
+        id,
+        action: 'load',
+        part: parts,
+        records: records.map((one) => JSON.parse(one)),
+      });
+      parts += 1;
+    };
+    const { sha256 } = await readParts(file, load, (share) => progress.show(() => `restored ${share}`));
+    if (sha256 !== content.sha256) throw new Error(`${file} has changed meanwhile`);
+    isEnding = true;
+    await send(address, { id, action: 'end', parts, index: content.index });
+    progress.end();
+    process.stdout.write(`restored ${describe(content)}\n`);
     return 0;
   } catch (error) {
-    return fail('restore', address, error);
+    progress.end();
+    if (isEnding) return fail('restore', address.url, error, 'the cluster has all of the backup or nothing');
+    // Without this, the leader aborts the restore a little later.
+    if (parts > 0) await send(address, { id, action: 'abort' }, 0).catch(() => {});
+    return fail('restore', address.url, error, 'nothing is restored');
   }
 }
 
-/** Opens the file with the first `next`. An interface loses the lines that it reads before that. */
-async function* linesOf(file: string): AsyncGenerator<string, void> {
-  yield* createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY });
+/**
+ * Reads a backup, and passes its records on in parts. There is at least one part.
+ * @throws Error when the backup is damaged or incomplete
+ */
+async function readParts(
+  file: string,
+  take: (records: readonly string[]) => Promise<void>,
+  onProgress: (share: string) => void,
+): Promise<BackupContent> {
+  const reader = new BackupReader();
+  const { size } = statSync(file);
+  const part: string[] = [];
+  let characters = 0;
+  for await (const chunk of createReadStream(file)) {
+    for (const record of reader.take(chunk)) {
+      if (characters + record.length > PART_CHARACTERS && part.length > 0) {
+        await take(part.splice(0));
+        characters = 0;
+      }
+      part.push(record);
+      characters += record.length;
+    }
+    onProgress(`${Math.floor((100 * reader.content.bytes) / size)} % of ${megabytes(size)}`);
+  }
+  const content = reader.end();
+  await take(part);
+  return content;
 }
 
-/** @throws Error when the backup is incomplete */
-async function countKeys(file: string): Promise<number> {
-  let keys = 0;
-  for await (const _ of itemsIn(linesOf(file))) keys += 1;
-  return keys;
+/** Sends a part of a restore, and repeats it until it is applied or refused. */
+async function send(address: HttpAddress, body: object, patienceMs = PATIENCE_MS): Promise<void> {
+  const endMs = monotonicMs() + patienceMs;
+  for (;;) {
+    const answer = await requestJson(`${address.url}/restore`, { ...address, method: 'POST', body }).catch(
+      (error: Error) => ({ status: 503, body: { text: error.message } }),
+    );
+    if (answer.status === 200) return;
+    const mayPass = answer.status === 429 || answer.status >= 500;
+    if (!mayPass || monotonicMs() > endMs) throw new Error(reasonIn(JSON.stringify(answer.body)));
+    await sleep(RETRY_MS);
+  }
 }
 
-async function reasonIn(answer: AsyncIterable<Buffer>): Promise<string> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of answer) chunks.push(chunk);
-  const text = Buffer.concat(chunks).toString();
+/** One line on stderr: twice a second in a terminal, and every five seconds in a log. */
+class Progress {
+  #nextMs = monotonicMs() + 1000;
+  #isShown = false;
+
+  show(line: () => string): void {
+    if (monotonicMs() < this.#nextMs) return;
+    const { isTTY } = process.stderr;
+    this.#nextMs = monotonicMs() + (isTTY ? 500 : 5000);
+    this.#isShown = isTTY;
+    process.stderr.write(isTTY ? `\r\x1b[K${line()}` : `${line()}\n`);
+  }
+
+  end(): void {
+    if (this.#isShown) process.stderr.write('\r\x1b[K');
+  }
+}
+
+function describe({ keys, actors, steps, messages, bytes }: BackupContent): string {
+  const waiting = messages === 0 ? '' : `, ${counted(messages, 'event')} between actors`;
+  return `${counted(keys, 'key')}, ${counted(actors, 'actor')}, ${counted(steps, 'step')} of history${waiting} (${megabytes(bytes)})`;
+}
+
+const megabytes = (bytes: number) => `${(bytes / 1e6).toFixed(1)} MB`;
+
+function reasonIn(body = ''): string {
   try {
-    return String(JSON.parse(text).text);
+    return String(JSON.parse(body).text);
   } catch {
     return 'no node answers there';
   }
 }
 
-function fail(command: string, { url }: HttpAddress, error: unknown): number {
+function fail(command: string, subject: string, error: unknown, result?: string): number {
   if (error instanceof UsageError) throw error;
-  process.stderr.write(`actorum ${command}: ${url}: ${(error as Error).message}\n`);
+  const { message } = error as Error;
+  process.stderr.write(`actorum ${command}: ${subject}: ${message}${result ? `; ${result}` : ''}\n`);
   return 1;
 }

@@ -3,7 +3,7 @@ import { hasLog } from '../../machines/operations.ts';
 import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import { type Protocol, read } from './messages.ts';
-import { isActorRow, isOutboxMessage, isStateItem } from './state-items.ts';
+import { isActorRow, isOutboxMessage, isRestoreOperation, isStateItem } from './state-items.ts';
 import { type Fields, isBody, isCount, isFields, isListOf, isStorable } from './values.ts';
 
 /**
@@ -188,6 +188,7 @@ function isSet(value: unknown): value is readonly string[] {
 function isLoggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'call') return isBody(value.body);
+  if (value.type === 'restore') return isRestoreOperation(value);
   if (value.type === 'forget') return isOptionalCount(value.minute);
   if (!hasValidConditions(value)) return false;
   if (!isStorable(value.key)) return false;
@@ -287,6 +288,7 @@ function isOutcome(value: unknown): boolean {
     case 'cas_ok':
     case 'delete_ok':
     case 'forget_ok':
+    case 'restore_ok':
     case 'transfer_leadership_ok':
       return true;
     case 'change_members_ok':

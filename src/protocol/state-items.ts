@@ -1,9 +1,12 @@
 import * as v from 'valibot';
+import type { RestoreOperation } from '../../machines/backup.ts';
 import { isCount, isFields, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);
 const summary = v.object({ value: v.string(), status: v.string(), version: v.string() });
 const typed = v.object({ type: v.string() });
+/** The idempotency records of a series. */
+const results = v.array(v.tuple([count, v.tuple([count, typed, v.number()])]));
 
 /** Whether this is an `ActorRow`. Nodes copy its texts without parsing them. */
 export function isActorRow(value: unknown): boolean {
@@ -26,12 +29,13 @@ const OLD_STRING_KEY = /^key\/"(?:[^"\\\0-\x1f]|\\["\\bfnrt]|\\u[\da-f]{4})*"$/;
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
-  ['once/', v.tuple([count, count, v.array(v.tuple([count, v.tuple([count, typed, v.number()])]))])],
+  ['once/', v.tuple([count, count, results])],
   ['actor/', v.tuple([count, v.custom(isActorRow)])],
   ['actors/', v.tuple([count, v.tuple([v.custom(isActorRow), v.number(), count, count])])],
   ['history/', v.tuple([count, v.tuple([count, v.string(), v.string(), v.string()])])],
   ['count/', v.tuple([count, v.tuple([count, summary])])],
   ['minutes', v.tuple([count, v.tuple([count, v.array(count), v.nullable(v.string())])])],
+  ['restore', v.tuple([count, v.object({ offset: count, floor: count, after: v.nullable(v.string()) })])],
   ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
 ];
 
@@ -47,6 +51,46 @@ export function isStateItem(value: unknown): boolean {
   const isStored = isPair(item) && isCount(item[0]) && isStorable(item[1]);
   const shape = SHAPES.find(([prefix]) => name.startsWith(prefix))?.[1];
   return shape === undefined ? isStored : (isStored || isStorable(item)) && v.is(shape, item);
+}
+
+/** The shapes of a `BackupRecord`, by its first field. */
+const RECORDS = new Map<string | undefined, v.GenericSchema>([
+  ['key', v.strictObject({ key: v.unknown(), value: v.unknown(), index: count })],
+  [
+    'actor',
+    v.strictObject({
+      actor: v.string(),
+      index: count,
+      since: v.number(),
+      steps: v.tuple([count, count]),
+      row: v.custom(isActorRow),
+    }),
+  ],
+  [
+    'history',
+    v.strictObject({
+      history: v.string(),
+      number: count,
+      index: count,
+      before: count,
+      step: v.strictTuple([v.string(), v.string(), v.string()]),
+    }),
+  ],
+  ['message', v.strictObject({ message: v.custom(isOutboxMessage), index: count, place: count })],
+  ['requests', v.strictObject({ requests: v.string(), floor: count, results: results })],
+]);
+
+export function isRestoreOperation(op: unknown): op is RestoreOperation {
+  if (!isFields(op) || typeof op.id !== 'string' || op.id === '') return false;
+  // Leaves room for the writes after the restore.
+  if (op.action === 'end') return isCount(op.parts) && isCount(op.floor) && op.floor < 2 ** 53 - 2 ** 48;
+  if (op.action !== 'load') return op.action === 'abort';
+  return isCount(op.part) && Array.isArray(op.records) && op.records.every(isBackupRecord);
+}
+
+function isBackupRecord(record: unknown): boolean {
+  const shape = isFields(record) ? RECORDS.get(Object.keys(record)[0]) : undefined;
+  return shape !== undefined && v.is(shape, record) && Object.values(record as object).every(isStorable);
 }
 
 function isPair(value: unknown): value is readonly [unknown, unknown] {

@@ -213,7 +213,7 @@ async function readActor(
   const { outcome, index } =
     own === null
       ? await node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES)
-      : { outcome: own, index: node.status().appliedIndex };
+      : { outcome: own, index: node.status().revision };
   if (outcome.type !== 'look_ok') throw failure(outcome);
   reply.header('actorum-index', index ?? 0);
   const { view, takes, details, written = 0 } = outcome;
@@ -239,9 +239,9 @@ function pageText(
   { items, next }: ReturnType<typeof pageFrom>,
   more = '',
 ): string {
-  const { appliedIndex } = node.status();
-  reply.header('actorum-index', appliedIndex).type(JSON_TYPE);
-  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${appliedIndex}}`;
+  const { revision } = node.status();
+  reply.header('actorum-index', revision).type(JSON_TYPE);
+  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${revision}}`;
 }
 
 async function history(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<string> {
@@ -296,7 +296,7 @@ async function list(node: ServedNode, request: FastifyRequest, reply: FastifyRep
     beforeMs === undefined
       ? node.actors.counts(type, filter)
       : await node.actors.countOlder(type, { ...filter, beforeMs }, eventsHeard);
-  const { appliedIndex: index } = node.status();
+  const { revision: index } = node.status();
   reply.header('actorum-index', index);
   return { count: groups.reduce((sum, { count }) => sum + count, 0), groups, index };
 }

@@ -18,7 +18,7 @@ import type { NodeStatus, ServedNode } from './served-node.ts';
 
 /** Where the changes come from: the keys of a node, or its actors. */
 export type ChangeSource = Pick<ServedNode, 'changes'> & {
-  status(): Pick<NodeStatus, 'appliedIndex' | 'leader'>;
+  status(): Pick<NodeStatus, 'revision' | 'restoredAt' | 'leader'>;
   /** All changes of a key after an index, from the disk; null if they are not all known. */
   past(key: string, after: number): Iterable<RecordedChange> | null;
 };
@@ -90,7 +90,7 @@ export class ChangeStreams {
   constructor(node: ChangeSource, options: Options) {
     this.#node = node;
     this.#options = options;
-    this.#history = new ChangeHistory(node.status().appliedIndex, options.historyBytes);
+    this.#history = new ChangeHistory(node.status().revision, options.historyBytes);
     this.#subscription = node.changes.subscribe((change) => {
       if (change === null) return this.#restart();
       const recorded = this.#history.add(change);
@@ -158,12 +158,14 @@ export class ChangeStreams {
   }
 
   #past(watched: Watched, after: number): Iterable<RecordedChange> | null {
-    return 'key' in watched ? this.#node.past(watched.key, after) : null;
+    // The client may have seen writes that the backup lacks.
+    const isLost = after < this.#node.status().restoredAt;
+    return 'key' in watched && !isLost ? this.#node.past(watched.key, after) : null;
   }
 
   /** After a snapshot of the leader, the changes that it contains are unknown. */
   #restart(): void {
-    this.#history.reset(this.#node.status().appliedIndex);
+    this.#history.reset(this.#node.status().revision);
     this.#ends.next();
   }
 

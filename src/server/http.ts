@@ -11,6 +11,7 @@ import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { type AccessOptions, checkToken, createRateLimit, originCheck } from './access.ts';
 import { addActorRoutes } from './actor-routes.ts';
+import { addBackupRoutes } from './backup-routes.ts';
 import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
@@ -152,6 +153,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   addKeyRoutes(routes);
   addActorRoutes(routes, actorStreams);
   addOperatorRoutes(routes, closing.signal);
+  addBackupRoutes(routes);
   addTraceRoute(routes, closing.signal);
   addResource(routes, '/metrics', {
     GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),

@@ -5,6 +5,7 @@ import {
   ERROR,
   type WriteOperation,
 } from '../../machines/operations.ts';
+import { RESTORING } from '../replica/raft/backup.ts';
 import { scoped } from '../replica/raft/idempotency.ts';
 import { HttpError, malformed, operationFailed, preconditionFailed, unavailable } from './errors.ts';
 import { etag, indexIn, jsonIn, keyIn, queryIn, repetitionIn, versionsIn, wantsEvents } from './headers.ts';
@@ -139,9 +140,9 @@ async function list(
     JSON.stringify({ key, value, index }),
     key,
   ]);
-  const { appliedIndex } = node.status();
-  reply.header('actorum-index', appliedIndex).type('application/json');
-  return reply.send(`{"items":[${items.join()}],"next":${JSON.stringify(next)},"index":${appliedIndex}}`);
+  const { revision } = node.status();
+  reply.header('actorum-index', revision).type('application/json');
+  return reply.send(`{"items":[${items.join()}],"next":${JSON.stringify(next)},"index":${revision}}`);
 }
 
 /**
@@ -212,14 +213,15 @@ export async function watch(
 /** The index that the cluster has reached now, confirmed by a majority. */
 export async function latestIndex(node: ServedNode): Promise<number> {
   const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
-  if (index === null) throw failure(outcome);
+  if (index === null || outcome.type === 'error') throw failure(outcome);
   return index;
 }
 
 /** Waits until this node has applied `index`. @throws HttpError 503 when it does not in time */
 export async function catchUp(node: ServedNode, index: number): Promise<void> {
-  if (node.status().appliedIndex >= index || (await node.reaches(index, CATCH_UP_MS))) return;
-  throw unavailable(`this node has not reached index ${index} yet`);
+  if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
+    throw unavailable(`this node has not reached index ${index} yet`);
+  if (node.status().isRestoring) throw failure(RESTORING);
 }
 
 function includes(versions: readonly number[] | '*', written: number): boolean {

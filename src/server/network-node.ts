@@ -101,7 +101,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.syncs = syncs.asObservable();
     this.measurements = monitor.measurements.asObservable();
     this.applied = streams.applied.asObservable();
-    listen(streams.applied, ({ index }) => {
+    listen(streams.applied, () => {
+      const index = this.replica.registers.revision;
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
     });
@@ -134,7 +135,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
-    if (this.replica.registers.appliedIndex >= index) return Promise.resolve(true);
+    if (this.replica.registers.revision >= index) return Promise.resolve(true);
     return new Promise((resolve) => {
       const waiting = { index, resolve };
       this.#waiting.add(waiting);

@@ -11,6 +11,7 @@ import { titleOf } from '../actors/step.ts';
 import type { Stored } from '../replica/actor-type.ts';
 import { Member } from '../replica/member.ts';
 import type { Notice } from '../replica/notices.ts';
+import { ABORTED_ITEMS, RESTORING, type RestoreStatus } from '../replica/raft/backup.ts';
 import { SWEPT_SERIES } from '../replica/raft/idempotency.ts';
 import { keyOf, nameOfKey, STRING_KEYS, sortable } from '../replica/raft/key-registers.ts';
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
@@ -42,6 +43,14 @@ const SWEEP_MS = 10;
 const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
 const POLL_MS = 5;
+/** The leader aborts a restore that has made no progress for so long. */
+const RESTORE_IDLE_MS = 10_000;
+const DURING_RESTORE: ReadonlySet<string> = new Set([
+  'restore',
+  'members',
+  'change_members',
+  'transfer_leadership',
+]);
 /** The name of this process's own requests. */
 export const CLIENT = 'application';
 
@@ -75,6 +84,7 @@ export class ClusterNode implements NodeCore {
   #isTurnDue = false;
   #isStopped = false;
   #lastId = 0;
+  #restore: RestoreStatus;
   /** The minute of the replicated clock, and when this node has first seen it. */
   #minute = { number: -1, sinceMs: 0 };
 
@@ -120,7 +130,12 @@ export class ClusterNode implements NodeCore {
     replica.registers.onChange = (change) => {
       if (this.#changes.observed) emit(this.#changes, change);
     };
-    listen(streams.applied, ({ entries }) => (entries.length === 0 ? emit(this.#changes, null) : undefined));
+    this.#restore = replica.registers.restoreStatus;
+    listen(streams.applied, ({ entries }) => {
+      const [before, restore] = [this.#restore, replica.registers.restoreStatus];
+      if (entries.length === 0 || restore.floor !== before.floor) emit(this.#changes, null);
+      if (restore !== before) this.#watchRestore();
+    });
     listen(replica.answers, (answers) => this.#answer(answers));
     listen(replica.failures, ({ text }) => {
       this.failure = text;
@@ -130,6 +145,7 @@ export class ClusterNode implements NodeCore {
   start(): void {
     this.#member.start();
     this.#expireRecords();
+    this.#watchRestore();
   }
 
   get openRequests(): number {
@@ -147,6 +163,8 @@ export class ClusterNode implements NodeCore {
       const text = `${this.id} accepts no more requests: ${this.failure}`;
       return done({ outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null });
     }
+    if (this.replica.registers.isRestoring && !DURING_RESTORE.has(op.type))
+      return done({ outcome: RESTORING, index: null });
     this.#lastId += 1;
     this.#open.set(this.#lastId, done);
     this.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes }]);
@@ -188,14 +206,14 @@ export class ClusterNode implements NodeCore {
   }
 
   snapshot(): { readonly index: number; readonly items: FrozenItems } {
-    const { idempotency, items, appliedIndex } = this.replica.registers;
+    const { idempotency, items, appliedIndex, revision } = this.replica.registers;
     const checkpoint = this.#disk.openSnapshot();
     if (checkpoint !== null && checkpoint.checkpoint.index > appliedIndex) {
       checkpoint.close();
       throw unavailable('this node is installing a snapshot of the leader');
     }
     idempotency.flush();
-    return { index: appliedIndex, items: items.freeze(checkpoint) };
+    return { index: revision, items: items.freeze(checkpoint) };
   }
 
   status(): NodeStatus {
@@ -214,6 +232,9 @@ export class ClusterNode implements NodeCore {
       lastIndex: lastIndex(log),
       commitIndex,
       appliedIndex: registers.appliedIndex,
+      revision: registers.revision,
+      restoredAt: registers.restoreStatus.floor,
+      isRestoring: registers.isRestoring,
       failure: this.failure,
     };
   }
@@ -290,6 +311,20 @@ export class ClusterNode implements NodeCore {
       done?.({ outcome, index });
     }
     if (others !== null) emit(this.answers, others);
+  }
+
+  /** The leader aborts a restore whose client has gone, and completes an abort. Each change of the restore calls this. */
+  #watchRestore(): void {
+    this.#restore = this.replica.registers.restoreStatus;
+    const { id, phase } = this.#restore;
+    const { timers } = this.#ports;
+    if (phase === 'over') return timers.clear('restore');
+    const abort = () => {
+      timers.set('restore', 1000, abort);
+      if (this.failure === null && this.status().role === 'leader')
+        this.ask({ type: 'restore', id, action: 'abort' }, 100 * ABORTED_ITEMS, () => {});
+    };
+    timers.set('restore', phase === 'aborting' ? 1 : RESTORE_IDLE_MS, abort);
   }
 
   /** The leader advances the replicated clock when its own monotonic clock has seen the same minute for a minute. */

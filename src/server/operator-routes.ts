@@ -1,23 +1,18 @@
-import type { Socket } from 'node:net';
-import { Readable } from 'node:stream';
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../machines/operations.ts';
 import { pause } from '../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../protocol/messages.ts';
 import { isFields } from '../protocol/values.ts';
-import { backupOf, OMITS_HEADER } from './backup-format.ts';
 import { malformed, operationFailed, unavailable } from './errors.ts';
 import { jsonIn } from './headers.ts';
-import { catchUp, latestIndex } from './key-routes.ts';
+import { latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** What operators and their programs ask: health, readiness, members and the leader. */
 
 const REQUEST_BYTES = 1024;
-/** Each backup holds a snapshot in memory until its client has read it. */
-const MAX_BACKUPS = 4;
 const READY_MS = 1000;
 
 /** @param closing aborted when the node begins to shut down */
@@ -76,28 +71,6 @@ export function addOperatorRoutes(routes: RouteContext, closing: AbortSignal): v
     },
     { POST: 'admin' },
   );
-
-  /** The connections of the open backups. The one whose client has read nothing for the longest time comes first. */
-  const backups = new Set<{ readonly socket: Socket }>();
-  addResource(routes, '/backup', {
-    GET: async ({ socket }, reply) => {
-      const backup = { socket };
-      backups.add(backup);
-      reply.raw.on('drain', () => {
-        if (backups.delete(backup)) backups.add(backup);
-      });
-      reply.raw.once('close', () => backups.delete(backup));
-      for (const idle of [...backups].slice(0, -MAX_BACKUPS)) {
-        backups.delete(idle);
-        idle.socket.destroy();
-      }
-      // So the backup has everything that was acknowledged before the request.
-      await catchUp(node, await latestIndex(node));
-      if (socket.destroyed) return reply.hijack();
-      if (node.actors.types.names.length > 0) reply.header(OMITS_HEADER, 'actors');
-      return reply.type('application/jsonl').send(Readable.from(backupOf(node)));
-    },
-  });
 
   addResource(routes, '/peers', { GET: () => node.invitation() }, { GET: 'admin' });
 

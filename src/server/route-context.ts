@@ -24,12 +24,14 @@ type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
 /**
  * Adds a resource with its methods. All other methods get 405 and the list of these.
  * @param rights what a client must be allowed; null for everybody. By default, `read` for GET and `write` for others
+ * @param bodyLimit in bytes, in place of the node's
  */
 export function addResource(
   { app, authorize }: RouteContext,
   url: string,
   handlers: { readonly [method in Method]?: Handler },
   rights?: { readonly [method in Method]?: Rights | null },
+  bodyLimit?: number,
 ): void {
   const methods = Object.keys(handlers) as Method[];
   for (const method of methods) {
@@ -38,6 +40,7 @@ export function addResource(
       method,
       url,
       handler: handlers[method] as Handler,
+      ...(bodyLimit === undefined ? {} : { bodyLimit }),
       ...(needed === null
         ? {}
         : {

@@ -39,6 +39,12 @@ export type NodeStatus = {
   readonly lastIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
+  /** The applied index as clients know it. A restore makes it jump. */
+  readonly revision: number;
+  /** The revision at which the latest restore has ended; 0 without one. Lower ones belong to another cluster. */
+  readonly restoredAt: number;
+  /** The node holds a part of a backup, and serves no client. */
+  readonly isRestoring: boolean;
   /** The last index that each other member has, as far as a leader knows; empty on all other nodes. */
   readonly match: { readonly [node: string]: number };
   /** Why the node cannot serve; null if it can. */

@@ -86,13 +86,21 @@ it.each([
   expect(results.filter(Boolean)).toHaveLength(left);
 });
 
-it('a node sends at most four backups at once, and unread ones do not block a new one', async () => {
-  const server = await startServer();
+it('readers can neither interrupt a backup nor keep an administrator from taking one', async () => {
+  const [read, admin] = ['read', 'admin'].map((rights) => rights.repeat(8)) as [string, string];
+  const tokens = [
+    { rights: 'read', text: read },
+    { rights: 'admin', text: admin },
+  ] as const;
+  const server = await startServer({ tokens });
   onTestFinished(() => server.close());
   server.node.write('a', 'x'.repeat(16e6));
-  const ask = () => fetch(`${server.url}/backup`);
-  const unread = [await ask(), await ask(), await ask(), await ask()];
-  expect(await (await ask()).text()).toMatch(/"keys":1}\n$/);
-  const ends = await Promise.allSettled(unread.map((answer) => answer.arrayBuffer()));
-  expect(ends.filter(({ status }) => status === 'rejected')).toHaveLength(1);
+  const ask = (token: string) =>
+    fetch(`${server.url}/backup`, { headers: { authorization: `Bearer ${token}` } });
+  const answers: Response[] = [];
+  for (const token of [admin, read, read, read, read, read, admin]) answers.push(await ask(token));
+  expect(answers.map(({ status }) => status)).toEqual([200, 200, 200, 200, 200, 429, 200]);
+  for (const answer of answers.filter(({ ok }) => ok))
+    expect((await answer.text()).slice(-80)).toContain('"sha256"');
+  expect((await (await ask(read)).text()).slice(-80)).toContain('"sha256"');
 });

@@ -1,3 +1,4 @@
+import type { BackupRecord } from '../../../machines/backup.ts';
 import {
   type ActorChange,
   type ActorRow,
@@ -31,7 +32,7 @@ import { type StateItems, take } from './state-items.ts';
  * The last five are indexes, which `put` derives from the actors.
  */
 export const ACTORS = 'actors/';
-export const HISTORY = 'history/';
+const HISTORY = 'history/';
 export const OUTBOX = 'outbox/';
 const DELETED = 'deleted/';
 const COUNT = 'count/';
@@ -39,6 +40,8 @@ const STATE = 'state/';
 const AGE = 'age/';
 const TIMERS = 'timers/';
 const RECOVER = 'recover/';
+/** All that belongs to the actors that exist. */
+export const ACTOR_PREFIXES = [ACTORS, HISTORY, OUTBOX, COUNT, STATE, AGE, TIMERS, RECOVER];
 
 const NOTHING = [0, null] as const;
 const TIME_DIGITS = 16;
@@ -65,6 +68,8 @@ export type HistoryEntry = { readonly index: number; readonly step: StoredStep }
 /** The actors of a type that have the same summary. */
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
 
+type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
+type OutboxItem = readonly [number, readonly [place: number, OutboxMessage]];
 type ActorItem = readonly [number, readonly [ActorRow, number, number, number]];
 type HistoryItem = readonly [number, readonly [before: number, ...StoredStep]];
 type CountItem = readonly [number, readonly [number, ActorSummary]];
@@ -102,6 +107,22 @@ export class ActorTables {
     }
     if (emitted !== undefined) index = revision;
     this.put(name, before, { row, index, sinceMs, firstStep, nextStep });
+  }
+
+  /** Adds a record of a backup. */
+  load(record: ActorRecord): void {
+    const { index } = record;
+    if ('actor' in record) {
+      const {
+        actor,
+        row,
+        since: sinceMs,
+        steps: [firstStep, nextStep],
+      } = record;
+      this.put(actor, this.get(actor), { row, index, sinceMs, firstStep, nextStep });
+    } else if ('history' in record)
+      this.#items.set(stepName(record.history, record.number), [index, [record.before, ...record.step]]);
+    else this.#items.set(OUTBOX + record.message.id, [index, [record.place, record.message]]);
   }
 
   /** Replaces an actor, and updates the indexes. Null stands for an actor that does not exist. */
@@ -220,7 +241,7 @@ export class ActorTables {
 
   /** The outbox, in the order of its commits. */
   outbox(): readonly OutboxMessage[] {
-    const items = this.#items.scan<readonly [number, readonly [number, OutboxMessage]]>(OUTBOX);
+    const items = this.#items.scan<OutboxItem>(OUTBOX);
     return Array.from(items, ([, item]) => item)
       .sort((a, b) => a[0] - b[0] || a[1][0] - b[1][0])
       .map(([, [, message]]) => message);
@@ -253,9 +274,35 @@ export class ActorTables {
   }
 }
 
-/** Reads the value of an item of `ACTORS`. */
-export function actorIn(item: Json): StoredActor {
-  const [index, [row, sinceMs, firstStep, nextStep]] = item as unknown as ActorItem;
+/** An item as a record of a backup; null for one of an index. */
+export function actorRecordOf(name: string, item: Json): ActorRecord | null {
+  if (name.startsWith(ACTORS)) {
+    const { row, index, sinceMs, firstStep, nextStep } = actorIn(item as ActorItem);
+    return {
+      actor: fromSortable(name.slice(ACTORS.length)),
+      index,
+      since: sinceMs,
+      steps: [firstStep, nextStep],
+      row,
+    };
+  }
+  if (name.startsWith(HISTORY)) {
+    const [index, [before, ...step]] = item as HistoryItem;
+    const cut = name.lastIndexOf('/');
+    return {
+      history: name.slice(HISTORY.length, cut),
+      number: Number(name.slice(cut + 1)),
+      index,
+      before,
+      step,
+    };
+  }
+  if (!name.startsWith(OUTBOX)) return null;
+  const [index, [place, message]] = item as OutboxItem;
+  return { message, index, place };
+}
+
+function actorIn([index, [row, sinceMs, firstStep, nextStep]]: ActorItem): StoredActor {
   return { row, index, sinceMs, firstStep, nextStep };
 }
 

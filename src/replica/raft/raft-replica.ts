@@ -96,7 +96,7 @@ export class RaftReplica {
         maxReaders: MAX_READERS,
         timers: ports.timers,
         nowMs: () => this.#nowMs(),
-        appliedIndex: () => this.registers.appliedIndex,
+        appliedIndex: () => this.registers.revision,
         leads: () => this.raft.snapshot.matches('leader'),
         isMember: () => isMember(this.raft.snapshot.context.membership, id),
         serve: (key) => unlessDamaged(() => this.registers.serve(key)),
@@ -127,7 +127,7 @@ export class RaftReplica {
       { ...options.requests, id, incarnation: firstIncarnation(options) },
       steps,
     );
-    listen(streams.applied, ({ index }) => this.readers.advance(index));
+    listen(streams.applied, () => this.readers.advance(this.registers.revision));
     listen(streams.leaderChanges, ({ leader }) => this.readers.changeLeader(leader === id));
   }
 

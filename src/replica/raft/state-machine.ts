@@ -21,6 +21,7 @@ import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import type { ActorStore, ActorType, Stored } from '../actor-type.ts';
 import { handlerActors, VALUE, type WorkloadHandler } from '../handler.ts';
 import { ActorTables } from './actor-tables.ts';
+import { applyRestore, RESTORING, type RestoreStatus, restoreStatusIn } from './backup.ts';
 import { IdempotencyRecords } from './idempotency.ts';
 import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { Origins } from './origins.ts';
@@ -50,6 +51,8 @@ export type ActorHooks = {
   onTerm(term: number): void;
   /** Called when a change is applied. */
   onCommit(change: CommitOperation, index: number, term: number): void;
+  /** Called when the restore of a backup begins or ends. */
+  onRestore(): void;
   read(op: ReadActorOperation | TrailOperation): Outcome;
 };
 
@@ -71,6 +74,7 @@ export class ReplicatedState {
   /** The types of actors, by the types of their operations. */
   readonly #types: ReadonlyMap<string, ActorType>;
   #appliedIndex = 0;
+  #restore: RestoreStatus;
   #membership: Membership;
 
   /**
@@ -85,6 +89,7 @@ export class ReplicatedState {
   ) {
     this.#membership = membership;
     this.items = new StateItems();
+    this.#restore = restoreStatusIn(this.items);
     this.tables = new ActorTables(this.items);
     this.idempotency = new IdempotencyRecords(this.items);
     const store: ActorStore = {
@@ -98,6 +103,23 @@ export class ReplicatedState {
   /** The index of the last entry applied. */
   get appliedIndex(): number {
     return this.#appliedIndex;
+  }
+
+  /**
+   * That index as clients know it, in ETags, tokens and streams. A restore raises it above all that the backup's cluster has
+   * used; until then the two are equal.
+   */
+  get revision(): number {
+    return this.#appliedIndex + this.#restore.offset;
+  }
+
+  get restoreStatus(): RestoreStatus {
+    return this.#restore;
+  }
+
+  /** The state holds a part of a backup, which no client may see. */
+  get isRestoring(): boolean {
+    return this.#restore.phase !== 'over';
   }
 
   /** The incarnation of a node whose requests were applied last; null for none. */
@@ -127,7 +149,8 @@ export class ReplicatedState {
       }
       this.#appliedIndex += 1;
       if (op?.type === 'members') this.#membership = op.membership;
-      if (op?.type === 'commit') this.#commit(op, term);
+      // The owner has ended with the beginning of the restore, and has shown this step to nobody.
+      if (op?.type === 'commit' && !this.isRestoring) this.#commit(op, term);
       if (op === null || op.type === 'commit' || origin === null) continue;
       // A change of members is sent only once, so there are no copies.
       if (op.type !== 'members' && !this.#origins.admit(origin, number)) continue;
@@ -135,7 +158,7 @@ export class ReplicatedState {
       if (op.type === 'members') {
         const outcome: Outcome = { type: 'change_members_ok', membership: op.membership, index };
         results.push({ origin, number, index, outcome });
-      } else results.push({ origin, number, ...this.#change(op, index) });
+      } else results.push({ origin, number, ...this.#change(op) });
     }
     return results;
   }
@@ -153,17 +176,20 @@ export class ReplicatedState {
     return reads.map(({ origin, number, op, bytes }) => ({
       origin,
       number,
-      index: this.#appliedIndex,
+      index: this.revision,
       outcome:
         op.type === 'members' || op.type === 'change_members'
           ? membersReply(context, op, this.#appliedIndex)
-          : this.#perform(op),
+          : this.isRestoring
+            ? RESTORING
+            : this.#perform(op),
       room: bytes,
     }));
   }
 
   /** The current value of a key. The caller checks that this node is recent enough. */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> {
+    if (this.isRestoring) return { type: 'read_ok', value: null };
     const outcome = this.#perform({ type: 'read', key });
     invariant(outcome.type === 'read_ok', 'a register answers a read with a value', () => outcome);
     return outcome;
@@ -187,6 +213,7 @@ export class ReplicatedState {
       appliedIndex: this.#appliedIndex,
     }));
     this.items.reset(reader);
+    this.#restore = restoreStatusIn(this.items);
     this.#origins = new Origins();
     this.idempotency = new IdempotencyRecords(this.items);
     this.#appliedIndex = index;
@@ -203,7 +230,17 @@ export class ReplicatedState {
     );
   }
 
-  #change(op: LoggedOperation, index: number): { readonly index: number; readonly outcome: Outcome } {
+  #change(op: LoggedOperation): { readonly index: number; readonly outcome: Outcome } {
+    const index = this.revision;
+    if (op.type === 'restore') {
+      const { phase } = this.#restore;
+      this.idempotency.flush();
+      const outcome = applyRestore(this.items, this.tables, op, this.#appliedIndex);
+      this.#restore = restoreStatusIn(this.items);
+      if (this.#restore.phase !== phase) this.actors?.onRestore();
+      return { index: this.revision, outcome };
+    }
+    if (this.isRestoring) return { index, outcome: RESTORING };
     if (op.type === 'forget') {
       this.idempotency.forget(op.minute, index);
       return { index, outcome: { type: 'forget_ok' } };
@@ -217,7 +254,7 @@ export class ReplicatedState {
   /** Copies the result of a step. No code of the user runs here, so no deploy can change it. */
   #commit(change: CommitOperation, term: number): void {
     const { request, cause } = change;
-    const index = this.#appliedIndex;
+    const index = this.revision;
     this.tables.apply(change, index);
     if (request !== undefined) this.idempotency.record(request.once, request.hash, index, outcomeOf(change));
     if (cause !== undefined) this.items.add(TRAIL + index, [index, JSON.stringify([index, change])]);
@@ -228,13 +265,13 @@ export class ReplicatedState {
     if (op.type === 'look' || op.type === 'trail') return this.actors?.read(op) ?? NO_ACTORS;
     const type = this.#types.get(op.type);
     invariant(type !== undefined, 'each operation belongs to a type of actors', () => op);
-    return type.perform(op, this.#appliedIndex);
+    return type.perform(op, this.revision);
   }
 
   /** @param stored undefined deletes it */
   #set(name: string, stored: Stored | undefined): void {
     if (stored === undefined && this.items.get(name) === undefined) return;
     this.items.set(name, stored);
-    this.onChange?.({ name, index: this.#appliedIndex, stored });
+    this.onChange?.({ name, index: this.revision, stored });
   }
 }

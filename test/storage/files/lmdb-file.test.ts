@@ -42,10 +42,10 @@ async function fill(): Promise<Buffer> {
   return readFileSync(file);
 }
 
-function fault(bytes: Uint8Array): string | null {
+function fault(bytes: Uint8Array, wholeBytes?: number): string | null {
   writeFileSync(file, bytes);
   try {
-    checkLmdbFile(file);
+    checkLmdbFile(file, wholeBytes);
     return null;
   } catch (error) {
     if (error instanceof StorageError && error.kind === 'damaged') return error.fault;
@@ -70,6 +70,12 @@ describe('the check of a database file', () => {
         expect(told).toMatch(/ is cut short: it has \d+ pages, and refers to page \d+$/);
     }
     expect(seen.told).toBeGreaterThan(10);
+  });
+
+  it('without its leaves still accepts a valid file, and reports one that lacks a half', async () => {
+    const whole = await fill();
+    expect(fault(whole, 0)).toBe(null);
+    expect(fault(whole.subarray(0, whole.length / 2), 0)).toContain('cut short');
   });
 
   it('reports a page with wrong content, if that page is in use', async () => {

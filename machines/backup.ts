@@ -1,0 +1,45 @@
+import type { ActorRow, OutboxMessage, StoredStep } from './durable/changes.ts';
+import type { Json } from './json.ts';
+
+/**
+ * A line of a backup. It names no item of a store, so the layout of the state can change without it. Indexes, such as
+ * those of timers, are derived from these records.
+ */
+export type BackupRecord =
+  /** A key, with the index of its latest write. */
+  | { readonly key: Json; readonly value: Json; readonly index: number }
+  /** An actor. Its history has the steps with the numbers from `steps[0]` up to, and without, `steps[1]`. */
+  | {
+      readonly actor: string;
+      readonly index: number;
+      readonly since: number;
+      readonly steps: readonly [first: number, next: number];
+      readonly row: ActorRow;
+    }
+  /** A step in the history of an actor. `before` is the index of the step before it, or 0. */
+  | {
+      readonly history: string;
+      readonly number: number;
+      readonly index: number;
+      readonly before: number;
+      readonly step: StoredStep;
+    }
+  /** An event in the outbox, with its place in its commit. */
+  | { readonly message: OutboxMessage; readonly index: number; readonly place: number }
+  /** The idempotency records of a series of requests: its floor, and the first result of each number. */
+  | { readonly requests: string; readonly floor: number; readonly results: readonly Json[] };
+
+/**
+ * A part of a restore. Clients see nothing of it before its `end`. The parts of one restore have the same `id`, and each
+ * may be repeated.
+ */
+export type RestoreOperation = {
+  readonly type: 'restore';
+  readonly id: string;
+} /** Parts are numbered from 0. Part 0 needs an empty cluster. */ & (
+  | { readonly action: 'load'; readonly part: number; readonly records: readonly BackupRecord[] }
+  /** Makes all `parts` visible. Later writes get indexes above `floor`. */
+  | { readonly action: 'end'; readonly parts: number; readonly floor: number }
+  /** Removes some of what was loaded. The leader repeats it until nothing is left. */
+  | { readonly action: 'abort' }
+);

@@ -1,0 +1,148 @@
+import type { BackupRecord, RestoreOperation } from '../../../machines/backup.ts';
+import type { Json } from '../../../machines/json.ts';
+import { ERROR, type Outcome } from '../../../machines/operations.ts';
+import type { StateItem } from '../../../machines/raft/types.ts';
+import type { Stored } from '../actor-type.ts';
+import { ACTOR_PREFIXES, ACTORS, type ActorTables, actorRecordOf, OUTBOX } from './actor-tables.ts';
+import { ONCE } from './idempotency.ts';
+import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
+import type { FrozenItems, StateItems } from './state-items.ts';
+
+/** The replicated state as the records of a backup, and back. */
+
+const KEY_PREFIXES = [STRING_KEYS, OTHER_KEYS];
+/** All that a restore writes. */
+const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, ONCE];
+/** A page of a backup has at most so many items, and about so many characters. */
+const PAGE = { items: 500, characters: 256 * 1024 } as const;
+/** How many items one `abort` looks at. */
+export const ABORTED_ITEMS = 1000;
+
+/** The records of a state as JSON, in pages. The state may change between two pages. */
+export function* backupPages(items: FrozenItems): Generator<readonly string[], void> {
+  for (const prefix of PREFIXES) {
+    for (let after: string | null = null, isLast = false; !isLast; ) {
+      const page: string[] = [];
+      let characters = 0;
+      isLast = true;
+      for (const item of items.scan(prefix, after)) {
+        const record = recordOf(item);
+        // An index.
+        if (record === null) break;
+        const text = JSON.stringify(record);
+        page.push(text);
+        characters += text.length;
+        after = item[0].slice(prefix.length);
+        isLast = page.length < PAGE.items && characters < PAGE.characters;
+        if (!isLast) break;
+      }
+      if (page.length > 0) yield page;
+    }
+  }
+}
+
+function recordOf([name, item]: StateItem): BackupRecord | null {
+  if (name.startsWith(ONCE)) {
+    const [, floor, results] = item as readonly [number, number, readonly Json[]];
+    return { requests: name.slice(ONCE.length), floor, results };
+  }
+  if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return actorRecordOf(name, item);
+  const [index, value] = item as Stored;
+  return { key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index };
+}
+
+/** The latest restore, as an item of the state. */
+export type RestoreStatus = {
+  /** What the index of the log is increased by, for clients. Each restore raises it. */
+  readonly offset: number;
+  readonly id: string;
+  readonly phase: 'loading' | 'aborting' | 'over';
+  /** The number of loaded parts; -1 after an abort. */
+  readonly parts: number;
+  /** The revision at which it began. */
+  readonly began: number;
+  /** The revision at which the latest complete restore has ended. Lower ones belong to another cluster. */
+  readonly floor: number;
+  /** The name after which the abort continues. */
+  readonly after: string | null;
+};
+
+const RESTORE = 'restore';
+const NEVER: RestoreStatus = { offset: 0, id: '', phase: 'over', parts: -1, began: 0, floor: 0, after: null };
+const DONE = { type: 'restore_ok' } as const;
+
+/** The answer to all other requests during a restore. */
+export const RESTORING = {
+  type: 'error',
+  code: ERROR.temporarilyUnavailable,
+  text: 'the cluster is restoring a backup',
+} as const;
+
+export function restoreStatusIn(items: StateItems): RestoreStatus {
+  return items.get<readonly [number, RestoreStatus]>(RESTORE)?.[1] ?? NEVER;
+}
+
+/**
+ * Applies a part of a restore. A restore is all or nothing: from its first part to its end the cluster serves no client, and
+ * an abort leaves it empty again.
+ * @param logIndex the index of the entry
+ */
+export function applyRestore(
+  items: StateItems,
+  tables: ActorTables,
+  op: RestoreOperation,
+  logIndex: number,
+): Outcome {
+  let status = restoreStatusIn(items);
+  const revision = logIndex + status.offset;
+  const refused = (text: string) => ({ type: 'error', code: ERROR.abort, text }) as const;
+  if (op.id !== status.id) {
+    if (op.action === 'abort') return DONE;
+    if (status.phase !== 'over') return { ...RESTORING, text: 'another restore is under way' };
+    if (op.action !== 'load' || op.part !== 0) return refused('the restore was aborted');
+    if ([...KEY_PREFIXES, ACTORS, OUTBOX].some((prefix) => items.page(prefix, null, 1).length > 0))
+      return refused('the cluster is not empty; restore into nodes with new data directories');
+    status = { ...status, id: op.id, phase: 'loading', parts: 0, began: revision, after: null };
+  }
+  if (op.action === 'abort') {
+    if (status.phase === 'over') return DONE;
+    const after = removeSome(items, status);
+    status = { ...status, phase: after === null ? 'over' : 'aborting', parts: -1, after };
+  } else if (status.parts < 0) return refused('the restore was aborted');
+  else if (status.phase === 'over' || (op.action === 'load' && op.part < status.parts)) return DONE;
+  else if ((op.action === 'load' ? op.part : op.parts) !== status.parts)
+    return refused(`the cluster has ${status.parts} parts of this restore`);
+  else if (op.action === 'load') {
+    for (const record of op.records) load(items, tables, record, revision);
+    status = { ...status, parts: status.parts + 1 };
+  } else {
+    const floor = Math.max(op.floor, revision);
+    status = { ...status, phase: 'over', floor, offset: floor - logIndex };
+  }
+  items.set(RESTORE, [revision, status]);
+  return DONE;
+}
+
+function load(items: StateItems, tables: ActorTables, record: BackupRecord, revision: number): void {
+  if ('key' in record) items.set(nameOfKey(record.key), [record.index, record.value]);
+  // These records last for another hour.
+  else if ('requests' in record) items.set(ONCE + record.requests, [revision, record.floor, record.results]);
+  else tables.load(record);
+}
+
+/** Removes the next items of an aborted restore. @returns the name after which to continue; null at the end */
+function removeSome(items: StateItems, { after, began }: RestoreStatus): string | null {
+  const first = after === null ? 0 : PREFIXES.findIndex((prefix) => after.startsWith(prefix));
+  for (const [place, prefix] of PREFIXES.slice(first).entries()) {
+    const page = items.page<Stored>(
+      prefix,
+      place === 0 ? (after?.slice(prefix.length) ?? null) : null,
+      ABORTED_ITEMS,
+    );
+    // An empty cluster may have idempotency records of its own.
+    for (const [name, [revision]] of page)
+      if (prefix !== ONCE || revision >= began) items.set(name, undefined);
+    if (page.length === ABORTED_ITEMS) return page.at(-1)?.[0] ?? null;
+  }
+  return null;
+}

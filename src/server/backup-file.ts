@@ -1,0 +1,125 @@
+import { createHash } from 'node:crypto';
+import { isFields } from '../protocol/values.ts';
+
+/**
+ * A backup: the whole state at one index, as lines of JSON. The first line names the format. Each further one is a
+ * `BackupRecord`. The last one has the SHA-256 of all bytes before it.
+ */
+
+const FORMAT = { format: 'actorum-backup', version: 2 } as const;
+/** Version 1 had only keys, and their number in place of a checksum. */
+const KEYS_ONLY = 1;
+
+/** The text of a backup, in pieces. @param pages the records as JSON */
+export function* backupText(
+  header: { readonly cluster: string; readonly index: number; readonly time: number },
+  pages: Iterable<readonly string[]>,
+): Generator<string, void> {
+  const sum = createHash('sha256');
+  const piece = (lines: readonly string[]) => {
+    const text = `${lines.join('\n')}\n`;
+    sum.update(text);
+    return text;
+  };
+  yield piece([JSON.stringify({ ...FORMAT, ...header })]);
+  for (const page of pages) yield piece(page);
+  yield `${JSON.stringify({ sha256: sum.digest('hex') })}\n`;
+}
+
+/** What a backup holds. `index` is the one at which it was taken. */
+export type BackupContent = {
+  index: number;
+  bytes: number;
+  keys: number;
+  actors: number;
+  steps: number;
+  messages: number;
+  sha256: string;
+};
+
+const COUNTED = { key: 'keys', actor: 'actors', history: 'steps', message: 'messages' } as const;
+
+/** Reads and verifies a backup, piece by piece. */
+export class BackupReader {
+  /** What it has read so far. */
+  readonly content: BackupContent = {
+    index: 0,
+    bytes: 0,
+    keys: 0,
+    actors: 0,
+    steps: 0,
+    messages: 0,
+    sha256: '',
+  };
+  readonly #sum = createHash('sha256');
+  #unfinished: Buffer[] = [];
+  #lines = 0;
+  #version = 0;
+  #hasEnded = false;
+
+  /**
+   * Takes the next bytes.
+   * @returns the records that they complete, as JSON. These are verified only when `end` has returned
+   * @throws Error when the file is no backup, or is damaged
+   */
+  take(bytes: Buffer): readonly string[] {
+    const records: string[] = [];
+    this.content.bytes += bytes.length;
+    let start = 0;
+    // Values may contain other characters that some readers take for the end of a line.
+    for (let end = bytes.indexOf('\n'); end >= 0; end = bytes.indexOf('\n', start)) {
+      const record = this.#line(
+        Buffer.concat([...this.#unfinished.splice(0), bytes.subarray(start, end + 1)]),
+      );
+      if (record !== null) records.push(record);
+      start = end + 1;
+    }
+    if (start < bytes.length) this.#unfinished.push(bytes.subarray(start));
+    if (this.#lines === 0 && this.content.bytes > 4096) throw new Error('this is no backup of actorum');
+    return records;
+  }
+
+  /** @throws Error unless the backup is complete */
+  end(): BackupContent {
+    if (this.content.bytes === 0) throw new Error('the backup is empty');
+    if (this.#hasEnded && this.#unfinished.length === 0) return this.content;
+    if (this.#lines === 0) throw new Error('this is no backup of actorum');
+    throw new Error(
+      `the backup is ${this.#hasEnded ? 'damaged' : 'incomplete'}: it ends after line ${this.#lines}`,
+    );
+  }
+
+  #line(line: Buffer): string | null {
+    const { content } = this;
+    const text = line.toString('utf8', 0, line.length - 1);
+    const first = /^\{"(\w+)":/.exec(text)?.[1];
+    this.#lines += 1;
+    if (this.#lines === 1) this.#header(text);
+    else if (this.#hasEnded || first === undefined)
+      throw new Error(`line ${this.#lines} of the backup is damaged`);
+    else if (first === (this.#version === KEYS_ONLY ? 'keys' : 'sha256')) {
+      content.sha256 = this.#sum.digest('hex');
+      const expected = this.#version === KEYS_ONLY ? { keys: content.keys } : { sha256: content.sha256 };
+      if (text !== JSON.stringify(expected))
+        throw new Error('the backup is damaged: its checksum does not match');
+      this.#hasEnded = true;
+      return null;
+    } else if (Object.hasOwn(COUNTED, first)) content[COUNTED[first as keyof typeof COUNTED]] += 1;
+    this.#sum.update(line);
+    return this.#lines === 1 ? null : text;
+  }
+
+  #header(text: string): void {
+    let header: unknown;
+    try {
+      header = JSON.parse(text);
+    } catch {
+      // Reported below.
+    }
+    if (!isFields(header) || header.format !== FORMAT.format) throw new Error('this is no backup of actorum');
+    if (header.version !== FORMAT.version && header.version !== KEYS_ONLY)
+      throw new Error(`the backup has version ${header.version}, and this program reads ${FORMAT.version}`);
+    this.#version = header.version;
+    this.content.index = Number(header.index);
+  }
+}

@@ -1,0 +1,100 @@
+import { pipeline } from 'node:stream/promises';
+import type { FastifyRequest } from 'fastify';
+import type { RestoreOperation } from '../../machines/backup.ts';
+import { eventsHeard, wallMs } from '../host/clock.ts';
+import { isRestoreOperation } from '../protocol/state-items.ts';
+import { isCount, isFields, nestsTooDeep } from '../protocol/values.ts';
+import { backupPages } from '../replica/raft/backup.ts';
+import { backupText } from './backup-file.ts';
+import { HttpError, malformed, unavailable } from './errors.ts';
+import { catchUp, failure, latestIndex } from './key-routes.ts';
+import { addResource, type RouteContext } from './route-context.ts';
+
+/** `/backup` and `/restore`, which `actorum backup` and `actorum restore` use. */
+
+/** The disk keeps the state of each open backup. Administrators have so many, and all other clients as many again. */
+const MAX_BACKUPS = 4;
+/** A backup ends if its client reads nothing for so long. */
+const IDLE_MS = 60_000;
+/** A part of a restore must fit into one message between nodes. It may hold the largest actor, with escapes. */
+const MAX_PART_BYTES = 15 * 1024 * 1024;
+/**
+ * Indexes jump at a restore, so that none of the old cluster names a write of the new one. They go on this far above the
+ * backup's, and at least at the microseconds since 1970. That passes all that earlier restores of it have reached.
+ */
+const INDEX_GAP = 2 ** 32;
+
+export function addBackupRoutes(routes: RouteContext): void {
+  const { node, authorize } = routes;
+  const open = { admin: 0, other: 0 };
+  const kindOf = (request: FastifyRequest) => {
+    try {
+      authorize(request, 'admin');
+      return 'admin';
+    } catch (error) {
+      if (error instanceof HttpError) return 'other';
+      throw error;
+    }
+  };
+
+  addResource(routes, '/backup', {
+    GET: async (request, reply) => {
+      // So the backup has everything that was acknowledged before the request.
+      await catchUp(node, await latestIndex(node));
+      const kind = kindOf(request);
+      if (open[kind] >= MAX_BACKUPS)
+        throw unavailable(`${MAX_BACKUPS} backups are under way at this node`, 429);
+      const { index, items } = node.snapshot();
+      const header = { cluster: node.invitation().cluster, index, time: wallMs() };
+      async function* pieces() {
+        for (const piece of request.method === 'HEAD' ? [] : backupText(header, backupPages(items))) {
+          yield piece;
+          await eventsHeard();
+        }
+      }
+      open[kind] += 1;
+      reply.hijack();
+      reply.raw.writeHead(200, {
+        'content-type': 'application/jsonl',
+        'cache-control': 'no-store',
+        connection: 'close',
+      });
+      request.socket.setTimeout(IDLE_MS, () => request.socket.destroy());
+      // After an error the connection is closed, and the client misses the checksum.
+      await pipeline(pieces, reply.raw).catch(() => {});
+      open[kind] -= 1;
+      items.close();
+      return reply;
+    },
+  });
+
+  addResource(
+    routes,
+    '/restore',
+    {
+      POST: async ({ body }) => {
+        const text = typeof body === 'string' ? body : '';
+        const { outcome, index } = await node.request(restoreIn(text), text.length);
+        if (outcome.type === 'error') throw failure(outcome);
+        return { index };
+      },
+    },
+    { POST: 'admin' },
+    MAX_PART_BYTES,
+  );
+}
+
+function restoreIn(text: string): RestoreOperation {
+  let body: unknown;
+  try {
+    body = nestsTooDeep(text) ? null : JSON.parse(text);
+  } catch {
+    // Reported below.
+  }
+  const { id, action, part, records, parts, index } = isFields(body) ? body : {};
+  const floor = isCount(index) ? Math.max(index + INDEX_GAP, Math.floor(wallMs()) * 1000) : null;
+  const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
+  const op = { type: 'restore', id, action, ...fields };
+  if (isRestoreOperation(op)) return op;
+  throw malformed('the body is no valid part of a backup; use "actorum restore"');
+}

@@ -1,0 +1,144 @@
+import { expect, it } from 'vitest';
+import type { Json } from '../../../machines/json.ts';
+import { membershipOf } from '../../../machines/raft/membership.ts';
+import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import { type DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
+import { inspect } from '../../../src/storage/inspection.ts';
+import { allOf } from '../../../src/storage/keys.ts';
+import { CheckedRecords } from '../../../src/storage/records.ts';
+import { recover } from '../../../src/storage/recovery.ts';
+import { Prng } from '../../../src/util/prng.ts';
+import { CrashEngine } from '../../support/crash-engine.ts';
+import { MORE } from '../../support/more.ts';
+
+/**
+ * The items on a real disk, beside a map. The node crashes anywhere, and starts without searching its state, as with
+ * millions of items. So reads, checkpoints and the scrubber all meet the leftovers of earlier crashes.
+ */
+
+const codec = new CheckedRecords();
+/** Names above 400 bytes are stored by their hashes. */
+const PREFIXES = [
+  'a/',
+  'a/b',
+  'b/\0',
+  'b/\uffff',
+  `c/${'x'.repeat(317)}`,
+  `c/${'x'.repeat(398)}`,
+  `c/${'é'.repeat(250)}`,
+];
+type Model = Map<string, Json>;
+
+const sorted = (model: Model, prefix: string, after: string | null) =>
+  [...model]
+    .filter(([name]) => name.startsWith(prefix) && (after === null || name > prefix + after))
+    .sort(([a], [b]) => (a < b ? -1 : 1));
+
+class Node {
+  engine = new CrashEngine();
+  disk!: DurableDisk<Uint8Array>;
+  items!: StateItems;
+  model: Model = new Map();
+  /** The model at each checkpoint, by its index. */
+  readonly #checkpoints = new Map<number, Model>();
+  #last = 0;
+  isWriting = false;
+
+  start(): void {
+    const found = recover(this.engine, codec, -1);
+    openDisk(this.engine, codec, found, { identity: { node: 'n', cluster: ['n'] }, nowMs: 0 }, (opened) => {
+      this.disk = (opened as Opened<Uint8Array>).disk;
+    });
+    this.engine.complete();
+    // A cache of a few items.
+    this.items = new StateItems(2000);
+    const reader = this.disk.openSnapshot();
+    if (reader !== null) this.items.reset(reader);
+    this.model = new Map(this.#checkpoints.get(reader?.checkpoint.index ?? 0));
+    this.#last = found.superblock?.last ?? 0;
+    this.isWriting = false;
+  }
+
+  checkpoint(): void {
+    const index = ++this.#last;
+    const entries = [{ term: 1, op: null, origin: null, number: 0, bytes: 0 }];
+    this.disk.write({ type: 'persist', hardState: null, log: { from: index, entries } });
+    this.disk.sync(() => {});
+    this.#checkpoints.set(index, new Map(this.model));
+    this.isWriting = true;
+    this.disk.checkpoint(
+      { index, term: 1, membership: membershipOf(['n']) },
+      this.items.takeChanges(),
+      () => {
+        this.items.settle(this.disk.openSnapshot() as SnapshotReader);
+        this.isWriting = false;
+      },
+    );
+  }
+}
+
+it.each(Array.from({ length: 12 * MORE }, (_, seed) => seed))(
+  'behave like a sorted map, with seed %i',
+  (seed) => {
+    const prng = new Prng(seed);
+    const node = new Node();
+    node.start();
+    const name = () => prng.pick(PREFIXES) + prng.below(60);
+    let frozen: { items: ReturnType<StateItems['freeze']>; model: Model } | null = null;
+    for (let round = 0; round < 150; round += 1) {
+      const { items, model, engine, disk } = node;
+      for (let left = prng.pick([0, 5, 300]); left > 0; left -= 1) {
+        const [one, value] = [name(), prng.chance(0.4) ? undefined : prng.below(1e6)];
+        if (value === undefined) model.delete(one);
+        if (value !== undefined && !model.has(one) && prng.chance(0.5)) items.add(one, value);
+        else items.set(one, value);
+        if (value !== undefined) model.set(one, value);
+      }
+      const [one, prefix, after] = [
+        name(),
+        prng.pick(['', 'c/', ...PREFIXES]),
+        prng.pick([null, '', '3', '31']),
+      ];
+      expect(items.get(one)).toBe(model.get(one));
+      expect([...items.scan(prefix, after)]).toEqual(sorted(model, prefix, after));
+      if (frozen === null) frozen = { items: items.freeze(disk.openSnapshot()), model: new Map(model) };
+      else if (prng.chance(0.3)) {
+        expect([...frozen.items.scan('')]).toEqual(sorted(frozen.model, '', null));
+        frozen.items.close();
+        frozen = null;
+      }
+      if (!node.isWriting && prng.chance(0.6)) node.checkpoint();
+      if (prng.chance(0.3)) expect(disk.scrub(prng.pick([20, 1000]))).toBeTypeOf('boolean');
+      for (let left = prng.below(4); left > 0; left -= 1) engine.complete();
+      if (!prng.chance(0.15)) continue;
+      node.engine = engine.crashed(prng.below((engine.inFlight?.length ?? 0) + 1), prng.pick([null, 3]));
+      node.start();
+      frozen = null;
+    }
+
+    // In the end the scrubber leaves one record for each item.
+    frozen?.items.close();
+    while (node.disk.scrub(100) || node.engine.complete());
+    node.checkpoint();
+    while (node.engine.complete());
+    const { damage, superblock } = inspect(node.engine, codec);
+    expect([damage, superblock?.state.aborted]).toEqual([[], undefined]);
+    expect([...node.engine.keys(allOf('S').from, allOf('S').to)]).toHaveLength(node.model.size);
+  },
+);
+
+it('a damaged record is reported by a read and by the scrubber', () => {
+  const node = new Node();
+  node.start();
+  node.items.set('a', 1);
+  node.checkpoint();
+  while (node.engine.complete());
+  const [[key, value] = []] = node.engine.range(allOf('S').from, allOf('S').to);
+  node.engine.records.set(key as string, (value as Uint8Array).with(6, 0));
+  node.start();
+  const reported: unknown[] = [];
+  node.items.onDamage = (failure) => reported.push(failure);
+  expect(() => node.items.get('a')).toThrow('state item "a"');
+  expect([...reported, node.disk.scrub(10)]).toMatchObject([{ kind: 'damaged' }, { kind: 'damaged' }]);
+});
