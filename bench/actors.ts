@@ -6,8 +6,9 @@ import { join, resolve } from 'node:path';
 import { createActor } from 'xstate';
 import { monotonicMs } from '../src/host/clock.ts';
 import { formatNumber } from '../src/util/format.ts';
-import { numberOption } from '../src/util/usage.ts';
+import { numberOption, oneOf } from '../src/util/usage.ts';
 import { freePorts } from '../test/support/served-cluster.ts';
+import { measureSize, type Size } from './actors/size.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './actors/task.ts';
 import { bundleOf, NODE_FLAGS } from './bundle.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
@@ -20,35 +21,45 @@ them runs one XState actor that syncs its snapshot to a file after each event. T
 
   --seconds S           each measurement, after as much warming up (default 5)
   --clients N           inside each node (default 256); HTTP has 64 connections in all
-  --idle N              orders, and keys, whose memory is measured (default 1000000)
+  --idle N,…            the numbers of shipped orders, each with a timer (default 100000,1000000,5000000). Five million
+                        need 15 GB of disk
+  --real                send the events of each order. By default, copies of one order are restored from a backup
+  --baseline DIR        a built checkout of another commit, which is filled with real events, up to a million orders
+  --only PART           speed or size
   --repetitions N       (default 1)
   --json                JSON instead of the tables
   -h, --help            this text
 `;
 
 type Options = Exclude<ReturnType<typeof readOptions>, 'help'>;
-type Row = { readonly what: string } & (
-  | Speed
-  | { readonly bytesEach: number; readonly residentMb: number; readonly mappedMb: number }
-);
+type Row = Size | ({ readonly what: string } & Speed);
+
+/** Earlier commits keep all actors in memory, and Node's heap does not hold many more. */
+const BASELINE_ORDERS = 1_000_000;
 
 function readOptions(argv: readonly string[]) {
   const given = parseOptions('bench:actors', argv, {
     seconds: { type: 'string', default: '5' },
     clients: { type: 'string', default: '256' },
-    idle: { type: 'string', default: '1000000' },
+    idle: { type: 'string', default: '100000,1000000,5000000' },
+    real: { type: 'boolean', default: false },
+    baseline: { type: 'string' },
+    only: { type: 'string' },
     repetitions: { type: 'string', default: '1' },
     json: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help' as const;
-  const count = (name: 'clients' | 'idle' | 'repetitions', max: number) =>
+  const count = (name: 'clients' | 'repetitions', max: number) =>
     numberOption(`--${name}`, given[name], { min: 1, max, whole: true });
   const forMs = numberOption('--seconds', given.seconds, { min: 0.1, max: 3600 }) * 1000;
   return {
     forMs,
     clients: count('clients', 5000),
-    idle: count('idle', 5e6),
+    idle: given.idle.split(',').map((one) => numberOption('--idle', one, { min: 1, max: 1e8, whole: true })),
+    real: given.real,
+    baseline: given.baseline,
+    only: given.only === undefined ? null : oneOf('--only', given.only, ['speed', 'size']),
     repetitions: count('repetitions', 1000),
     json: given.json,
   };
@@ -64,7 +75,7 @@ async function startNodes(bundle: string, dir: string, count: number) {
       '--http=127.0.0.1:0',
       `--data-dir=${mkdtempSync(join(dir, 'n'))}`,
     ];
-    return fork(bundle, options, { execArgv: [...NODE_FLAGS, '--expose-gc'] }).on('exit', (code) => {
+    return fork(bundle, options, { execArgv: [...NODE_FLAGS] }).on('exit', (code) => {
       if (code !== null) throw new Error(`a node has ended with exit code ${code}`);
     });
   });
@@ -115,46 +126,22 @@ function measureFile(dir: string, forMs: number): Row {
   return { what: 'one XState actor and a file, not replicated', ...speedOf(latencies, forMs) };
 }
 
-/** The memory of one node after each of these phases, by their titles. */
-async function measureMemory(
-  bundle: string,
-  dir: string,
-  count: number,
-  phases: { readonly [what: string]: Phase['kind'] },
-): Promise<Row[]> {
-  const node = await startNodes(bundle, dir, 1);
-  const [empty] = (await node.run({ kind: 'fill', clients: 1, count: 0 })) as [PhaseResult];
-  const rows: Row[] = [];
-  for (const [name, kind] of Object.entries(phases)) {
-    const what = `${formatNumber(count)} ${name}`;
-    progress(what);
-    const [{ heapUsed, rss, mapped }] = (await node.run({ kind, clients: 256, count })) as [PhaseResult];
-    rows.push({
-      what,
-      bytesEach: (heapUsed - empty.heapUsed) / count,
-      residentMb: (rss - mapped) / 1e6,
-      mappedMb: mapped / 1e6,
-    });
-  }
-  await node.stop();
-  return rows;
-}
-
 async function repeat(options: Options): Promise<Row[]> {
   // On the disk of the project, where the bundle also finds its packages.
   mkdirSync('store', { recursive: true });
   const dir = mkdtempSync(resolve('store', 'bench-actors-'));
   try {
     const bundle = await bundleOf('actors/node.ts', dir);
-    return [
-      ...(await measureCluster(bundle, dir, options)),
-      measureFile(dir, options.forMs),
-      ...(await measureMemory(bundle, dir, options.idle, {
-        'paid orders': 'pay',
-        'shipped orders, each with a timer': 'ship',
-      })),
-      ...(await measureMemory(bundle, dir, options.idle, { registers: 'fill' })),
-    ];
+    const rows: Row[] =
+      options.only === 'size'
+        ? []
+        : [...(await measureCluster(bundle, dir, options)), measureFile(dir, options.forMs)];
+    for (const count of options.only === 'speed' ? [] : options.idle) {
+      rows.push(await measureSize(resolve('.'), dir, count, options.real));
+      if (options.baseline !== undefined && count <= BASELINE_ORDERS)
+        rows.push(await measureSize(resolve(options.baseline), dir, count, true));
+    }
+    return rows;
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }
@@ -172,12 +159,13 @@ function tableOf(rows: readonly Row[]): string {
     ],
   );
   const memory = markdown(
-    rows.filter((row) => 'bytesEach' in row),
+    rows.filter((row) => 'startMs' in row),
     [
-      ['idle', ({ what }) => what],
-      ['heap, bytes each', ({ bytesEach }) => whole(bytesEach)],
-      ['process, MB', ({ residentMb }) => whole(residentMb)],
-      ['and cached files, MB', ({ mappedMb }) => whole(mappedMb)],
+      ['idle orders', ({ what }) => what],
+      ['MB when filled', ({ filledMb }) => whole(filledMb)],
+      ['MB after a start', ({ startedMb }) => whole(startedMb)],
+      ['start to ready, ms', ({ startMs }) => whole(startMs)],
+      ['disk, MB', ({ diskMb }) => whole(diskMb)],
     ],
   );
   return `${speed}\n\n${memory}`;

@@ -1121,8 +1121,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a new leader runs the finished promises of actors again',
     file: 'src/actors/raft-actors.ts',
-    search: 'this.#ledTerm === this.#replica.registers.appliedTerm)',
-    replace: 'this.#ledTerm !== null)',
+    search: 'this.#ledTerm === appliedTerm && !isRestoring) this.#own(appliedTerm);',
+    replace: 'this.#ledTerm !== null && !isRestoring) this.#own(this.#ledTerm);',
     ...DEPLOYS,
   },
   {

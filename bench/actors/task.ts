@@ -15,19 +15,8 @@ export const counter = setup({
 /** The number of keys, and of counters. */
 export const NAMES = 10_000;
 
-/** What the clients in a node do: for a time, or a number of operations. */
-export type Phase = {
-  readonly kind: 'write' | 'add' | 'fill' | 'pay' | 'ship';
-  readonly clients: number;
-  readonly forMs?: number;
-  readonly count?: number;
-};
+/** What the clients in a node do. */
+export type Phase = { readonly kind: 'write' | 'add'; readonly clients: number; readonly forMs: number };
 
-/** Latencies in milliseconds, and the memory afterwards in bytes. */
-export type PhaseResult = {
-  readonly latencies: readonly number[];
-  readonly heapUsed: number;
-  readonly rss: number;
-  /** The part of `rss` that is the cache of files, which the system takes back when it needs it; 0 if unknown. */
-  readonly mapped: number;
-};
+/** Latencies in milliseconds. */
+export type PhaseResult = { readonly latencies: readonly number[] };

@@ -9,7 +9,7 @@ import { openRequest, requestJson } from '../host/request-json.ts';
 import { isFields } from '../protocol/values.ts';
 import { type BackupContent, BackupReader } from '../server/backup-file.ts';
 import { syncDirectory } from '../storage/files/journal-file.ts';
-import { counted } from '../util/html/numbers.ts';
+import { counted } from '../util/format.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { command, parse, tlsCaOption, tokenFileOption } from './command.ts';
 

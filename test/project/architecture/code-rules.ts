@@ -58,6 +58,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'get the time from a port (src/runtime/ports.ts), so that a simulation can replay it',
     except: {
       'src/host/': 'it uses the operating system',
+      'src/server/backup-routes.ts': 'it sets the idle timeout of a socket',
       'src/actors/values.ts': 'it stores dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/testing/processes/': 'it runs real processes in real time',
