@@ -74,6 +74,20 @@ const onDemand = {
     }),
 };
 
+/** The code of pino runs at its first use, and not at the start of each node. */
+const latePino = {
+  name: 'late-pino',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^pino$/ }, ({ kind, path }) =>
+      kind === 'import-statement' ? { path, namespace: 'late' } : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'late' }, () => ({
+      contents: "export const pino = (...args) => require('pino')(...args);",
+      resolveDir: '.',
+    }));
+  },
+};
+
 // Log entries survive many collections of young objects. With a larger young generation, a node under load
 // needs a fifth less time (measured with npm run bench:node). V8 accepts this size only on its command line.
 const shebang = '#!/usr/bin/env -S node --max-semi-space-size=64';
@@ -98,8 +112,11 @@ const module = { exports: {} };`;
 await build({
   ...common,
   entryPoints: { actorum: 'src/cli/main.ts' },
-  plugins: [onDemand],
+  plugins: [onDemand, latePino],
   format: 'cjs',
+  // V8 reads less text at each start. Stack traces keep their names.
+  minifyWhitespace: true,
+  lineLimit: 120,
   // For Node, rxjs selects its ES5 build, which is twice as large, and slower for every event.
   alias: { rxjs: './node_modules/rxjs/dist/esm/index.js' },
   define: { 'import.meta.url': '__url' },

@@ -1,4 +1,5 @@
-import { pino } from 'pino';
+import { type Logger as Pino, pino } from 'pino';
+import { wallMs } from './clock.ts';
 
 /** The levels of log messages. The log goes to stderr, because stdout belongs to the protocol. */
 export const LOG_LEVELS = ['silent', 'error', 'warn', 'info', 'debug'] as const;
@@ -21,20 +22,23 @@ export function createLogger(
   write: (line: string) => void = (line) => process.stderr.write(line),
   format: LogFormat = 'text',
 ): Logger {
-  const logger = pino(
-    {
-      level,
-      base: null,
-      messageKey: 'text',
-      timestamp: pino.stdTimeFunctions.isoTime,
-      formatters: { level: (name) => ({ level: name }) },
-    },
-    { write: format === 'json' ? write : (line) => write(asText(line)) },
-  );
+  const options = {
+    level,
+    base: null,
+    messageKey: 'text',
+    timestamp: () => `,"time":"${new Date(wallMs()).toISOString()}"`,
+    formatters: { level: (name: string) => ({ level: name }) },
+  };
+  const destination = { write: format === 'json' ? write : (line: string) => write(asText(line)) };
+  // Most Maelstrom nodes never log. The executable loads pino only with the first line (scripts/build.mjs).
+  let logger: Pino | undefined;
   const at =
     (name: keyof Logger) =>
-    (text: string, fields: LogFields = {}) =>
+    (text: string, fields: LogFields = {}) => {
+      if (LOG_LEVELS.indexOf(name) > LOG_LEVELS.indexOf(level)) return;
+      logger ??= pino(options, destination);
       logger[name](fields, text);
+    };
   return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') };
 }
 

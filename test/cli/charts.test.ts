@@ -13,7 +13,7 @@ import { inWords, UsageError } from '../../src/util/usage.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const DIST = join(ROOT, 'dist');
-const PLAYER = fileURLToPath(new URL('player.ts', import.meta.url));
+const PLAYER = fileURLToPath(new URL('../ui/charts/player.ts', import.meta.url));
 
 let folder = '';
 beforeEach(() => {

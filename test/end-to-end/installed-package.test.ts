@@ -106,17 +106,17 @@ describe('the package, installed into an empty project with the newest xstate 5,
     expect(stdout).toMatch(/ fastify@\d[\s\S]* ws@\d/);
   });
 
-  installed('has copies of packages only in the executable, and lists those as dependencies, too', () => {
-    // esbuild names the source of each part in a comment. Pages are minified, and have no such comments.
-    const copiesIn = (name: string) =>
-      readFileSync(join(own, 'dist', name), 'utf8').match(
-        /(?<=^\/\/ .*node_modules\/)(?:@[^/]+\/)?[^/]+/gm,
-      ) ?? [];
-    expect(filesIn('dist', /\.js$/).filter((name) => copiesIn(name).length > 0)).toEqual(['actorum.js']);
-    const copies = copiesIn('actorum.js');
-    expect(copies).toContain('xstate');
+  installed('has copies of packages only in the executable and the pages, and installs those, too', () => {
+    const read = (name: string) => readFileSync(join(own, 'dist', name), 'utf8');
+    // esbuild names the source of each part in a comment. The executable and the pages have no comments.
+    const sources = filesIn('dist', /\.js$/).flatMap(
+      (name) => read(name).match(/^\/\/ \S+\.[cm]?[jt]s$/gm) ?? [],
+    );
+    expect(sources).toContain('// src/server/http.ts');
+    expect(sources.filter((source) => source.includes('node_modules'))).toEqual([]);
+    const copies = read('LICENSES.txt').match(/^\S+(?= \d+\.\d+\.\d+ \()/gm) ?? ([] as string[]);
     expect(copies).not.toContain('fastify');
-    expect(copies.filter((name) => !existsSync(join(folder, 'node_modules', name)))).toEqual([]);
+    expect(copies.filter((name) => !existsSync(join(folder, 'node_modules', name)))).toEqual(['preact']);
   });
 
   installed('has every file that its README and its documents link to', () => {
