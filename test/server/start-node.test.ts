@@ -99,7 +99,7 @@ it('says when the outcome of a call is unknown', async () => {
 });
 
 it('says which option is wrong', async () => {
-  await expect(startNode({ http: 'here' })).rejects.toThrow('--http is "here"');
+  await expect(startNode({ http: 'here' })).rejects.toThrow('http is "here"');
   await expect(startNode({ stepTimeoutMs: 1000 })).rejects.toThrow(
     'too long for the election timeout of 400 ms',
   );
