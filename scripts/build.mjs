@@ -52,7 +52,10 @@ function licences(names) {
 if (withTypes) rmSync('dist', { recursive: true, force: true });
 
 /** The sources of the modules in dist/, by their names. Each export of package.json is one. */
-const modules = { 'check-worker': 'src/testing/model-check/worker.ts' };
+const modules = {
+  'check-worker': 'src/testing/model-check/worker.ts',
+  'sim-worker': 'src/cli/sim-worker.ts',
+};
 for (const { types, default: file } of Object.values(exports)) {
   if (types !== undefined)
     modules[basename(file, '.js')] = types.replace(/^.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts');

@@ -1,11 +1,6 @@
+import { availableParallelism } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
-import {
-  answerParent,
-  coresForChildProcesses,
-  isChildProcess,
-  startChildProcess,
-} from '../host/child-process.ts';
 import { eventsHeard } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
@@ -28,45 +23,22 @@ import {
   type Task,
   type Writes,
 } from '../testing/simulator/task.ts';
-import { type Ending, inOrder, mostAhead, type Work } from '../testing/simulator/worker-pool.ts';
 import { explain } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
-
-/** The argument with which this command starts its worker processes. See src/host/child-process.ts. */
-const WORKER = '--worker';
-
-export type StartWorker = Work<Task, Reply>['startWorker'];
-
-/**
- * Starts a worker process for runs.
- * @param program its script (default: the one of this process)
- * @param actors the module of `--actors`
- */
-export function processStarter(program?: string, actors = ''): StartWorker {
-  return ({ onReady, onFinished, onEnd }) => {
-    const onAnswer = (answer: unknown) => onFinished(answer as Reply);
-    const process = startChildProcess(['sim', WORKER, actors], { onReady, onAnswer, onEnd }, program);
-    return { give: (task) => process.send(task), dismiss: () => process.kill() };
-  };
-}
+import { inOrder, mostAhead, processPool, type WorkerPool } from './worker-pool.ts';
 
 const print = (text: string) => process.stdout.write(`${text}\n`);
 const warn = (text: string) => process.stderr.write(`actorum sim: ${text}\n`);
 
 /**
  * Runs simulations as the arguments say. Resolves with the exit code.
- * @param startWorker starts a worker process
+ * @param openPool opens the pool of worker processes
  * @throws UsageError if the command line is wrong, or no process can be started
  */
-export async function simCommand(args: readonly string[], startWorker?: StartWorker): Promise<number> {
-  if (args[0] === WORKER && isChildProcess()) {
-    if (args[1]) await loadActors(args[1]);
-    answerParent((task) => replyTo(task as Task));
-    return 0;
-  }
+export async function simCommand(args: readonly string[], openPool = processPool): Promise<number> {
   const given = readArguments(args);
   if (given === null) return 0;
   const { actors } = given.fixed;
@@ -75,18 +47,14 @@ export async function simCommand(args: readonly string[], startWorker?: StartWor
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
   if (given.runs === 1) return runOne(given, seed);
-  if (given.workers === null) return runMany(given, seed, startWorker ?? processStarter(undefined, actors));
+  const jobs = given.jobs ?? availableParallelism();
+  if (given.workers === null) return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors));
   const { RemoteWorkers } = await import('../testing/simulator/remote/dispatch.ts');
-  const workers = await RemoteWorkers.open<Task, Reply>(given.workers, warn);
-  try {
-    return await runMany(given, seed, workers.startWorker);
-  } finally {
-    await workers.close();
-  }
+  return runMany(given, seed, await RemoteWorkers.open<Task, Reply>(given.workers, warn));
 }
 
 /** Lets this process perform runs with the machines of a module. */
-async function loadActors(file: string): Promise<Scenario> {
+export async function loadActors(file: string): Promise<Scenario> {
   const scenario = await loadScenario(file);
   requestsOf(scenario);
   ACTOR_RUNS.set(file, (...given) => new ActorRun(scenario, ...given));
@@ -116,49 +84,42 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
  * Performs many runs, in as many processes as requested. If one needs a trace or a report, it is repeated in this
  * process.
  */
-async function runMany(given: SimArguments, seed: number, startWorker: StartWorker): Promise<number> {
+async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Promise<number> {
   const { runs, json, verbose, tail } = given;
   const seeds = new Seeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
   const optionsOf = (index: number) => seeds.optionsOf(index);
-  // Opens the trace once before the runs, so that errors in its options are reported now and not at the end.
-  await (await watch(given, optionsOf(0)))?.close();
   const progress = progressOf(runs, !json && !verbose && !tail);
-  const work: Work<Task, Reply> = {
-    tasks: runs,
-    workers: Math.min(
-      given.workers === null ? (given.jobs ?? coresForChildProcesses()) : mostAhead(runs),
-      runs,
-    ),
-    taskOf: (index) => taskOf(given, optionsOf(index)),
-    startWorker,
-    decides: ({ outcome }) => outcome?.failure !== null,
-    onProgress: progress.show,
-  };
-  let last: Ending<Reply> | null = null;
+  const start = (index: number) => pool.run(taskOf(given, optionsOf(index))).finally(progress.count);
+  let last = { index: 0, result: null as Reply | null };
   let virtualSeconds = 0;
   let unseen: Outcome['unseen'];
   /** Acknowledged writes of lww-kv over all runs. */
   const writes = new Map<Mode, Writes>();
-  for await (const ending of work.workers === 1 ? inThisProcess(work) : inOrder(work)) {
-    const outcome = ending.result?.outcome;
-    last = ending;
-    if (!outcome) continue;
-    if (outcome.lines.length > 0) progress.clear();
-    for (const line of outcome.lines) print(line);
-    seeds.learn(ending.index, outcome.reached);
-    virtualSeconds += outcome.virtualSeconds;
-    unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
-    if (outcome.writes === null) continue;
-    const { mode } = optionsOf(ending.index);
-    const { acknowledged = 0, lost = 0 } = writes.get(mode) ?? {};
-    writes.set(mode, {
-      acknowledged: acknowledged + outcome.writes.acknowledged,
-      lost: lost + outcome.writes.lost,
-    });
+  try {
+    // Opens the trace once before the runs, so that errors in its options are reported now and not at the end.
+    await (await watch(given, optionsOf(0)))?.close();
+    for await (last of inOrder(runs, pool === THIS_PROCESS ? 1 : mostAhead(runs), start)) {
+      const outcome = last.result?.outcome;
+      if (!outcome) break;
+      if (outcome.lines.length > 0) progress.clear();
+      for (const line of outcome.lines) print(line);
+      seeds.learn(last.index, outcome.reached);
+      virtualSeconds += outcome.virtualSeconds;
+      unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
+      if (outcome.failure !== null) break;
+      if (outcome.writes === null) continue;
+      const { mode } = optionsOf(last.index);
+      const { acknowledged = 0, lost = 0 } = writes.get(mode) ?? {};
+      writes.set(mode, {
+        acknowledged: acknowledged + outcome.writes.acknowledged,
+        lost: lost + outcome.writes.lost,
+      });
+    }
+  } finally {
+    progress.end();
+    await pool.close();
   }
-  progress.clear();
-  if (last === null) throw new Error('no run has ended');
-  if (!(await conclude(given, optionsOf(last.index), last))) return 1;
+  if (!(await conclude(given, optionsOf(last.index), last.result))) return 1;
   if (json) return 0;
   const time = `${formatNumber(virtualSeconds)} virtual seconds`;
   print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
@@ -179,11 +140,11 @@ async function runMany(given: SimArguments, seed: number, startWorker: StartWork
 async function conclude(
   given: SimArguments,
   options: SimulationOptions,
-  { result, crash }: Ending<Reply>,
+  result: Reply | null,
 ): Promise<boolean> {
   const isWatched = given.watched !== null || given.report !== null;
-  if (crash !== null) {
-    const failure = `its process ${crash} before the run was over; if memory ran out, try a smaller --jobs`;
+  if (result === null) {
+    const failure = 'its process ended before the run was over; if memory ran out, try a smaller --jobs';
     const about = { valid: false, failure, options, replay: replayCommand(options) };
     const lines = given.json ? [JSON.stringify(about)] : linesAboutFailure(options, failure, given.isStock);
     for (const line of lines) print(line);
@@ -228,18 +189,15 @@ function taskOf({ isStock, verbose, tail, json, runs }: SimArguments, options: S
   return { options, isStock, wanted: { verbose: verbose && !json, tail, json, result: runs === 1 } };
 }
 
-/** Like `inOrder` with one run at a time in this process; lines of `--verbose` are printed at once. */
-async function* inThisProcess({ tasks, taskOf, decides, onProgress }: Work<Task, Reply>) {
-  for (let index = 0; index < tasks; index += 1) {
-    const result = replyTo(taskOf(index), { observe: print });
-    onProgress(index + 1);
-    const ending: Ending<Reply> = { index, result, crash: null };
-    yield ending;
-    if (decides(result)) return;
+/** Performs runs in this process. It prints the lines of `--verbose` at once. */
+const THIS_PROCESS: WorkerPool = {
+  async run(task) {
     // The reader of the output may have closed it. This process can notice that only between two runs.
     await eventsHeard();
-  }
-}
+    return replyTo(task, { observe: print });
+  },
+  close: async () => {},
+};
 
 /**
  * Repeats a run for its trace and its report.
@@ -286,13 +244,18 @@ async function watch({ watched }: SimArguments, options: SimulationOptions): Pro
 
 /** Shows the number of finished runs, if stdout is a terminal and nothing else is printed there. */
 function progressOf(runs: number, isWanted: boolean) {
-  const isLive = isWanted && process.stdout.isTTY === true;
+  let isLive = isWanted && process.stdout.isTTY === true;
+  let finished = 0;
+  const clear = () => isLive && process.stdout.write('\r\u001b[K');
   return {
-    show(finished: number): void {
+    count(): void {
+      finished += 1;
       if (isLive) process.stdout.write(`\r${finished} of ${runs} seeds`);
     },
-    clear(): void {
-      if (isLive) process.stdout.write('\r\u001b[K');
+    clear,
+    end(): void {
+      clear();
+      isLive = false;
     },
   };
 }

@@ -1,6 +1,5 @@
-import { hostname } from 'node:os';
+import { availableParallelism, hostname } from 'node:os';
 import { createInbox, type Msg, type NatsConnection, type Subscription } from '@nats-io/transport-node';
-import { type ChildProcessHandle, coresForChildProcesses, startChildProcess } from '../host/child-process.ts';
 import { NamedTimers } from '../host/clock.ts';
 import type { Answer, Introduction } from '../testing/simulator/remote/subjects.ts';
 import {
@@ -14,8 +13,8 @@ import {
   WHO,
   WORKING_MS,
 } from '../testing/simulator/remote/subjects.ts';
-import { UsageError } from '../util/usage.ts';
 import { command, jobs, parse } from './command.ts';
+import { processPool, type WorkerPool } from './worker-pool.ts';
 
 const WORKER = command(
   'worker',
@@ -41,7 +40,7 @@ export async function workerCommand(args: readonly string[]): Promise<number> {
   const given = parse(WORKER, args);
   if (given === null) return 0;
   const [url] = given.operands;
-  const processes = given.jobs ?? coresForChildProcesses();
+  const processes = given.jobs ?? availableParallelism();
   const connection = await connectTo(url, 'actorum worker');
   const build = ownBuild();
   const here: Introduction = { build, machine: hostname(), processes };
@@ -56,86 +55,77 @@ export async function workerCommand(args: readonly string[]): Promise<number> {
     },
   });
   publish(connection, HERE, here);
-  const failure = await new Promise<string | null>((resolve) => {
-    const seats = Array.from({ length: processes }, () => new Seat(connection, `${SEEDS}.${build}`, resolve));
-    const stop = () => {
-      for (const seat of seats) seat.close();
-      resolve(null);
-    };
-    process.once('SIGINT', stop).once('SIGTERM', stop);
-    print(`${processes} processes wait for seeds from ${url}. Ctrl-C ends them.`);
-  });
-  await connection.drain();
-  if (failure === null) return 0;
-  throw new UsageError(`a process ${failure} before its first seed`, 'try a smaller --jobs');
+  const pool = processPool(processes);
+  const slots: Slot[] = [];
+  try {
+    await new Promise((resolve, reject) => {
+      while (slots.length < processes) slots.push(new Slot(connection, `${SEEDS}.${build}`, pool, reject));
+      process.once('SIGINT', resolve).once('SIGTERM', resolve);
+      print(`${processes} processes wait for seeds from ${url}. Ctrl-C ends them.`);
+    });
+    return 0;
+  } finally {
+    for (const slot of slots) slot.close();
+    await pool.close();
+    await connection.drain();
+  }
 }
 
-/** One process, which does one task at a time. */
-class Seat {
+/** Takes one task at a time from the server, for one process of the pool. */
+class Slot {
   readonly #connection: NatsConnection;
   readonly #subject: string;
-  readonly #fail: (how: string) => void;
+  readonly #pool: WorkerPool;
+  readonly #fail: (error: unknown) => void;
   /** The server sends a message here when a run that has given a task has ended. */
   readonly #inbox = createInbox();
   readonly #timers = new NamedTimers();
-  #child: ChildProcessHandle;
   #subscription: Subscription | null = null;
-  /** Where the run expects the answers to the present task. */
-  #reply: string | null = null;
+  /** The present task, and where the run expects its answers. */
+  #task: { readonly reply: string; readonly controller: AbortController } | null = null;
 
-  /** @param fail called if the process cannot start */
-  constructor(connection: NatsConnection, subject: string, fail: (how: string) => void) {
+  /** @param fail called if no process can start */
+  constructor(connection: NatsConnection, subject: string, pool: WorkerPool, fail: (error: unknown) => void) {
     this.#connection = connection;
     this.#subject = subject;
+    this.#pool = pool;
     this.#fail = fail;
     connection.subscribe(this.#inbox, {
       callback: (_, message) => {
-        if (this.#reply !== null && isUndelivered(message)) this.#restart();
+        if (isUndelivered(message)) this.#task?.controller.abort();
       },
     });
-    this.#child = this.#start();
+    this.#waitForTask();
   }
 
-  /** Gives the task back, and ends the process. */
+  /** Gives the task back, and takes no more. */
   close(): void {
     this.#answer({ type: 'returned' });
-    this.#leave();
-  }
-
-  #start(): ChildProcessHandle {
-    const child = startChildProcess(['sim', '--worker'], {
-      onReady: () => this.#waitForTask(),
-      onAnswer: (result) => {
-        if (child !== this.#child) return;
-        const reply = this.#reply;
-        // First, so that this process is free when the run gets the result and offers its next task.
-        this.#waitForTask();
-        if (reply !== null) publish(this.#connection, reply, { type: 'result', result } satisfies Answer);
-      },
-      onEnd: (how) => {
-        if (child !== this.#child) return;
-        if (this.#subscription === null) return this.#fail(how);
-        this.#answer({ type: 'crashed', how });
-        this.#restart();
-      },
-    });
-    return child;
+    this.#task = null;
+    this.#timers.clearAll();
+    this.#subscription?.unsubscribe();
   }
 
   #waitForTask(): void {
-    this.#reply = null;
+    this.#task = null;
     this.#timers.clearAll();
     this.#subscription = this.#connection.subscribe(this.#subject, {
       queue: QUEUE,
       max: 1,
-      callback: (_, message) => this.#take(message),
+      callback: (_, message) => void this.#perform(message).catch(this.#fail),
     });
   }
 
-  #take(message: Msg): void {
-    this.#reply = message.reply ?? null;
-    this.#child.send(message.json());
+  async #perform(message: Msg): Promise<void> {
+    const task = { reply: message.reply ?? createInbox(), controller: new AbortController() };
+    this.#task = task;
     this.#sendHeartbeat();
+    const result = await this.#pool.run(message.json(), task.controller.signal);
+    if (this.#task !== task) return;
+    // First, so that this process is free when the run gets the result and offers its next task.
+    this.#waitForTask();
+    const answer: Answer = result === null ? { type: 'crashed' } : { type: 'result', result };
+    publish(this.#connection, task.reply, answer);
   }
 
   #sendHeartbeat(): void {
@@ -144,23 +134,6 @@ class Seat {
   }
 
   #answer(answer: Answer): void {
-    if (this.#reply !== null) publish(this.#connection, this.#reply, answer, this.#inbox);
-  }
-
-  #leave(): void {
-    this.#reply = null;
-    this.#timers.clearAll();
-    this.#subscription?.unsubscribe();
-    const child = this.#child;
-    this.#child = IDLE;
-    child.kill();
-  }
-
-  #restart(): void {
-    this.#leave();
-    this.#child = this.#start();
+    if (this.#task !== null) publish(this.#connection, this.#task.reply, answer, this.#inbox);
   }
 }
-
-/** Stands for a process that has ended. */
-const IDLE: ChildProcessHandle = { send() {}, kill() {}, pid: undefined };

@@ -150,7 +150,6 @@ describe('actorum sim', () => {
     [['--jobs', 'all'], /--jobs is "all"/],
     [['--test-count', '2', '--jobs', '2', '--inspect'], /--inspect shows one run, and --test-count is 2/],
     [['--mode', 'lww'], /--mode has no effect without --workload/],
-    [['--worker'], /--worker/],
     [['--speed'], /--speed/],
     [['extra'], /extra/],
   ])('refuses %j', async (args, message) => {

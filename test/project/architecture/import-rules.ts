@@ -43,11 +43,7 @@ const PORTABLE = [
 ];
 
 /** Parts of those folders that run only in Node. */
-const NODE_ONLY = [
-  '^src/storage/files/',
-  '^src/actors/user-code\\.ts$',
-  '^src/testing/simulator/(remote/|worker-pool\\.ts$)',
-];
+const NODE_ONLY = ['^src/storage/files/', '^src/actors/user-code\\.ts$', '^src/testing/simulator/remote/'];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 

@@ -1,8 +1,10 @@
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { processStarter, type StartWorker, simCommand } from '../../../src/cli/sim.ts';
+import { simCommand } from '../../../src/cli/sim.ts';
+import { processPool } from '../../../src/cli/worker-pool.ts';
 import { type Outcome, type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
 import { UsageError } from '../../../src/util/usage.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
@@ -12,7 +14,11 @@ import { SOAK, soakOnly } from '../../support/more.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
-async function run(args: readonly string[], startWorker: StartWorker = processStarter(BUNDLE)) {
+type OpenPool = typeof processPool;
+const built: OpenPool = (jobs, actors) =>
+  processPool(jobs, actors, new URL('./sim-worker.js', pathToFileURL(BUNDLE)));
+
+async function run(args: readonly string[], openPool = built) {
   let printed = '';
   let warned = '';
   vi.spyOn(process.stdout, 'write').mockImplementation((text) => {
@@ -23,7 +29,7 @@ async function run(args: readonly string[], startWorker: StartWorker = processSt
     warned += String(text);
     return true;
   });
-  const code = await simCommand(args, startWorker);
+  const code = await simCommand(args, openPool);
   vi.restoreAllMocks();
   return { code, printed, warned };
 }
@@ -43,11 +49,15 @@ const FAILING = [
 const PASSING = ['--seed', '1', '--test-count', '2', '--time-limit', '1'];
 
 /** Workers that are no processes, and answer what the test says. */
-function answering(answer: (task: Task) => Reply): StartWorker {
-  return ({ onReady, onFinished }) => {
-    setImmediate(onReady);
-    return { give: (task) => setImmediate(() => onFinished(answer(task))), dismiss: () => {} };
-  };
+function answering(answer: (task: Task) => Reply): OpenPool {
+  return () => ({ run: async (task) => answer(task), close: async () => {} });
+}
+
+/** Processes that run this code in place of the simulator. */
+function running(code: string): OpenPool {
+  const file = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'worker.mjs');
+  writeFileSync(file, code);
+  return (jobs) => processPool(jobs, '', pathToFileURL(file));
 }
 
 describe('actorum sim --jobs', () => {
@@ -102,40 +112,34 @@ describe('actorum sim --jobs', () => {
   });
 
   it('says before the first run that a trace cannot be written', async () => {
-    const startWorker = vi.fn(processStarter(BUNDLE));
+    const answer = vi.fn(replyTo);
     const refused = run(
       ['--test-count', '9', '--jobs', '2', '--trace', '/nowhere/at/all.jsonl'],
-      startWorker,
+      answering(answer),
     );
     await expect(refused).rejects.toThrow(/--trace is "\/nowhere\/at\/all.jsonl", which cannot be written/);
-    expect(startWorker).not.toHaveBeenCalled();
+    expect(answer).not.toHaveBeenCalled();
   });
 
   it.each([[[]], [['--json']]])('tells where a process has died, and how to go there: %j', async (args) => {
-    const startWorker: StartWorker = (events) => {
-      const worker = processStarter(BUNDLE)(events);
-      // It never hears of that seed: on a slow machine it might have done with it before it dies.
-      const give: typeof worker.give = (task) => {
-        if (task.options.seed === 12) worker.dismiss();
-        else worker.give(task);
-      };
-      return { ...worker, give };
-    };
+    const dying = running(`
+      import perform from '${new URL('./sim-worker.js', pathToFileURL(BUNDLE))}';
+      export default (task) => task.options.seed === 12 ? process.kill(process.pid, 'SIGKILL') : perform(task);`);
     const page = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.html');
     const many = ['--seed', '10', '--test-count', '50', '--jobs', '2', '--time-limit', '1', '--report', page];
-    const { code, printed, warned } = await run([...many, ...args], startWorker);
+    const { code, printed, warned } = await run([...many, ...args], dying);
     expect(code).toBe(1);
     expect(warned).toContain('there is no trace and no report');
     if (args.length === 0) {
       expect(printed).toMatch(/^seed 12: /);
-      expect(printed).toContain('FAILED: its process was killed by SIGKILL before the run was over; ');
+      expect(printed).toContain('FAILED: its process ended before the run was over; ');
       expect(printed).toMatch(/^replay: npx actorum sim .*--seed 12 /m);
       return;
     }
     const lines = printed.trimEnd().split('\n');
     expect(lines).toHaveLength(3);
     const told = JSON.parse(lines.at(-1) as string);
-    expect(told).toMatchObject({ valid: false, failure: expect.stringMatching(/SIGKILL/) });
+    expect(told).toMatchObject({ valid: false, failure: expect.stringMatching(/its process ended/) });
     expect([told.options.seed, told.replay]).toEqual([12, expect.stringMatching(/--seed 12 /)]);
   });
 
@@ -194,20 +198,19 @@ describe('actorum sim --jobs', () => {
   });
 
   it('does not hang when no process can be started', async () => {
-    const program = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'broken.js');
-    writeFileSync(program, 'process.exit(3)');
-    const refused = run(['--test-count', '3', '--jobs', '2', '--time-limit', '1'], processStarter(program));
+    const refused = run(
+      ['--test-count', '3', '--jobs', '2', '--time-limit', '1'],
+      running('process.exit(3)'),
+    );
     await expect(refused).rejects.toThrow(UsageError);
-    await expect(refused).rejects.toThrow(/exited with status 3 before its first run/);
+    await expect(refused).rejects.toThrow(/process ended before its first run/);
   });
 
-  it('starts no process for one run, and never more than there are runs', async () => {
-    const startWorker = vi.fn(processStarter(BUNDLE));
-    await run(['--seed', '1', '--time-limit', '1', '--jobs', '4'], startWorker);
-    await run(['--seed', '1', '--time-limit', '1', '--test-count', '3', '--jobs', '1'], startWorker);
-    expect(startWorker).toHaveBeenCalledTimes(0);
-    await run(['--seed', '1', '--time-limit', '1', '--test-count', '3', '--jobs', '9'], startWorker);
-    expect(startWorker).toHaveBeenCalledTimes(3);
+  it('starts no process for one run, or for one job', async () => {
+    const openPool = vi.fn(built);
+    await run(['--seed', '1', '--time-limit', '1', '--jobs', '4'], openPool);
+    await run(['--seed', '1', '--time-limit', '1', '--test-count', '3', '--jobs', '1'], openPool);
+    expect(openPool).not.toHaveBeenCalled();
   });
 
   it.each([2, 1])('tells a terminal how far it is, and cleans up after itself: --jobs %i', async (jobs) => {

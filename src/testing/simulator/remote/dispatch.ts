@@ -1,17 +1,16 @@
 import { createInbox, type Msg, type NatsConnection } from '@nats-io/transport-node';
 import { monotonicMs, NamedTimers } from '../../../host/clock.ts';
 import { Joiner } from '../../../transport/parts.ts';
-import type { Worker, WorkerEvents } from '../worker-pool.ts';
 import type { Answer, Introduction } from './subjects.ts';
 import { connectTo, HERE, isUndelivered, ownBuild, publish, SEEDS, WHO } from './subjects.ts';
 
 /** A task that was offered to the workers. */
 type Offer<T, R> = { readonly order: Order<T, R>; readonly joiner: Joiner; heardMs: number };
-/** What a caller of `startWorker` wants to have done. */
+/** What a caller of `run` wants to have done. */
 type Order<T, R> = {
   readonly number: number;
   readonly task: T;
-  readonly events: WorkerEvents<R>;
+  readonly resolve: (result: R | null) => void;
   crashes: number;
 };
 
@@ -58,18 +57,14 @@ export class RemoteWorkers<T, R> {
     return new RemoteWorkers(await connectTo(url, 'actorum sim'), url, warn);
   }
 
-  /** Stands for one process at a time, on any machine. */
-  readonly startWorker = (events: WorkerEvents<R>): Worker<T> => {
-    queueMicrotask(events.onReady);
-    return {
-      give: (task) => {
-        this.#lastOrder += 1;
-        this.#wait({ number: this.#lastOrder, task, events, crashes: 0 });
-        this.#offer(1);
-      },
-      dismiss: () => {},
-    };
-  };
+  /** Resolves with the result of a task; with null if two processes have ended during it. */
+  run(task: T): Promise<R | null> {
+    return new Promise((resolve) => {
+      this.#lastOrder += 1;
+      this.#wait({ number: this.#lastOrder, task, resolve, crashes: 0 });
+      this.#offer(1);
+    });
+  }
 
   /** The workers notice it, and drop their tasks. */
   async close(): Promise<void> {
@@ -104,13 +99,13 @@ export class RemoteWorkers<T, R> {
     if (answer.type === 'returned') return this.#takeBack(message.subject);
     if (answer.type === 'result') {
       this.#offers.delete(message.subject);
-      order.events.onFinished(answer.result as R);
+      order.resolve(answer.result as R);
     } else if (answer.type === 'crashed') {
       order.crashes += 1;
       // The first time, the machine may be to blame.
       if (order.crashes === 1) return this.#takeBack(message.subject);
       this.#offers.delete(message.subject);
-      order.events.onEnd(answer.how);
+      order.resolve(null);
     }
     this.#timers.clear('patience');
     // Where one process was free, there may be more.

@@ -28,9 +28,8 @@ export type Introduction = { readonly build: string; readonly machine: string; r
  * - `returned`: the worker stops, and another one must do the task.
  */
 export type Answer =
-  | { readonly type: 'working' | 'returned' }
-  | { readonly type: 'result'; readonly result: unknown }
-  | { readonly type: 'crashed'; readonly how: string };
+  | { readonly type: 'working' | 'returned' | 'crashed' }
+  | { readonly type: 'result'; readonly result: unknown };
 
 /** How often a process says that it is still working. */
 export const WORKING_MS = 1000;
