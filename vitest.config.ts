@@ -1,14 +1,27 @@
 import { configDefaults, defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { MORE } from './test/support/more.ts';
 
 /** These tests replace modules, so each needs a process of its own. */
 const ISOLATED = ['test/{runtime/accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts'];
+
+/** These files take longest. At the end of a run, they would leave a core idle. */
+const LONGEST =
+  /\/(models|readme|namespaces|seeds|installed-package|explain|orders|rolling-restart|serve|nodes|commands|workers|page|own-nodes|imports)\.test\.ts$/;
+
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification) => (LONGEST.test(moduleId) ? 0 : 1);
+    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
+  }
+}
 
 const COMMON = {
   // For machines that are slow or busy.
   testTimeout: 120_000 * MORE,
   hookTimeout: 120_000,
   pool: 'forks',
+  setupFiles: ['test/support/fast-check.ts'],
   // One more than two cores, because many tests wait for timers, disks and other processes.
   maxWorkers: 3,
   // Tests of clusters start several processes each.
@@ -33,6 +46,7 @@ export default defineConfig({
     projects: [shared, isolated].map((test) => ({ test })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/support/build-once.ts'],
+    sequence: { sequencer: LongestFirst },
     reporters: ['default', './test/support/closing-line.ts'],
   },
 });

@@ -25,7 +25,13 @@ const MACHINES = fileURLToPath(new URL('../machines', import.meta.url));
  */
 export function readDeclarations(folder: string = MACHINES): { [id: string]: Declarations } {
   const project = new Project({
-    compilerOptions: { strict: true, allowImportingTsExtensions: true, noEmit: true },
+    compilerOptions: {
+      strict: true,
+      allowImportingTsExtensions: true,
+      noEmit: true,
+      lib: ['lib.es2023.d.ts'],
+      types: [],
+    },
   });
   const sources = project
     .addSourceFilesAtPaths(`${folder}/**/*.ts`)

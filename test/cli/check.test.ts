@@ -101,10 +101,14 @@ describe('actorum check', () => {
     }
     const vitest = () => {
       const program = join(ROOT, 'node_modules/vitest/vitest.mjs');
-      const { stdout } = spawnSync(process.execPath, [program, 'run', '--root', folder, '--reporter=json'], {
-        encoding: 'utf8',
-        cwd: folder,
-      });
+      const { stdout } = spawnSync(
+        process.execPath,
+        [program, 'run', '--root', folder, '--reporter=json', '--no-isolate', '--maxWorkers=1'],
+        {
+          encoding: 'utf8',
+          cwd: folder,
+        },
+      );
       const { numPassedTests, numFailedTests } = JSON.parse(stdout.slice(stdout.indexOf('{')));
       return [numPassedTests, numFailedTests];
     };

@@ -1,12 +1,13 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { type Cluster, connect, RequestFailed } from '../../src/client/index.ts';
+import { MORE } from '../support/more.ts';
 import { FAULTS, FakeCluster, settled, virtualTime } from './fake-cluster.ts';
 
 afterEach(() => {
   vi.useRealTimers();
 });
 
-test.each(Array.from({ length: 100 }, (_, i) => i))(
+test.each(Array.from({ length: 25 * MORE }, (_, i) => i))(
   'writes are applied once, failures say so, and sessions never go back (seed %i)',
   async (seed) => {
     const prng = virtualTime(seed);

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 import type { counter } from '../support/counter.ts';
+import { soakOnly } from '../support/more.ts';
 
 /** Actors on real nodes that are really killed. */
 
@@ -37,7 +38,7 @@ it('applies each event once and shows each state once, while leaders are killed 
     const before = added;
     await expect.poll(() => added, { timeout: 100_000 }).toBeGreaterThan(before + 20);
   };
-  for (const fault of ['kill', 'pause', 'kill']) {
+  for (const fault of ['kill', 'pause', ...soakOnly('kill')]) {
     await progress();
     const answer = await fetch(`${nodes.url('n1')}/members`);
     const { leader } = (await answer.json()) as { leader: string | null };

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { ServedCluster } from '../support/served-cluster.ts';
 
 /** The client with real nodes that are really killed. */
@@ -19,7 +20,7 @@ afterAll(async () => {
 });
 
 it('loses and repeats nothing while leaders are killed, paused and restarted', async () => {
-  const WRITERS = 8;
+  const WRITERS = SOAK ? 8 : 4;
   const clients = Array.from({ length: WRITERS }, () => connect(nodes.urls, { deadlineMs: 60_000 }));
   const [observer] = clients;
   const seen: number[] = [];
@@ -36,7 +37,7 @@ it('loses and repeats nothing while leaders are killed, paused and restarted', a
     }
   };
   const writing = Promise.all(clients.map(write));
-  for (const fault of ['SIGKILL', 'SIGSTOP', 'SIGTERM', 'SIGKILL'] as const) {
+  for (const fault of ['SIGKILL', 'SIGSTOP', 'SIGTERM', ...soakOnly('SIGKILL' as const)] as const) {
     const before = added;
     await expect.poll(() => added, { timeout: 60_000 }).toBeGreaterThan(before + 20);
     const leader = (await nodes.leader('n1')) ?? 'n1';

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -44,6 +44,7 @@ export const lamp = createMachine({ id: Id.Lamp, initial: 'off', states });
 /** Exits with 1 if the machine was not accelerated. Any output is a warning. */
 const ACCELERATED = `import { accelerate } from 'actorum/accelerate';
 import { createMachine } from 'xstate';
+import { soakOnly } from '../support/more.ts';
 const machine = createMachine({});
 process.exitCode = accelerate(machine) === machine ? 1 : 0;
 `;
@@ -67,13 +68,18 @@ describe('the package, installed into an empty project with the newest xstate 5,
       process.stdout.write(`${UNREACHABLE}\n`);
       return;
     }
-    const [types, packed] = [
-      spawnSync(process.execPath, [TSC, '-p', 'scripts/tsconfig.types.json'], { encoding: 'utf8' }),
-      spawnSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], {
+    // `npm ci` builds the types after the bundle. The build before the tests leaves them out.
+    const builtMs = (file: string) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    if (builtMs('dist/types/machines/index.d.ts') < builtMs('dist/actorum.js')) {
+      const types = spawnSync(process.execPath, [TSC, '-p', 'scripts/tsconfig.types.json'], {
         encoding: 'utf8',
-      }),
-    ];
-    expect([types.stdout, types.status, packed.stderr, packed.status]).toEqual(['', 0, '', 0]);
+      });
+      expect([types.stdout, types.status]).toEqual(['', 0]);
+    }
+    const packed = spawnSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], {
+      encoding: 'utf8',
+    });
+    expect([packed.stderr, packed.status]).toEqual(['', 0]);
     writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
     const installed = run(
       'npm',
@@ -149,7 +155,7 @@ describe('the package, installed into an empty project with the newest xstate 5,
     writeFileSync(join(folder, 'use.ts'), USE);
     for (const [module, moduleResolution] of [
       ['esnext', 'bundler'],
-      ['node16', 'node16'],
+      ...soakOnly(['node16', 'node16']),
       ['nodenext', 'nodenext'],
     ]) {
       const compilerOptions = {

@@ -19,7 +19,7 @@ async function cruiseIn(baseDir: string): Promise<ICruiseResult['summary']> {
       doNotFollow: { path: 'node_modules' },
       skipAnalysisNotInRules: true,
     },
-    { exportsFields: ['exports'], conditionNames: ['import', 'node', 'default'], bustTheCache: true },
+    { exportsFields: ['exports'], conditionNames: ['import', 'node', 'default'] },
   );
   return (output as ICruiseResult).summary;
 }

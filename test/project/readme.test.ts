@@ -39,13 +39,14 @@ function type(command: string, cwd: string): Promise<{ code: number | null; outp
   });
 }
 
-/** The command with a shorter time and fewer runs. */
+/** The command with a shorter time and fewer runs, and without the half second that npx needs. */
 function shortened(command: string): string {
   return command
     .replace('npm start', 'npm start -- --time-limit 3')
     .replace(/--time-limit \d\d+/, '--time-limit 2')
     .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
-    .replace(/^npx actorum lab/, '$& skew-loss');
+    .replace(/^npx actorum lab/, '$& skew-loss')
+    .replace(/^npx actorum/, 'dist/actorum.js');
 }
 
 describe.concurrent('the README', () => {

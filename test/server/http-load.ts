@@ -7,6 +7,7 @@ import {
   linearizableEvents,
 } from '../../src/testing/histories/index.ts';
 import { Prng } from '../../src/util/prng.ts';
+import { SOAK } from '../support/more.ts';
 
 type Operation = Pick<HistoryEvent, 'f' | 'key' | 'value' | 'token' | 'session'>;
 type Outcome = Pick<HistoryEvent, 'type' | 'value' | 'error' | 'shownIndex'>;
@@ -108,6 +109,8 @@ export class HttpLoad {
         seen.set(key, { value: value as number, index: outcome.etag });
       }
       token = Math.max(token, outcome.shownIndex ?? 0);
+      // Without a pause, the clients take all cores from the other tests.
+      if (!SOAK) await pause(20);
     }
   }
 

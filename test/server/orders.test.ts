@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { order } from '../../examples/order/order.ts';
 import { connect } from '../../src/client/index.ts';
-import { MORE } from '../support/more.ts';
+import { MORE, SOAK } from '../support/more.ts';
 import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
 import { pause } from './http-load.ts';
 import { leaderOf, ServedCluster } from './served-cluster.ts';
@@ -74,7 +74,7 @@ it('no order is paid twice, no timer is lost, and subscribers see every state in
     }
     isOver = true;
   }
-  await Promise.all([disturb(), ...Array.from({ length: 40 }, shop)]);
+  await Promise.all([disturb(), ...Array.from({ length: SOAK ? 40 : 12 }, shop)]);
   // A call may be repeated after a failover, but only with the same key.
   const keys = new Set(readFileSync(join(directory, 'charges'), 'utf8').trim().split('\n'));
   expect([keys.size, new Set([...keys].map((key) => key.split('/')[1])).size]).toEqual([orders, orders]);

@@ -5,6 +5,7 @@ import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.mac
 import type { Operation } from '../../../machines/operations.ts';
 import { driverOf, type Model, type Path, pathsOf, takeWalk } from '../../../src/testing/paths/index.ts';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
+import { MORE } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
 import { operate } from './register.model.ts';
 
@@ -203,7 +204,7 @@ describe('a node behind real pipes', () => {
         fc.asyncProperty(choices, (numbers) =>
           drive(takeWalk(staying, numbers, stage, () => () => {}).events as MaelstromEvent[]),
         ),
-        { seed: 12, numRuns: 5 },
+        { seed: 12, numRuns: 2 * MORE },
       );
     },
     TIMEOUT_MS,

@@ -6,6 +6,7 @@ import { catalogue } from '../../../machines/index.ts';
 import { accelerate, createScope } from '../../../src/runtime/accelerate/index.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
+import { SOAK } from '../../support/more.ts';
 import { simulateActors } from '../../testing/scenario/simulate.ts';
 
 /**
@@ -33,7 +34,7 @@ const SEEDS = [
   ['txn-read-committed', [3]],
 ] as const;
 /** The number of snapshots, and of events, that are combined for each chart. */
-const COMBINED = 60;
+const COMBINED = SOAK ? 60 : 25;
 
 vi.mock('../../../src/runtime/step.ts', async (original) => {
   const module = await original<typeof import('../../../src/runtime/step.ts')>();

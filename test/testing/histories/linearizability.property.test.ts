@@ -6,6 +6,7 @@ import {
   KEY_DOES_NOT_EXIST,
   PRECONDITION_FAILED,
 } from '../../../src/testing/histories/index.ts';
+import { MORE } from '../../support/more.ts';
 import { isLinearizableByTrial } from './brute-force.ts';
 import { randomFrom, simulateRegisters } from './simulated-registers.ts';
 
@@ -70,7 +71,7 @@ test('the verdict for a small history is the same as that of trying every order'
     seen[verdict] += 1;
     if (!mutated) expect(expected).toBe('ok');
   });
-  fc.assert(property, { seed: SEED, numRuns: 12_000 });
+  fc.assert(property, { seed: SEED, numRuns: 3000 * MORE });
   expect(seen.ok).toBeGreaterThan(3000);
   expect(seen.illegal).toBeGreaterThan(1500);
 });
@@ -94,7 +95,7 @@ test('with ignoresCasCodes, a history is legal if it is so with some choice of t
     expect(checkLinearizability(events, { ignoresCasCodes: true }).verdict !== 'illegal').toBe(isLegal);
     if (isLegal && !isLinearizableByTrial(events)) excused += 1;
   });
-  fc.assert(property, { seed: SEED, numRuns: 4000 });
+  fc.assert(property, { seed: SEED, numRuns: 1500 * MORE });
   expect(excused).toBeGreaterThan(50);
 });
 
@@ -108,7 +109,7 @@ test('the smallest contradiction is still a contradiction without the other oper
     const kept = new Set(core.flatMap(({ invocation, completion }) => [invocation, completion]));
     expect(isLinearizableByTrial(events.filter((event) => kept.has(event)))).toBe(false);
   });
-  fc.assert(property, { seed: SEED, numRuns: 3000 });
+  fc.assert(property, { seed: SEED, numRuns: 1000 * MORE });
   expect(illegal).toBeGreaterThan(500);
 });
 

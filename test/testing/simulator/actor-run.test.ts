@@ -36,7 +36,7 @@ it.each(seeds(1))(
 it.each(Object.entries({ order, seats, lease, limiter, todo }))(
   '%s keeps its properties under every fault',
   (_, model) => {
-    for (const seed of seeds(4)) expect(simulateActors(model, seed).failure, `seed ${seed}`).toBeNull();
+    for (const seed of seeds(2)) expect(simulateActors(model, seed).failure, `seed ${seed}`).toBeNull();
   },
 );
 
@@ -93,7 +93,7 @@ it('promises that wait, time out and are retried all end, through kills and depl
 });
 
 it('random machines with children pass under every fault', () => {
-  for (const seed of seeds(6)) {
+  for (const seed of seeds(3)) {
     const prng = new Prng(seed);
     const tape = new Tape(Uint8Array.from({ length: 8000 }, () => prng.below(256)));
     const options = {

@@ -5,6 +5,7 @@ import { Availability, NodeAvailability, Unavailable } from '../../../src/testin
 import { HandlerRun } from '../../../src/testing/simulator/leaderless-run.ts';
 import { LogRun, simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
+import { SOAK } from '../../support/more.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const LIMIT_MS = 2000;
@@ -144,7 +145,7 @@ describe('a simulated cluster serves its clients', () => {
   // A node once sent each waiting request again after 300 ms, though leader and link were alive. So the load grew until no
   // write was served.
   it('while they write large values over slow links', () => {
-    const load = { seconds: 10, opsPerSecond: 400, concurrency: 30, keys: 5, valueBytes: 100_000 };
+    const load = { seconds: SOAK ? 10 : 6, opsPerSecond: 400, concurrency: 30, keys: 5, valueBytes: 100_000 };
     const nemesis = readNemesis('bandwidth:5');
     const { failure } = simulate({
       ...drawOptions(2, 'lin-kv'),

@@ -2,9 +2,10 @@ import { describe, expect, it } from 'vitest';
 import type { IndicesResult, SessionsResult } from '../../../src/testing/histories/index.ts';
 import { type SimulationResult, simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
+import { MORE } from '../../support/more.ts';
 
 /** Short lives of a cluster whose clients move between nodes and read from followers by token. */
-const SEEDS = 100;
+const SEEDS = 40 * MORE;
 const GROUP = 20;
 const SECONDS = 1.5;
 

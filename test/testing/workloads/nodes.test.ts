@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, type TestContext, test } from 'vitest';
+import { SOAK } from '../../support/more.ts';
 import { type Ran, ran } from '../processes/ran.ts';
 
 /** Small programs, right and wrong, under `actorum test`. */
@@ -61,11 +62,12 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
   // A restarted node needs the topology again, before any other request.
   broadcast: [['set.py cas', 'valid', `${KILL} --concurrency 30n`], ...sets('lost-message')],
   'g-set': [
-    ...sets('lost-element'),
+    // It has the checker of broadcast, and pn-counter has that of g-counter.
+    ...sets('lost-element').slice(0, SOAK ? undefined : 1),
     ['set.mjs send-once', 'lost-element', '--nemesis partition --nemesis-interval 60'],
   ],
   'g-counter': [...COUNTERS, ['counter.mjs one-total', 'wrong-count'], ['counter.mjs null', 'protocol']],
-  'pn-counter': [...COUNTERS, ['counter.mjs one-entry-each', 'wrong-count']],
+  'pn-counter': [...COUNTERS.slice(0, SOAK ? undefined : 1), ['counter.mjs one-entry-each', 'wrong-count']],
   kafka: [
     ['kafka.mjs primary', 'valid'],
     ['kafka.py cas', 'valid', PARTITION],

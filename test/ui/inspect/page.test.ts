@@ -215,13 +215,19 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.close();
   });
 
-  /** Records a simulation as one self-contained page. @returns the files of its trace and its page */
+  const recordings = new Map<readonly string[], { readonly trace: string; readonly url: string }>();
+
+  /** Records a simulation as one self-contained page, once. @returns the files of its trace and its page */
   function recorded(options = SIMULATED): { readonly trace: string; readonly url: string } {
-    const [trace, html] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
+    const known = recordings.get(options);
+    if (known !== undefined) return known;
+    const [trace, html] = [join(folder, `${recordings.size}.jsonl`), join(folder, `${recordings.size}.html`)];
     const run = [...options, '--time-limit', '3', '--trace', trace];
     spawnSync(process.execPath, [ACTORUM, 'sim', ...run]);
     spawnSync(process.execPath, [ACTORUM, 'inspect', trace, '--out', html]);
-    return { trace, url: pathToFileURL(html).href };
+    const recording = { trace, url: pathToFileURL(html).href };
+    recordings.set(options, recording);
+    return recording;
   }
 
   it('opens a recorded run at the election of its first leader, and plays it like a video', async () => {
