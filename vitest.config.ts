@@ -7,7 +7,7 @@ const ISOLATED = ['test/{runtime/accelerate/catalogue,regressions/two-processes-
 
 /** These files take longest. At the end of a run, they would leave a core idle. */
 const LONGEST =
-  /\/(models|readme|namespaces|seeds|installed-package|explain|orders|rolling-restart|serve|nodes|commands|workers|page|own-nodes|imports)\.test\.ts$/;
+  /\/(models|readme|namespaces|seeds|installed-package|explain|orders|rolling-restart|serve|nodes|commands|workers|page|own-nodes|imports|reductions|planted|actor-run|hour)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -22,8 +22,8 @@ const COMMON = {
   hookTimeout: 120_000,
   pool: 'forks',
   setupFiles: ['test/support/fast-check.ts'],
-  // One more than two cores, because many tests wait for timers, disks and other processes.
-  maxWorkers: 3,
+  // More than the two cores that there may be, because many tests wait for timers, disks and other processes.
+  maxWorkers: 4,
   // Tests of clusters start several processes each.
   maxConcurrency: 3,
   // Node parses these certificates at every start, which triples its cost. The tests start it thousands of

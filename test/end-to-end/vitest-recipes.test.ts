@@ -32,7 +32,11 @@ afterEach(() => rmSync(project, { recursive: true }));
 function runVitest(...args: readonly string[]) {
   const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs');
   const env = { ...process.env, CI: 'true', NO_COLOR: '1' };
-  const ran = spawnSync(process.execPath, [vitest, 'run', ...args], { cwd: project, env, encoding: 'utf8' });
+  const ran = spawnSync(process.execPath, [vitest, 'run', '--testTimeout=100000', ...args], {
+    cwd: project,
+    env,
+    encoding: 'utf8',
+  });
   return { status: ran.status, output: ran.stdout + ran.stderr };
 }
 

@@ -62,5 +62,5 @@ it(`finds the same states with and without reductions in ${SEEDS} random systems
       expect(statesSeen(seed, search), `seed ${seed}, ${JSON.stringify(search)}`).toEqual(all);
     }
   }
-  expect(compared).toBeGreaterThan(50);
+  expect(compared).toBeGreaterThan(2 * SEEDS);
 });

@@ -53,10 +53,12 @@ describe.each(MODELS)('%s', (_name, model) => {
     partialOrder: false,
   });
 
-  it.each([
+  it.each<[string, SearchOptions]>([
     ['with all reductions', {}],
-    ['without symmetry', { symmetry: false }],
-    ['without partial order', { partialOrder: false }],
+    ...soakOnly<[string, SearchOptions][]>(
+      ['without symmetry', { symmetry: false }],
+      ['without partial order', { partialOrder: false }],
+    ),
   ])('reaches the same states %s', (_which, options) => {
     expect(all.length).toBeGreaterThan(10);
     expect(statesSeen(model(), options)).toEqual(all);

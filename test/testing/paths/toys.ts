@@ -30,7 +30,7 @@ export const lamp = lampSetup.createMachine({
   id: 'lamp',
   context: { light: 0 },
   initial: 'off',
-  on: { observed: {}, break: '.broken' },
+  on: { look: {}, break: '.broken' },
   states: {
     off: { on: { press: { target: 'on', actions: ['shine', 'click'] }, dim: {} } },
     on: {
@@ -39,7 +39,7 @@ export const lamp = lampSetup.createMachine({
       states: {
         bright: {
           on: {
-            observed: { actions: 'click' },
+            look: { actions: 'click' },
             dim: [
               { guard: { type: 'canDim', params: { least: 1 } }, target: 'dimmed', actions: 'dim' },
               { target: 'dimmed', actions: 'darken' },

@@ -25,4 +25,4 @@ it('an hour of writes leaves a short log, and who was absent for all of it catch
   expect(stats.longestLog).toBeLessThanOrEqual(2 * limits.checkpointEntries + limits.trailingEntries);
   expect(stats.messages['snapshot.request']).toBeGreaterThan(0);
   expect([stats.restarts, stats.restores > 0]).toEqual([options.nodes + 1, true]);
-}, 60_000);
+});
