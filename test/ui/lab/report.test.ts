@@ -30,14 +30,14 @@ describe('the report of the lab', () => {
     });
     expect(hashes).toMatchInlineSnapshot(`
       [
-        "skew-loss 06734d0aae1c6fd8",
-        "causal-skew c193ab11c618fd55",
-        "backward-step a6b5d7ed6cdd7530",
-        "tombstone 6893a1f99850f205",
+        "skew-loss 8be7f3cf2036d3cf",
+        "causal-skew 312634beef049e2e",
+        "backward-step e871367f45300cf9",
+        "tombstone 800d0e19a5ca91a5",
         "metadata 55f9d73e22f405b8",
-        "siblings c9f3509e21c07b07",
-        "commit-wait d3916009124a4fa7",
-        "amnesia 8b15cf103d09dfad",
+        "siblings 010da70d46b26ee6",
+        "commit-wait 82cb6af4d4190662",
+        "amnesia e05ccd36dfbf3306",
       ]
     `);
   });

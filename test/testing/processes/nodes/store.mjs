@@ -54,7 +54,7 @@ function request(client, body) {
   }
   if (is('garbage') && requests === 1) print('Hello!');
   if (is('nobody') && requests === 1) send('c999', { type: 'read_ok', value: 1, in_reply_to: 1 });
-  if (is('impostor') && requests === 5)
+  if (is('impostor') && requests === 1)
     print(JSON.stringify({ src: me === 'n2' ? 'n3' : 'n2', dest: 'n1', body: { type: 'append.request' } }));
   if (is('silent') && body.type === 'write') return;
   if (is('amnesia') && body.type === 'read')
