@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, w
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { soakOnly } from '../support/more.ts';
 
 const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be installed';
 const TSC = resolve('node_modules/@typescript/native/bin/tsc');

@@ -6,6 +6,7 @@ import { raftModel } from '../../../src/testing/model-check/protocols/raft.ts';
 import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
 import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
+import { soakOnly } from '../../support/more.ts';
 import { NONE } from './planted.ts';
 
 // A reduction may leave out steps and messages, but no state of the actors. So each search must see the same states as the search
