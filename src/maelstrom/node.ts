@@ -2,7 +2,7 @@ import type { Observable } from 'rxjs';
 import { invariant } from '../../machines/assert.ts';
 import type { MaelstromEffect, MaelstromEvent } from '../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
-import { StoreReplica } from '../replica/gossip/conflict-store-replica.ts';
+import { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import { Member } from '../replica/member.ts';
 import type { Notice } from '../replica/notices.ts';
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
@@ -75,8 +75,8 @@ export class Node {
   }
 
   /** The replica of lww-kv, after `init`. For checks and tools. */
-  get storeReplica(): StoreReplica | null {
-    return this.replica instanceof StoreReplica ? this.replica : null;
+  get storeReplica(): ConflictStoreReplica | null {
+    return this.replica instanceof ConflictStoreReplica ? this.replica : null;
   }
 
   /**

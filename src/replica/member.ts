@@ -2,7 +2,7 @@ import type { ClientRequest, NodeMessage } from '../../machines/maelstrom/events
 import { emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { ClusterIdentity, identityOf } from './cluster-identity.ts';
-import { StoreReplica } from './gossip/conflict-store-replica.ts';
+import { ConflictStoreReplica } from './gossip/conflict-store-replica.ts';
 import { HandlerReplica } from './gossip/handler-replica.ts';
 import type { LeaderlessReplica } from './gossip/leaderless-replica.ts';
 import { strangerNotice } from './notices.ts';
@@ -97,7 +97,7 @@ function createReplica(
   streams: Streams,
 ) {
   const { workload, handler } = options;
-  if (workload === 'lww-kv') return new StoreReplica(id, ids, ports, options, streams);
+  if (workload === 'lww-kv') return new ConflictStoreReplica(id, ids, ports, options, streams);
   if (handler === undefined || handler.replication === 'log')
     return new RaftReplica(id, ids, ports, options, streams);
   return new HandlerReplica(id, ids, ports, { ...options, handler }, streams);

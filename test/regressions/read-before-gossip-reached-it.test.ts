@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { simulateStore } from '../../src/testing/simulator/conflict-store-run.ts';
+import { simulateConflictStore } from '../../src/testing/simulator/conflict-store-run.ts';
 import { drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
 
 /**
@@ -14,6 +14,6 @@ import { drawOptions, replayCommand } from '../../src/testing/simulator/options.
 it('a node whose disk has failed is restarted before all nodes are compared', () => {
   const nemesis = readNemesis('disk-full@5');
   const options = { ...drawOptions(585, 'lww-kv'), mode: 'vv' as const, seconds: 1, nemesis };
-  const { failure } = simulateStore(options);
+  const { failure } = simulateConflictStore(options);
   expect(failure, replayCommand(options)).toBeNull();
 });

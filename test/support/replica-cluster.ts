@@ -4,7 +4,7 @@ import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import { keyValueProtocol } from '../../src/protocol/messages.ts';
 import { peerMessage } from '../../src/protocol/peer-messages.ts';
-import { StoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
+import { ConflictStoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../src/replica/gossip/items.ts';
 import { Streams } from '../../src/replica/replica.ts';
 import { type ActorStep, listen } from '../../src/runtime/chart-actor.ts';
@@ -57,7 +57,7 @@ export class ReplicaCluster {
   onTurn: (node: string) => void = () => {};
   readonly #options: Required<ClusterOptions>;
   readonly #prng: Prng;
-  readonly #replicas = new Map<string, StoreReplica>();
+  readonly #replicas = new Map<string, ConflictStoreReplica>();
   readonly #incarnations = new Map<string, number>();
   readonly #disks = new Map<string, StoreDisk>();
   /** Called with every answer to a client. */
@@ -73,7 +73,7 @@ export class ReplicaCluster {
     for (const name of this.names) this.start(name);
   }
 
-  replica(name: string): StoreReplica {
+  replica(name: string): ConflictStoreReplica {
     const replica = this.#replicas.get(name);
     if (replica === undefined) throw new Error(`${name} is down`);
     return replica;
@@ -106,7 +106,7 @@ export class ReplicaCluster {
     const hasDisk = this.#options.syncMs !== null;
     const streams = new Streams();
     listen(streams.steps, (step) => this.onStep(name, step));
-    const replica = new StoreReplica(
+    const replica = new ConflictStoreReplica(
       name,
       this.names,
       {

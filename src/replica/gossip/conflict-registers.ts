@@ -40,7 +40,7 @@ const [deletedVersions, settledVersions, conflictedVersions] = (
  * The registers of the conflict store. Each key has two independent ones: one with timestamps, and one with version
  * vectors. They are virtual actors: the chart of a key is created for each operation from its stored value.
  */
-export class StoreRegisters {
+export class ConflictRegisters {
   readonly #gossip: Gossip;
   readonly #keepFloor: (floor: number) => void;
   readonly #steps: Subject<ActorStep>;

@@ -7,7 +7,7 @@ import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../machines/register/versions.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
-import { StoreRegisters } from './conflict-registers.ts';
+import { ConflictRegisters } from './conflict-registers.ts';
 import { Timestamps } from './item-journal.ts';
 import { LeaderlessReplica } from './leaderless-replica.ts';
 import { contextRefusalOf, refusalOf } from './siblings-limit.ts';
@@ -16,11 +16,11 @@ type VersionWrite = { readonly key: Json; readonly value: Json; readonly context
 type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 
 /** The replica of lww-kv: registers with timestamps or version vectors. */
-export class StoreReplica extends LeaderlessReplica {
+export class ConflictStoreReplica extends LeaderlessReplica {
   readonly #ports: Ports;
   /** The size of the cluster. */
   readonly #nodes: number;
-  readonly #registers: StoreRegisters;
+  readonly #registers: ConflictRegisters;
   /** The mode of plain requests. */
   #mode: Mode;
   readonly #timestamps: Timestamps;
@@ -40,7 +40,7 @@ export class StoreReplica extends LeaderlessReplica {
     this.#timestamps = new Timestamps(counters);
     const owner = { node: id, cluster, incarnationId: counters.life, floor: counters.floor };
     const keepFloor = (floor: number) => this.journal?.count('floor', floor);
-    this.#registers = new StoreRegisters(this.gossip, owner, keepFloor, options.seed, streams.steps);
+    this.#registers = new ConflictRegisters(this.gossip, owner, keepFloor, options.seed, streams.steps);
     this.journal?.count('life', counters.life);
   }
 

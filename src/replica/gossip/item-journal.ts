@@ -21,7 +21,7 @@ export type StoreCounters = {
 type StoreWrite = Extract<DiskWrite, { type: 'store' }>;
 
 /** Collects the changes of a turn, and writes them together when the turn ends. */
-export class StoreJournal {
+export class ItemJournal {
   readonly #queue: PersistFirst<unknown>;
   readonly #changes = new Map<string, string | null>();
   #counters: { [name: string]: Json } = {};

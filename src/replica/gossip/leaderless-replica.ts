@@ -9,7 +9,7 @@ import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import type { Replica, ReplicaOptions, Streams } from '../replica.ts';
 import { Gossip } from './gossip.ts';
-import { resumeCounting, type StoreCounters, StoreJournal } from './item-journal.ts';
+import { ItemJournal, resumeCounting, type StoreCounters } from './item-journal.ts';
 import { idOf } from './items.ts';
 
 /** How long a comparison waits for an answer, in intervals. */
@@ -42,7 +42,7 @@ export abstract class LeaderlessReplica implements Replica {
   protected readonly gossip: Gossip;
   readonly #queue: PersistFirst<Output>;
   /** Null without a disk: then no output waits. */
-  protected readonly journal: StoreJournal | null;
+  protected readonly journal: ItemJournal | null;
   #onDrained: (() => void) | null = null;
   /** How many answers wait for the disk. */
   #heldBack = 0;
@@ -68,7 +68,7 @@ export abstract class LeaderlessReplica implements Replica {
     });
     const counters = resumeCounting(restored ?? null, incarnationId, options.incarnation);
     this.counters = counters;
-    this.journal = restored === undefined ? null : new StoreJournal(this.#queue);
+    this.journal = restored === undefined ? null : new ItemJournal(this.#queue);
     this.gossip = new Gossip(
       {
         id,

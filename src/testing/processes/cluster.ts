@@ -33,11 +33,6 @@ export type ClusterOptions = {
   readonly onStart?: (node: string) => void;
 };
 
-/** The names that Maelstrom gives to nodes. */
-export function nodeNames(count: number): string[] {
-  return Array.from({ length: count }, (_, place) => `n${place + 1}`);
-}
-
 /** Clients that send `init` to restarted nodes have numbers above this one, beyond those of any load. */
 const LATER_CLIENTS = 1_000_001;
 

@@ -3,7 +3,7 @@ import type { Item } from '../../../machines/conflict-store/items.ts';
 import { canonical, type Json, sameJson } from '../../../machines/json.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { read, type Slot, type Versions } from '../../../machines/register/versions.ts';
-import type { StoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
+import type { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../replica/gossip/items.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
@@ -24,12 +24,12 @@ const QUIET_MS = 3000;
  * end all nodes must hold the same data, and every acknowledged write must be accounted for. A crash loses unsynced
  * writes. If the disk of a node is damaged, writes that only this node had are not checked.
  */
-export function simulateStore(
+export function simulateConflictStore(
   options: SimulationOptions,
   observe: (line: string) => void = () => {},
   records: TraceSink | null = null,
 ): StoreSimulationResult {
-  return new StoreRun(options, observe, records).run();
+  return new ConflictStoreRun(options, observe, records).run();
 }
 
 export type StoreStats = {
@@ -42,9 +42,9 @@ export type StoreStats = {
 };
 export type StoreSimulationResult = RunResult<StoreStats>;
 
-/** A run of the conflict store: see `simulateStore`. */
-export class StoreRun extends LeaderlessRun<StoreStats> implements ClusterWatcher {
-  readonly #invariants = new StoreInvariants();
+/** A run of the conflict store: see `simulateConflictStore`. */
+export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements ClusterWatcher {
+  readonly #invariants = new ConflictStoreInvariants();
   readonly #tombstones: [number, number] = [0, 0];
   readonly #acknowledged: Acknowledged[] = [];
 
@@ -150,7 +150,7 @@ export type Acknowledged = {
  * The properties of the registers, checked after every step of every node: an event of a version vector always stands
  * for the same write, at every node.
  */
-export class StoreInvariants {
+export class ConflictStoreInvariants {
   /** What each event wrote, and the nodes that have it, by register, actor and number. */
   readonly #events = new Map<string, { readonly wrote: Json; readonly nodes: Set<string> }>();
   /** The number of checked steps. Zero would mean that nothing was checked. */
@@ -218,7 +218,7 @@ export class StoreInvariants {
    * actor in a context, without ever having received this write. Then it knows that the write was replaced, but not
    * what the write itself had replaced.
    */
-  knows(replica: StoreReplica, { key, ts, vc }: Acknowledged): boolean {
+  knows(replica: ConflictStoreReplica, { key, ts, vc }: Acknowledged): boolean {
     const name = canonical(key);
     if (ts !== null) return (replica.entry(name)?.ts ?? -1) >= ts;
     const versions = replica.versions(name);

@@ -4,7 +4,7 @@ import type { TraceSink } from '../../trace/format.ts';
 import { MessageLog } from '../../util/message-log.ts';
 import type { SurvivalResult } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
-import { StoreRun } from './conflict-store-run.ts';
+import { ConflictStoreRun } from './conflict-store-run.ts';
 import { HandlerRun } from './leaderless-run.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
@@ -67,7 +67,7 @@ export function createRun(
   const create = ACTOR_RUNS.get(options.actors);
   if (create !== undefined) return create(options, observe, records);
   if (hasLog(options.workload)) return new LogRun(options, observe, records);
-  return new (options.workload === 'lww-kv' ? StoreRun : HandlerRun)(options, observe, records);
+  return new (options.workload === 'lww-kv' ? ConflictStoreRun : HandlerRun)(options, observe, records);
 }
 
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */

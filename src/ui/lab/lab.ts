@@ -52,7 +52,7 @@ export function dataOf({ options, found }: Results) {
       title,
       verdicts: finding.verdicts.map((verdict) => ({ ...verdict, holds: holds(verdict) })),
       stories: finding.stories.map(({ strategy, script, events, shown, converged, anomalies }) => {
-        return { strategy, script, events, shown, converged, anomalies };
+        return { strategy, script, events, shown, converged, judgement: anomalies };
       }),
       curves: finding.curves,
     })),

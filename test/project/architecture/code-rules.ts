@@ -113,8 +113,8 @@ const STANDARD_TERMS = new Map(
   }),
 );
 
-/** It defines the move `dice`, which is in the links that players have saved. */
-const MOVES = 'src/testing/simulator/moves.ts';
+/** Files in which such a word is part of a format: the move in links that players have saved, and a key of `lab --json`. */
+const IN_FORMATS = ['src/testing/simulator/moves.ts dice', 'src/ui/lab/lab.ts judgement'];
 
 export function codeViolations(sources: readonly Source[]): Violation[] {
   return sources.flatMap((source) => [
@@ -150,7 +150,7 @@ function privateWords({ file, code }: Source): Violation[] {
   // Splits names such as `faultDice` and `FAULT_DICE` into words.
   return [...code.matchAll(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g)].flatMap(({ 0: word, index }) => {
     const term = STANDARD_TERMS.get(word.toLowerCase());
-    if (term === undefined || (word === 'dice' && file === MOVES)) return [];
+    if (term === undefined || IN_FORMATS.includes(`${file} ${word}`)) return [];
     return { rule: 'Standard terms', file, line: lineAt(code, index), text: `"${word}": write "${term}"` };
   });
 }

@@ -4,7 +4,7 @@ import { linearRegisterMachine } from '../../../machines/index.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { readArguments, readOptions } from '../../../src/cli/test-options.ts';
 import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts';
-import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
+import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 
@@ -15,7 +15,7 @@ afterEach(() => {
 
 describe('a simulation has the same trace whether its charts are accelerated or not', () => {
   for (const workload of ['lin-kv', 'ryw-kv', 'lww-kv'] as const) {
-    const run = workload === 'lww-kv' ? simulateStore : simulate;
+    const run = workload === 'lww-kv' ? simulateConflictStore : simulate;
     for (const seed of [3, 58]) {
       it(`seed ${seed} of ${workload}`, () => {
         const options = { ...drawOptions(seed, workload), seconds: 3 };

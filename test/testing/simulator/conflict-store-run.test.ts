@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import type { SurvivalResult } from '../../../src/testing/histories/index.ts';
-import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
+import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import {
   drawOptions,
   faultsFor,
@@ -24,7 +24,7 @@ describe('the conflict store under every fault', () => {
     const met = new Set<string>();
     const lost = { lww: 0, vv: 0 };
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
-      const { failure, options, stats, verdict } = simulateStore(drawn(seed));
+      const { failure, options, stats, verdict } = simulateConflictStore(drawn(seed));
       expect(failure, replayCommand(options)).toBeNull();
       const { mode } = options;
       const survival = verdict.details.survival as SurvivalResult;
@@ -55,7 +55,7 @@ describe('the conflict store under every fault', () => {
 
   it('runs the same run again, to the last message', () => {
     const [first, again, other] = [7, 7, 8].map((seed) =>
-      simulateStore(drawn(seed, { nodes: 3, seconds: 2 })),
+      simulateConflictStore(drawn(seed, { nodes: 3, seconds: 2 })),
     );
     expect(again?.traceHash).toBe(first?.traceHash);
     expect(other?.traceHash).not.toBe(first?.traceHash);
@@ -69,7 +69,7 @@ describe('the conflict store under every fault', () => {
       tombstoneGraceMs: 100,
       gossipIntervalMs: 50,
     });
-    const { failure, stats } = simulateStore(options);
+    const { failure, stats } = simulateConflictStore(options);
     expect(failure, replayCommand(options)).toBeNull();
     expect(stats.tombstones[1]).toBe(0);
   });

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { hasLog, WORKLOADS, type Workload } from '../../../machines/workloads.ts';
 import { HANDLERS } from '../../../src/maelstrom/handlers/index.ts';
 import { Gossip } from '../../../src/replica/gossip/gossip.ts';
-import { StoreJournal } from '../../../src/replica/gossip/item-journal.ts';
+import { ItemJournal } from '../../../src/replica/gossip/item-journal.ts';
 import type { LeaderlessHandler, LogHandler } from '../../../src/replica/handler.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
@@ -114,7 +114,7 @@ describe('the simulator finds', () => {
   it.each(['broadcast', 'g-set', 'g-counter'] as const)(
     'a %s that does not write to its disk',
     (workload) => {
-      vi.spyOn(StoreJournal.prototype, 'note').mockImplementation(() => {});
+      vi.spyOn(ItemJournal.prototype, 'note').mockImplementation(() => {});
       expect(firstFailure(workload)).toMatch(/^NOT VALID/);
     },
   );

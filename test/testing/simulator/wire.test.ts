@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { simulateStore } from '../../../src/testing/simulator/conflict-store-run.ts';
+import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { Network } from '../../../src/testing/simulator/network.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
@@ -48,7 +48,10 @@ describe('messages between simulated nodes', () => {
   it('leave the same trace in the conflict store, too', () => {
     for (const seed of [4, 11]) {
       const options = { ...drawOptions(seed, 'lww-kv'), seconds: 4 };
-      const [handed, lines] = [simulateStore(options), simulateStore({ ...options, onlyLines: true })];
+      const [handed, lines] = [
+        simulateConflictStore(options),
+        simulateConflictStore({ ...options, onlyLines: true }),
+      ];
       expect(handed.failure).toBe(lines.failure);
       expect(handed.traceHash).toBe(lines.traceHash);
     }
