@@ -14,12 +14,6 @@ import type { Checkpoint } from './types.ts';
 type Patch = Partial<RaftContext>;
 const NOTHING: readonly RaftEffect[] = [];
 
-/**
- * A leader keeps up to so many checkpoint distances of log for followers that need it. A follower that needs more
- * gets the latest snapshot instead, so the settings alone limit the log.
- */
-const RETENTION = 4;
-
 /** Whether enough was applied since the latest checkpoint. Only one checkpoint is written at a time. */
 function isDue(
   settings: RaftContext['settings'],
@@ -110,13 +104,13 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
  *     truncated    for the follower   tail        not in the checkpoint
  */
 function compactionPoint({ log, settings, progress }: RaftContext, index: number): number {
-  const { trailingEntries, checkpointEntries, checkpointBytes } = settings;
+  const { trailingEntries, checkpointEntries, checkpointBytes, retention = 4 } = settings;
   let from = tailOf(log, index, trailingEntries, checkpointBytes);
   let earliest: number | null = null;
   for (const { active, match, snapshot } of Object.values(progress)) {
     const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;
     if (!active || firstMissing >= from) continue;
-    earliest ??= tailOf(log, index, RETENTION * checkpointEntries, RETENTION * checkpointBytes);
+    earliest ??= tailOf(log, index, retention * checkpointEntries, retention * checkpointBytes);
     if (firstMissing >= earliest) from = firstMissing;
   }
   return from - 1;

@@ -24,6 +24,11 @@ export type RaftSettings = {
   readonly checkpointBytes: number;
   /** The most entries before a checkpoint that stay in the log, for followers that are slightly behind. */
   readonly trailingEntries: number;
+  /**
+   * A leader keeps up to so many checkpoint distances of log for followers that need it; 4 by default. A follower that
+   * needs more gets the latest snapshot instead, so the settings alone limit the log.
+   */
+  readonly retention?: number;
 };
 
 /**

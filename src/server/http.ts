@@ -92,6 +92,8 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const streams = new ChangeStreams(keySource(node), { ...limits, timers });
   const actorStreams = new ChangeStreams(actorSource(node), {
     ...limits,
+    // Older steps are in the histories of the actors.
+    historyBytes: limits.historyBytes / 8,
     timers,
     dataOf: ({ value }) => value ?? 'null',
   });

@@ -203,8 +203,12 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     logLevel: given.logLevel,
     logFormat: given.logFormat,
     settings: {
-      // A checkpoint looks up each changed item in the database. Applying the log after a restart only copies data.
+      // The changes since a checkpoint are in memory, and a start applies them again. Keys that change often need fewer
+      // writes if checkpoints are rare.
       checkpointEntries: 50_000,
+      checkpointBytes: 6 * 1024 * 1024,
+      // The log must last while a follower receives a large state.
+      retention: 16,
       electionTimeoutMs,
       heartbeatMs,
     },

@@ -5,9 +5,9 @@ import type { DiskFailure, SnapshotReader, StateChange } from '../../runtime/por
 import { merged, sortedMap } from '../../util/sorted-map.ts';
 
 /** The cache holds values of about so many characters. */
-const CACHE_CHARACTERS = 24 * 1024 * 1024;
+const CACHE_CHARACTERS = 20 * 1024 * 1024;
 /** About what an entry of the cache needs besides its name and its value. */
-const ENTRY_CHARACTERS = 200;
+const ENTRY_CHARACTERS = 350;
 
 type Change = {
   /** Undefined for a deleted item. */
