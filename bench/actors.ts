@@ -25,6 +25,7 @@ them runs one XState actor that syncs its snapshot to a file after each event. T
                         need 15 GB of disk
   --real                send the events of each order. By default, copies of one order are restored from a backup
   --baseline DIR        a built checkout of another commit, which is filled with real events, up to a million orders
+  --keep DIR            keep the filled nodes there, and use those of an earlier run
   --only PART           speed or size
   --repetitions N       (default 1)
   --json                JSON instead of the tables
@@ -44,6 +45,7 @@ function readOptions(argv: readonly string[]) {
     idle: { type: 'string', default: '100000,1000000,5000000' },
     real: { type: 'boolean', default: false },
     baseline: { type: 'string' },
+    keep: { type: 'string' },
     only: { type: 'string' },
     repetitions: { type: 'string', default: '1' },
     json: { type: 'boolean', default: false },
@@ -58,6 +60,7 @@ function readOptions(argv: readonly string[]) {
     clients: count('clients', 5000),
     idle: given.idle.split(',').map((one) => numberOption('--idle', one, { min: 1, max: 1e8, whole: true })),
     real: given.real,
+    keep: given.keep,
     baseline: given.baseline,
     only: given.only === undefined ? null : oneOf('--only', given.only, ['speed', 'size']),
     repetitions: count('repetitions', 1000),
@@ -137,9 +140,18 @@ async function repeat(options: Options): Promise<Row[]> {
         ? []
         : [...(await measureCluster(bundle, dir, options)), measureFile(dir, options.forMs)];
     for (const count of options.only === 'speed' ? [] : options.idle) {
-      rows.push(await measureSize(resolve('.'), dir, count, options.real));
+      rows.push(
+        await measureSize(resolve('.'), resolve(options.keep ?? dir, `${count}`), count, options.real),
+      );
       if (options.baseline !== undefined && count <= BASELINE_ORDERS)
-        rows.push(await measureSize(resolve(options.baseline), dir, count, true));
+        rows.push(
+          await measureSize(
+            resolve(options.baseline),
+            resolve(options.keep ?? dir, `${count}-baseline`),
+            count,
+            true,
+          ),
+        );
     }
     return rows;
   } finally {

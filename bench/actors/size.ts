@@ -1,7 +1,7 @@
 // The part of npm run bench:actors that fills `actorum serve` with orders. It reads the memory from /proc, so it needs Linux.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createWriteStream, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { createWriteStream, existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { monotonicMs, sleep, wallMs } from '../../src/host/clock.ts';
@@ -23,15 +23,18 @@ export type Size = {
 
 /** A filled node takes so many more orders by real events before it is measured. */
 const LAST_ORDERS = 20_000;
+/** V8 returns its free memory after some idle seconds. */
+const IDLE_MS = 20_000;
 const CONNECTIONS = 64;
 
 /**
  * @param checkout a built checkout of the project
+ * @param home a folder for its data. If an earlier call has filled it, only the last orders are added
  * @param isReal whether all orders come from real events
  */
 export async function measureSize(
   checkout: string,
-  dir: string,
+  home: string,
   count: number,
   isReal: boolean,
 ): Promise<Size> {
@@ -43,7 +46,8 @@ export async function measureSize(
   const program = join(checkout, 'dist/actorum.js');
   const [port] = await freePorts(1);
   const url = `http://127.0.0.1:${port}`;
-  const home = mkdtempSync(join(dir, 'size-'));
+  const isFilled = existsSync(join(home, 'all'));
+  mkdirSync(home, { recursive: true });
   let node: ChildProcess | null = null;
   const stop = async () => node?.kill('SIGKILL') && (await once(node, 'exit'));
   async function start(data: string): Promise<number> {
@@ -62,12 +66,12 @@ export async function measureSize(
     return monotonicMs() - beganMs;
   }
   async function idleMb(): Promise<number> {
-    await sleep(3000);
+    await sleep(IDLE_MS);
     return Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${node?.pid}/status`, 'utf8'))?.[1]) * 1024e-6;
   }
 
   try {
-    const copies = isReal ? 0 : Math.max(0, count - LAST_ORDERS);
+    const copies = isReal || isFilled ? 0 : Math.max(0, count - LAST_ORDERS);
     const file = join(home, 'backup.jsonl');
     if (copies > 0) {
       progress(`${what}: writing a backup`);
@@ -85,7 +89,8 @@ export async function measureSize(
       if ((await once(restore, 'exit'))[0] !== 0) throw new Error('the restore has failed');
       rmSync(file);
     }
-    await ship(url, copies, count, what);
+    const [from, to] = isFilled ? [wallMs(), wallMs() + LAST_ORDERS] : [copies, count];
+    await ship(url, from, to, what);
     const filledMb = await idleMb();
     progress(`${what}: starting`);
     const starts = [await start('all'), await start('all'), await start('all')].sort((a, b) => a - b);
@@ -93,7 +98,6 @@ export async function measureSize(
     return { what, filledMb, startedMb: await idleMb(), startMs: starts[1] as number, diskMb };
   } finally {
     await stop();
-    rmSync(home, { recursive: true, force: true });
   }
 }
 
