@@ -103,9 +103,12 @@ export async function measureSize(
 
 const idOf = (number: number) => `o-${String(number).padStart(9, '0')}`;
 
-/** The records of the one order in a backup, for so many orders. */
+/** The records of the one order in a backup, for so many orders. Each keeps only its latest step. */
 function* copiesOf(lines: readonly string[], count: number): Generator<readonly string[]> {
-  const records = lines.filter((line) => /^\{"(actor|history)":/.test(line));
+  const actor = JSON.parse(lines.find((line) => line.startsWith('{"actor":')) as string);
+  const [, next] = actor.steps;
+  const latest = lines.findLast((line) => line.startsWith('{"history":')) as string;
+  const records = [JSON.stringify({ ...actor, steps: [next - 1, next] }), latest];
   for (let from = 0; from < count; from += 100) {
     const ids = Array.from({ length: Math.min(100, count - from) }, (_, i) => idOf(from + i));
     yield ids.flatMap((id) => records.map((record) => record.replaceAll(idOf(0), id)));
