@@ -15,7 +15,7 @@ import { addressOption } from '../maelstrom/admin/operators.ts';
 import { openTransport } from '../maelstrom/admin/socket-transport.ts';
 import { UsageError } from '../util/usage.ts';
 import { command, type Given, helpList, parse, seconds, tlsCaOption } from './command.ts';
-import { type RecoverOptions, recoverCluster } from './recover.ts';
+import type { RecoverOptions } from './recover.ts';
 
 const ADMIN = command(
   'admin',
@@ -189,7 +189,7 @@ type AdminOptions = Exclude<NonNullable<ReturnType<typeof readOptions>>, Recover
 export async function adminCommand(args: readonly string[]): Promise<number> {
   const options = readOptions(args);
   if (options === null) return 0;
-  if ('directories' in options) return recoverCluster(options);
+  if ('directories' in options) return (await import('./recover.ts')).recoverCluster(options);
   let transport: Transport & { close?(): void };
   try {
     transport = await options.connect();

@@ -73,6 +73,7 @@ export const DEFAULTS = {
 const text = (takes: string, fits = (given: string) => given !== '') =>
   v.pipe(v.string(takes), v.check(fits, takes));
 const file = text('the path of a file');
+const pemFile = text('a PEM file: certificate, key and CA belong together');
 const address = text('a host and a port, such as 127.0.0.1:7070', (given) => readHostAndPort(given) !== null);
 const wholeNumber = (max: number) =>
   v.message(
@@ -105,9 +106,7 @@ const FIELDS = {
   natsCreds: v.optional(file),
   listen: v.optional(address),
   clusterName: v.optional(text('a name'), DEFAULTS.clusterName),
-  tls: v.optional(
-    v.object({ cert: file, key: file, ca: file }, 'a certificate, its key and a CA, which belong together'),
-  ),
+  tls: v.optional(v.object({ cert: pemFile, key: pemFile, ca: pemFile }, 'the files cert, key and ca')),
   tokenFile: v.optional(file),
   insecure: v.optional(v.boolean('true or false'), false),
   rateLimit: v.optional(

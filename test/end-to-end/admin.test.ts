@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -150,21 +151,18 @@ describe('actorum admin', () => {
       store.child.kill('SIGKILL');
       await store.exit();
     }
-    // A command that waits for a node without a cluster fails when that node ends.
-    const lonely = new NodeProcess(['--join', '--listen', socket]);
+    // A command fails when its node ends before it has answered.
+    const ending = createServer((client) => client.once('data', () => client.destroy())).listen(
+      `${socket}.2`,
+    );
     try {
-      lonely.init();
-      await lonely.reply(1);
-      const waiting = admin('members', '--via', socket);
-      setTimeout(() => lonely.child.kill('SIGKILL'), 1500);
-      const { code, stderr } = await waiting;
+      const { code, stderr } = await admin('members', '--via', `${socket}.2`);
       expect(code).toBe(1);
       expect(stderr).toBe(
         'actorum admin: the node closed the connection; a change that was requested may still happen\n',
       );
     } finally {
-      lonely.child.kill('SIGKILL');
-      await lonely.exit();
+      ending.close();
       rmSync(dir, { recursive: true, force: true });
     }
   });

@@ -101,11 +101,17 @@ describe('actorum serve', () => {
     ],
     [['--id', 'a b'], '--id is "a b"; it takes 1 to 64 letters'],
     [['--cluster', 'n2=10.0.0.1:1'], '--cluster does not name n1; start this node with one of its names'],
-    [['--cluster', 'n1=nowhere'], '--cluster has "n1=nowhere"; it takes a list such as'],
+    [
+      ['--cluster', 'n1=nowhere'],
+      '--cluster has "n1" at "nowhere"; each node needs a name, a host and a port',
+    ],
     [['--cluster', 'n1=1.1.1.1:1', '--join', 'http://a'], '--join and --cluster exclude each other'],
     [['--transport', 'pigeons'], '--transport is "pigeons"; it takes tcp, or the address of a NATS server'],
     [['--transport', 'nats://10.1.1.1'], '--transport leads to another machine, 10.1.1.1:4222, without TLS'],
-    [['--tls-cert', 'a.pem'], '--tls-key is missing; --tls-cert, --tls-key and --tls-ca belong together'],
+    [
+      ['--tls-cert', 'a.pem'],
+      '--tls-key is missing; it takes a PEM file: certificate, key and CA belong together',
+    ],
     [['--config', '/nowhere.json'], '--config /nowhere.json: ENOENT'],
   ])('refuses %j in one line', (args, text) => {
     const { status, stderr } = spawnSync(process.execPath, [BUNDLE, 'serve', ...args], { encoding: 'utf8' });

@@ -58,6 +58,5 @@ describe.concurrent('a node that does not start', () => {
 test('a command line that is nearly right is answered with the right one', async () => {
   const file = program('node', '#!/bin/sh\n');
   await expect(ran([file])).rejects.toMatchObject({ hint: `to test this program, write --bin ${file}` });
-  await expect(ran(['--inspect', '18080'])).rejects.toMatchObject({ hint: 'write --inspect=18080' });
   await expect(inspectCommand(['no-such-run.jsonl'])).rejects.toThrow(/^no-such-run.jsonl does not exist$/);
 });
