@@ -84,8 +84,8 @@ it('a trace has the chart of the machine, and the steps of its actors', () => {
 
 it.each([
   [['sim', '--actors', 'nothing.ts'], 'there is no file "nothing.ts"'],
-  [['sim', '--actors', ORDER, '--workload', 'lin-kv'], '--workload does not work with --actors'],
-  [['test', '--actors', ORDER, '--bin', 'x'], '--bin does not work with --actors'],
+  [['sim', '--actors', ORDER, '--workload', 'lin-kv'], '--actors does not work with --workload'],
+  [['test', '--actors', ORDER, '--bin', 'x'], '--actors does not work with --bin'],
 ])('wrong usage exits with 2 (%#)', (args, text) => {
   expect(actorum(...args)).toMatchObject({ status: 2, stderr: expect.stringContaining(text) });
 });
