@@ -242,7 +242,9 @@ class Fitting {
       this.hasMigrated = true;
     }
     if (replacement !== undefined) fitted = { ...fitted, ...replacement };
-    const resolved = resolve(machine, fitted.value, replacement?.value !== undefined);
+    const isMoved = replacement?.value !== undefined;
+    if (isMoved) checkValue(machine.root, fitted.value);
+    const resolved = resolve(machine, fitted.value);
     const status = data.status === 'active' ? resolved.status : data.status;
     const historyValue = historyIn(machine, record, isOutdated || replacement !== undefined);
     const snapshot = { ...resolved, ...data, status, context: fitted.context, children: {}, historyValue };
@@ -254,12 +256,15 @@ class Fitting {
     const nodes = xstate.activeNodes(resolved);
     const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
     for (const node of entered) this.entered.push([actor, node]);
-    if (live.timers.length > 0) this.#rebindTimers(key, nodes, replacement ? [] : entered);
+    if (live.timers.length > 0) this.#rebindTimers(key, nodes, isMoved ? [] : entered);
     const invoked = this.#records.filter(({ parent, isInvoked }) => isInvoked && parent === key);
     if (invoked.length === 0) return;
     const invokes = nodes.flatMap(({ invoke }) => invoke);
-    const pairs = replacement
-      ? invoked.map((child) => [child, invokes.find(({ id }) => id === child.id) ?? null] as const)
+    // Another state may invoke another service under the same id. That call must not get this key.
+    const isKept = ({ id, src }: ChildRecord, invoke: AnyStateNode['invoke'][number]) =>
+      invoke.id === id && (invoke.src === src || !entered.some((node) => node.invoke.includes(invoke)));
+    const pairs = isMoved
+      ? invoked.map((child) => [child, invokes.find((invoke) => isKept(child, invoke)) ?? null] as const)
       : reboundInvokes(nodes, invoked, isOutdated && entered.length > 0);
     for (const [child, invoke] of pairs) this.#invokes.set(child, invoke);
   }
@@ -328,16 +333,26 @@ class Fitting {
   }
 }
 
-function resolve(machine: AnyStateMachine, value: unknown, isGiven: boolean): Snapshot {
+/** Checks a state value of an operator. XState accepts many wrong ones, such as two siblings or a history state. */
+function checkValue(node: AnyStateNode, value: unknown): void {
+  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
+  const parts =
+    typeof value === 'string' ? [[value, undefined] as const] : isObject ? Object.entries(value) : null;
+  const names = Object.keys(node.states).filter((name) => node.states[name]?.type !== 'history');
+  const isOne = node.type !== 'compound' || parts?.length === 1;
+  if (parts === null || !isOne || parts.some(([name]) => !names.includes(name))) {
+    const where = node.path.length === 0 ? `the machine ${node.id}` : `the state ${node.path.join('.')}`;
+    const known = names.length === 0 ? 'it has none' : `its states are ${names.join(', ')}`;
+    throw new Error(`${where} has no state ${JSON.stringify(value)}; ${known}`);
+  }
+  for (const [name, inner] of parts)
+    if (inner !== undefined) checkValue(node.states[name] as AnyStateNode, inner);
+}
+
+function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
   try {
     return xstate.resolveValue(machine, value) as unknown as Snapshot;
   } catch {
-    if (isGiven) {
-      const names = Object.keys(machine.states).join(', ');
-      throw new Error(
-        `the machine ${machine.id} has no state ${JSON.stringify(value)}; its states are ${names}`,
-      );
-    }
     const advice = `bring the state back, or give ${machine.id} a later version with meta.migrate`;
     throw new Error(
       `it is in the state ${JSON.stringify(value)}, which the machine ${machine.id} lacks: ${advice}`,

@@ -205,7 +205,8 @@ function runMachine(
       const delivery = deliveryOf(live, cause);
       event = delivery?.event;
       const isResumed = ['suspended', 'paused'].includes(restingStateOf(stored));
-      if (isResumed) restartInvocations(live, context);
+      const staysPaused = cause.type === 'replace' && restingStateOf(stored) === 'paused';
+      if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
       const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
       if (!(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover'))))
         return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
@@ -277,12 +278,24 @@ function deliveryOf(
   return { event, run: () => live.deliver(to, event) };
 }
 
-/** After a suspension or a pause, the invocations start again under their keys. */
-function restartInvocations(live: LiveActor, { epoch, traceparent }: StepContext): void {
-  for (const child of live.children.values()) {
+/** After a suspension or a pause, the invocations start again under their keys. @param starts 0 if they go on waiting */
+function restartInvocations(
+  live: LiveActor,
+  row: ActorRow,
+  { epoch, traceparent }: StepContext,
+  starts: 0 | 1,
+): void {
+  const earlier = new Map(detailsOf(row).children?.map(({ key, invocation }) => [key, invocation?.attempts]));
+  for (const [{ sessionId }, child] of live.children) {
     if (child.invocation === undefined) continue;
-    const { kind, sinceMs, attempts } = child.invocation;
-    child.invocation = { kind, sinceMs, epoch, attempts: attempts + 1, traceparent };
+    const { kind, sinceMs } = child.invocation;
+    child.invocation = {
+      kind,
+      sinceMs,
+      epoch,
+      attempts: (earlier.get(sessionId) ?? 0) + starts,
+      traceparent,
+    };
   }
 }
 
@@ -389,7 +402,8 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   const live = new LiveActor(types, type, name, context);
   try {
     const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
-    const shown = load(live, row) && !isHalted ? save(live) : row;
+    const fitted = load(live, row) ? save(live) : row;
+    const shown = isHalted ? row : fitted;
     const { value, status } = headOf(shown[0]);
     return { row: shown, takes: status === 'active' ? takenBy(type.machine, value) : [] };
   } catch (error) {

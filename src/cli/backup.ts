@@ -12,6 +12,7 @@ import { syncDirectory } from '../storage/files/journal-file.ts';
 import { counted } from '../util/format.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { command, parse, tlsCaOption, tokenFileOption } from './command.ts';
+import { Progress } from './progress.ts';
 
 /** A part of a restore has about so many characters, or one larger record. */
 const PART_CHARACTERS = 200 * 1024;
@@ -181,24 +182,6 @@ async function send(address: HttpAddress, body: object, patienceMs = PATIENCE_MS
     const mayPass = answer.status === 429 || answer.status >= 500;
     if (!mayPass || monotonicMs() > endMs) throw new Error(reasonIn(JSON.stringify(answer.body)));
     await sleep(RETRY_MS);
-  }
-}
-
-/** One line on stderr: twice a second in a terminal, and every five seconds in a log. */
-class Progress {
-  #nextMs = monotonicMs() + 1000;
-  #isShown = false;
-
-  show(line: () => string): void {
-    if (monotonicMs() < this.#nextMs) return;
-    const { isTTY } = process.stderr;
-    this.#nextMs = monotonicMs() + (isTTY ? 500 : 5000);
-    this.#isShown = isTTY;
-    process.stderr.write(isTTY ? `\r\x1b[K${line()}` : `${line()}\n`);
-  }
-
-  end(): void {
-    if (this.#isShown) process.stderr.write('\r\x1b[K');
   }
 }
 

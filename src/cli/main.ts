@@ -19,6 +19,11 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       load: async () => (await import('./serve.ts')).serveCommand,
       exits: true,
     },
+    actors: {
+      summary: 'find, explain, repair and delete actors, and try new code on them before a deploy',
+      load: async () => (await import('./actors.ts')).actorsCommand,
+      exits: true,
+    },
     admin: {
       summary: 'show or change the members of a running cluster',
       load: async () => (await import('./admin.ts')).adminCommand,

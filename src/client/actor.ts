@@ -11,8 +11,9 @@ import type {
 } from 'xstate';
 import { abortable, aborts } from './abort.ts';
 import type { Connection, Request } from './connection.ts';
+import { List } from './list.ts';
 import { type CallOptions, perform } from './perform.ts';
-import { type PageOptions, partOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
+import { pagesOf, partOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
 import { follow } from './stream.ts';
 import { type Demand, Watch } from './watch.ts';
 
@@ -21,17 +22,16 @@ export type SendOptions = CallOptions & {
   readonly ifUnchanged?: { readonly index: number } | undefined;
 };
 
-/** An actor in a list, without its context. */
-export type ListedActor<M extends AnyStateMachine = AnyStateMachine> = { readonly id: string } & Pick<
-  ActorSnapshot<M>,
-  'value' | 'status' | 'index'
->;
+/** What `replace` gives an actor. The part that is left out stays as it is. */
+export type ActorState<M extends AnyStateMachine = AnyStateMachine> =
+  | { readonly value: StateValueFrom<M>; readonly context?: ContextFrom<M> }
+  | { readonly value?: StateValueFrom<M>; readonly context: ContextFrom<M> };
 
-export type ActorListOptions = PageOptions & {
-  /** Only actors in this state, such as `paid`, or `shipping.packed` for a state within another. */
-  readonly state?: string | undefined;
-  /** Only actors with this status. Suspended ones have `error`. */
-  readonly status?: ListedActor['status'] | undefined;
+export type HistoryOptions = ReadOptions & {
+  /** Only the steps after this index. */
+  readonly after?: number | undefined;
+  /** The most steps. */
+  readonly limit?: number | undefined;
 };
 
 /** A snapshot as nodes send it. */
@@ -44,7 +44,7 @@ type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'context' | '
 export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
   readonly value: SnapshotFrom<M>['value'];
   readonly context: ContextFrom<M>;
-  readonly status: 'active' | 'done' | 'error' | 'stopped';
+  readonly status: 'active' | 'paused' | 'done' | 'error' | 'stopped';
   /** The output of the machine, when it is done. */
   readonly output: OutputFrom<M> | undefined;
   /** What has failed, when the status is `error`. */
@@ -67,6 +67,91 @@ export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
   /** Whether the actor is in a state, such as `'paid'` or `{ shipping: 'packed' }`. */
   matches(state: StateValueFrom<M>): boolean {
     return isWithin(state, this.value);
+  }
+}
+
+/** A delayed event that has not fired yet. */
+export type PendingTimer = {
+  /** The type of the event; null if it is not known. */
+  readonly event: string | null;
+  /** In milliseconds since 1970. */
+  readonly due: number;
+  /** The id of the child machine that has set it. */
+  readonly child?: string;
+};
+
+/** A promise, a callback or an observable that has not ended. Times are in milliseconds since 1970. */
+export type OpenInvocation = {
+  readonly id: string;
+  readonly src: string;
+  readonly kind: 'promise' | 'observable' | 'callback' | 'custom';
+  /** Its idempotency key. */
+  readonly key: string;
+  readonly since: number;
+  readonly ageMs: number;
+  /** How often it was started. */
+  readonly attempts: number;
+  /** It waits for a slot, or for the end of its back-off. */
+  readonly waiting: boolean;
+  /** The message of the latest attempt that has failed and is retried. */
+  readonly error: string | null;
+  readonly retryAt: number | null;
+};
+
+/** A snapshot with all that explains why the actor is in its state. */
+export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
+  /** The types of events that its state takes. A guard may still refuse some. */
+  readonly takes: readonly EventFrom<M>['type'][];
+  /** The `version` of its machine; null without one. */
+  readonly version: string | null;
+  /** When it got its state value, in milliseconds since 1970; null if that is not known. */
+  readonly since: number | null;
+  readonly timers: readonly PendingTimer[];
+  readonly invocations: readonly OpenInvocation[];
+  /** The stack of `error`, if your code has thrown it. */
+  readonly stack: string | undefined;
+
+  constructor(
+    sent: SentSnapshot &
+      Pick<ExplainedSnapshot<M>, 'takes' | 'version' | 'since' | 'timers' | 'invocations'> & {
+        readonly error: { readonly stack: string | null } | null;
+      },
+  ) {
+    super(sent);
+    this.takes = sent.takes;
+    this.version = sent.version;
+    this.since = sent.since;
+    this.timers = sent.timers;
+    this.invocations = sent.invocations;
+    this.stack = sent.error?.stack ?? undefined;
+  }
+}
+
+/** A step in the history of an actor: its cause, and the snapshot after it. */
+export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
+  /** In milliseconds since 1970. */
+  readonly time: number;
+  readonly cause:
+    | ('create' | 'send' | 'message' | 'timer' | 'invocation')
+    | ('retry' | 'pause' | 'resume' | 'replace' | 'recover' | 'suspend');
+  /** The sender of a `message`, as `type/id`. */
+  readonly from: string | undefined;
+  readonly event:
+    | EventFrom<M>
+    | { readonly type: `xstate.${string}` | `actorum.${string}`; readonly [field: string]: unknown };
+  /** The history no longer has the step before this one. */
+  readonly followsGap: boolean;
+
+  constructor(
+    sent: SentSnapshot & Pick<HistoryStep<M>, 'time' | 'cause' | 'from' | 'event'>,
+    followsGap: boolean,
+  ) {
+    super(sent);
+    this.time = sent.time;
+    this.cause = sent.cause;
+    this.from = sent.from;
+    this.event = sent.event;
+    this.followsGap = followsGap;
   }
 }
 
@@ -122,13 +207,60 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if it is not suspended
    */
   async retry(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
-    const path = `${this.#target.path}/retry`;
-    return new ActorSnapshot<M>(
-      await this.#change({ type: 'retry', method: 'POST', path, body: '{}' }, options),
-    );
+    return await this.#repair('retry', '{}', options);
   }
 
-  /** Deletes the actor, if it exists. Its timers and invocations end, and its id is free again. */
+  /**
+   * Stops the actor until `resume`. It refuses events, and its timers, invocations and messages wait.
+   * @throws RequestFailed with status 409 if it is done or suspended
+   */
+  async pause(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
+    return await this.#repair('pause', '{}', options);
+  }
+
+  /**
+   * Lets a paused or suspended actor go on. Its invocations start again under their keys.
+   * @throws RequestFailed with status 409 if it is done
+   */
+  async resume(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
+    return await this.#repair('resume', '{}', options);
+  }
+
+  /**
+   * Gives the actor another state value, another context, or both. No action runs. The states that it leaves lose their
+   * timers and invocations, and those that it enters start theirs.
+   *
+   * @example
+   * await order.replace({ value: 'paid' }, { ifUnchanged: snapshot });
+   * @throws RequestFailed with status 409 if the machine has no such state
+   */
+  async replace(state: ActorState<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
+    return await this.#repair('replace', exactJson(state, 'state'), options);
+  }
+
+  async #repair(type: string, body: string, options: SendOptions): Promise<ActorSnapshot<M>> {
+    const path = `${this.#target.path}/${type}`;
+    return new ActorSnapshot<M>(await this.#change({ type, method: 'POST', path, body }, options));
+  }
+
+  /**
+   * The latest steps of the actor, oldest first: as an array, or page by page with `for await`.
+   *
+   * @example
+   * for (const { time, event, value } of await order.history()) console.log(new Date(time), event.type, value);
+   * @throws RequestFailed with status 404 if the actor does not exist
+   */
+  history({ after, ...options }: HistoryOptions = {}): List<HistoryStep<M>> {
+    const connection = this.#connection;
+    const request = { type: 'history', key: this.#target.key, path: `${this.#target.path}/history` };
+    return new List(async function* () {
+      const pages = pagesOf<never>(connection, request, {}, { ...options, after: after?.toString() });
+      for await (const { items, truncated = false } of pages)
+        yield* items.map((item, place) => new HistoryStep<M>(item, truncated && place === 0));
+    });
+  }
+
+  /** Deletes the actor, if it exists. Its timers and invocations end, its history goes, and its id is free again. */
   async delete(options: SendOptions = {}): Promise<void> {
     await this.#change({ type: 'delete', method: 'DELETE' }, options);
   }
@@ -160,7 +292,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * Asks the cluster for the present snapshot, so unlike in XState it returns a promise. It is undefined if the actor
    * does not exist.
    */
-  async getSnapshot(options: ReadOptions = {}): Promise<ActorSnapshot<M> | undefined> {
+  async getSnapshot(options: ReadOptions = {}): Promise<ExplainedSnapshot<M> | undefined> {
     return (await readActor<M>(this.#connection, this.#target, options)).snapshot;
   }
 
@@ -185,9 +317,9 @@ async function readActor<M extends AnyStateMachine>(
   connection: Connection,
   target: Pick<Request, 'key' | 'path'>,
   options: ReadOptions,
-): Promise<{ readonly snapshot: ActorSnapshot<M> | undefined; readonly index: number }> {
+): Promise<{ readonly snapshot: ExplainedSnapshot<M> | undefined; readonly index: number }> {
   const { status, body, index } = await read(connection, { ...target, type: 'getSnapshot' }, options);
-  return { snapshot: status === 404 ? undefined : new ActorSnapshot<M>(body as never), index };
+  return { snapshot: status === 404 ? undefined : new ExplainedSnapshot<M>(body as never), index };
 }
 
 function snapshotsOf<M extends AnyStateMachine>(
@@ -227,7 +359,7 @@ function isWithin(part: unknown, whole: unknown): boolean {
 }
 
 /** @throws TypeError for a value that the machine would get as something else */
-function exactJson(value: unknown, name: string): string {
+export function exactJson(value: unknown, name: string): string {
   const paths = new Map<unknown, string>();
   return JSON.stringify(value, function (this: { readonly [key: string]: unknown }, key, written: unknown) {
     const given = this[key];

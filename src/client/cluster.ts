@@ -1,12 +1,13 @@
 import { defer, takeUntil } from 'rxjs';
 import type { AnyStateMachine } from 'xstate';
 import { aborts } from './abort.ts';
-import { type ActorListOptions, ClusterActor, type ListedActor } from './actor.ts';
+import { ClusterActor } from './actor.ts';
+import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
-import { changesOf, entriesOf, getEntry, pagesOf, partOf, pathOf } from './reads.ts';
+import { changesOf, entriesOf, getEntry, pathOf } from './reads.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
 import { Watch } from './watch.ts';
 
@@ -164,21 +165,18 @@ export class Cluster {
   }
 
   /**
-   * Lists the actors of a machine by the UTF-8 bytes of their ids, as an array or page by page, like `list`.
+   * The actors of a machine that match a filter. List them like `list`, count them, repair them, or delete them.
    *
    * @example
-   * const unpaid = await cluster.actors<typeof order>('order', { state: 'open' });
+   * const unpaid = await cluster.actors<typeof order>('order', { state: 'open', olderThan: '2h' });
+   * const { count } = await cluster.actors('order').count();
+   * const { changed, refused } = await cluster.actors('order', { status: 'error' }).retry();
    */
   actors<M extends AnyStateMachine = AnyStateMachine>(
     type: string,
-    { state, status, ...options }: ActorListOptions = {},
-  ): List<ListedActor<M>> {
-    const connection = this.#connection;
-    const request = { type: 'actors', key: type, path: `/actors/${partOf('type', type)}` };
-    return new List(async function* () {
-      const pages = pagesOf<ListedActor<M>>(connection, request, { state, status }, options);
-      for await (const { items } of pages) yield* items;
-    });
+    options: ActorListOptions = {},
+  ): ActorList<M> {
+    return new ActorList(this.#connection, type, options);
   }
 
   /** Ends all requests and watches. Later requests fail. */

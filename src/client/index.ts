@@ -6,7 +6,26 @@
  * await cluster.put('greeting', 'hello');
  * console.log((await cluster.get('greeting')).value);
  */
-export type { ActorListOptions, ActorSnapshot, ClusterActor, ListedActor, SendOptions } from './actor.ts';
+export type {
+  ActorSnapshot,
+  ActorState,
+  ClusterActor,
+  ExplainedSnapshot,
+  HistoryOptions,
+  HistoryStep,
+  OpenInvocation,
+  PendingTimer,
+  SendOptions,
+} from './actor.ts';
+export type {
+  ActorCount,
+  ActorFilter,
+  ActorList,
+  ActorListOptions,
+  BulkOptions,
+  BulkResult,
+  ListedActor,
+} from './actor-list.ts';
 export type { Cluster, PutOptions, WriteOptions } from './cluster.ts';
 export { connect } from './connect.ts';
 export type { List } from './list.ts';

@@ -63,7 +63,13 @@ export async function getEntry<T>(
   return { entry: { key, value, index: reply.written }, index: reply.index };
 }
 
-type Page<Item> = { readonly items: readonly Item[]; readonly next: string | null; readonly index: number };
+type Page<Item> = {
+  readonly items: readonly Item[];
+  readonly next: string | null;
+  readonly index: number;
+  /** A history has lost steps before these. */
+  readonly truncated?: boolean;
+};
 
 /** Nodes give at most so many items at a time. */
 const LONGEST_PAGE = 1000;
@@ -159,7 +165,7 @@ export function partOf(what: string, name: string): string {
 type Query = { readonly [name: string]: string | undefined };
 
 /** The query of a URL, with the question mark. */
-function textOf(query: Query): string {
+export function textOf(query: Query): string {
   const given = Object.entries(query).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`],
   );

@@ -1,5 +1,6 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
-import { request as requestHttps } from 'node:https';
+import { type RequestOptions, request as requestHttps } from 'node:https';
+import { text } from 'node:stream/consumers';
 
 export type JsonRequest = {
   readonly method?: string;
@@ -47,4 +48,17 @@ export async function requestJson(url: string, options: JsonRequest = {}): Promi
     // Another program answers there.
     return { status, body: undefined };
   }
+}
+
+/** A `fetch` for the client that trusts this CA. It reads each answer to its end, so it cannot follow streams. */
+export function fetchTrusting(ca: string | undefined): typeof fetch {
+  return async (url, { method, headers, body, signal } = {}) => {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const send = String(url).startsWith('https:') ? requestHttps : requestHttp;
+      const options = { method, headers, signal, ca } as RequestOptions;
+      send(String(url), options, resolve).on('error', reject).end(body);
+    });
+    const init = { status: response.statusCode ?? 0, headers: response.headers as Record<string, string> };
+    return new Response(await text(response), init);
+  };
 }

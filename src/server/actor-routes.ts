@@ -8,7 +8,17 @@ import { DURATIONS, durationOf } from '../util/duration.ts';
 import { traceRequest } from './actor-monitor.ts';
 import type { ChangeStreams } from './change-streams.ts';
 import { HttpError, malformed } from './errors.ts';
-import { checkKey, etag, indexIn, jsonIn, keyIn, queryIn, repetitionIn, wantsEvents } from './headers.ts';
+import {
+  checkKey,
+  etag,
+  indexIn,
+  jsonIn,
+  keyIn,
+  onceOf,
+  queryIn,
+  repetitionIn,
+  wantsEvents,
+} from './headers.ts';
 import {
   catchUp,
   conditionIn,
@@ -134,7 +144,12 @@ export function addActorRoutes(routes: RouteContext, streams: ChangeStreams): vo
     GET: (request, reply) => list(node, request, reply),
     POST: (request) => repairAll(node, request),
   });
-  addResource(routes, '/actors', { GET: () => ({ types: node.actors.types.names }) });
+  addResource(routes, '/actors', {
+    GET: (request) => {
+      queryIn(request, []);
+      return { types: node.actors.types.names };
+    },
+  });
 }
 
 /** @throws HttpError 404 when no machine has this name */
@@ -159,7 +174,7 @@ function suffixIn<const T extends string>({ url }: FastifyRequest, suffixes: rea
   return suffixes.find((suffix) => parts.length > 2 && parts.at(-1) === suffix) ?? null;
 }
 
-type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex'>;
+type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'once'>;
 
 function actorIn(node: ServedNode, request: FastifyRequest, suffix: string | null = null): Target {
   const actor = typeIn(node, request);
@@ -255,17 +270,34 @@ async function history(node: ServedNode, request: FastifyRequest, reply: Fastify
   return pageText(node, reply, page, `,"truncated":${found.isTruncated}`);
 }
 
-function filterIn({
-  state,
-  status,
-  version,
-  olderThan,
-}: { readonly [name in (typeof FILTERS)[number]]?: string }): ActorFilter {
+/**
+ * The filter of a request, and where its page begins. With `olderThan`, `next` also has the time that the first page has
+ * used. Otherwise a repair would meet the actors again that it has given a new state.
+ */
+function selectionIn(
+  { state, status, version, olderThan }: { readonly [name in (typeof FILTERS)[number]]?: string },
+  given: string | null,
+): { readonly filter: ActorFilter; readonly after: string | null; nextOf(position: string): string } {
   if (status !== undefined && !STATUSES.includes(status))
     throw malformed(`status is ${JSON.stringify(status)}; it takes ${STATUSES.join(', ')}`);
-  const ageMs = olderThan === undefined ? undefined : durationOf(olderThan);
+  if (olderThan === undefined)
+    return { filter: { state, status, version }, after: given, nextOf: (id) => id };
+  const ageMs = durationOf(olderThan);
   if (ageMs === null) throw malformed(`olderThan is ${JSON.stringify(olderThan)}; it takes ${DURATIONS}`);
-  return { state, status, version, beforeMs: ageMs === undefined ? undefined : wallMs() - ageMs };
+  const [, first, after = null] = /^(\d+)\/(\d+\/.+)$/s.exec(given ?? '') ?? [];
+  if (given !== null && after === null)
+    throw malformed(
+      `after is ${JSON.stringify(given)}; with olderThan it takes the "next" of the previous page`,
+    );
+  const beforeMs = Math.min(
+    Math.max(0, Math.floor(wallMs() - ageMs)),
+    Number(first ?? Number.POSITIVE_INFINITY),
+  );
+  return {
+    filter: { state, status, version, beforeMs },
+    after,
+    nextOf: (position) => `${beforeMs}/${position}`,
+  };
 }
 
 function flagIn(text: string | undefined, name: string): boolean {
@@ -276,18 +308,18 @@ function flagIn(text: string | undefined, name: string): boolean {
 async function list(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<unknown> {
   const type = typeIn(node, request);
   const query = queryIn(request, [...FILTERS, 'limit', 'after', 'count', 'stored']);
-  const [filter, isCount, isStored] = [
-    filterIn(query),
-    flagIn(query.count, 'count'),
-    flagIn(query.stored, 'stored'),
-  ];
-  const { limit, after } = pageOf(request);
+  const [isCount, isStored] = [flagIn(query.count, 'count'), flagIn(query.stored, 'stored')];
+  const { limit, after: given } = pageOf(request);
+  const { filter, after, nextOf } = selectionIn(query, given);
   await catchUpFor(node, request);
   if (!isCount) {
     const page = pageFrom(
       node.actors.list(type, filter, after, limit + 1),
       limit,
-      ({ actor, row, position }) => [JSON.stringify(isStored ? { ...actor, stored: row } : actor), position],
+      ({ actor, row, position }) => [
+        JSON.stringify(isStored ? { ...actor, stored: row } : actor),
+        nextOf(position),
+      ],
     );
     return pageText(node, reply, page);
   }
@@ -305,7 +337,7 @@ async function list(node: ServedNode, request: FastifyRequest, reply: FastifyRep
 async function repairAll(node: ServedNode, request: FastifyRequest): Promise<object> {
   const actor = typeIn(node, request);
   const query = queryIn(request, [...FILTERS, 'all', 'limit', 'after']);
-  const { limit, after } = pageOf(request);
+  const { limit, after: given } = pageOf(request);
   const body = jsonIn(request);
   const { action, ...fields } = isFields(body) ? body : { action: null };
   const type = action === 'delete' ? 'remove' : REPAIRS.find((name) => name === action);
@@ -316,20 +348,26 @@ async function repairAll(node: ServedNode, request: FastifyRequest): Promise<obj
   const isFiltered = FILTERS.some((name) => name in query);
   if (!isFiltered && !flagIn(query.all, 'all'))
     throw malformed(`this would ${action} every ${actor}; add one of ${FILTERS.join(', ')}, or all=true`);
-  const filter = filterIn(query);
+  const { filter, after, nextOf } = selectionIn(query, given);
   repairOf(type, { actor, id: '' }, fields);
   if (type === 'replace') checkState(fields);
+  // Each actor has its own record of the key. A numbered key would have one record for all of them.
+  const key = request.headers['idempotency-key'];
+  const repetition = key === undefined ? {} : { once: onceOf(key) };
   await catchUpFor(node, request);
   const found = Array.from(node.actors.list(actor, filter, after, limit + 1), ({ actor, position }) => ({
     ...actor,
-    position,
+    position: nextOf(position),
   }));
   const page = found.slice(0, limit);
   // An actor that has had a step since the list may no longer match, and these two cannot be undone.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');
   const results = await Promise.allSettled(
     page.map(({ id, index }) =>
-      callActor(node, repairOf(type, { actor, id, ...(isConditional && { ifIndex: index }) }, fields)),
+      callActor(
+        node,
+        repairOf(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
+      ),
     ),
   );
   const refused = results.flatMap((result, place) => {
@@ -344,5 +382,5 @@ async function repairAll(node: ServedNode, request: FastifyRequest): Promise<obj
     );
   });
   const next = found.length > limit ? page.at(-1)?.position : null;
-  return { changed: page.length - refused.length, refused, next };
+  return { changed: page.length - refused.length, refused, next, index: node.status().appliedIndex };
 }

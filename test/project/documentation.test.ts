@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { actorsCommand } from '../../src/cli/actors.ts';
 import { adminCommand } from '../../src/cli/admin.ts';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
 import { chartsCommand } from '../../src/cli/charts.ts';
@@ -35,6 +36,7 @@ function codeIn(text: string): string[] {
 }
 
 const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<number> } = {
+  actors: actorsCommand,
   admin: adminCommand,
   backup: backupCommand,
   charts: chartsCommand,

@@ -1,0 +1,402 @@
+import { once } from 'node:events';
+import type { ActorState, ClusterActor } from '../client/actor.ts';
+import type { ActorFilter, BulkResult } from '../client/actor-list.ts';
+import { Cluster } from '../client/cluster.ts';
+import { Connection } from '../client/connection.ts';
+import { settingsOf } from '../client/options.ts';
+import { RequestFailed } from '../client/request-failed.ts';
+import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
+import { fetchTrusting, requestJson } from '../host/request-json.ts';
+import { isFields } from '../protocol/values.ts';
+import { DURATIONS, durationOf } from '../util/duration.ts';
+import { UsageError } from '../util/usage.ts';
+import * as texts from './actor-texts.ts';
+import {
+  choice,
+  command,
+  type Given,
+  helpList,
+  integer,
+  number,
+  parse,
+  tlsCaOption,
+  tokenFileOption,
+} from './command.ts';
+import { Progress } from './progress.ts';
+import { formatNumber } from '../util/format.ts';
+
+const ACTORS = command(
+  'actors',
+  'Finds, explains, repairs and deletes the actors of a running cluster. docs/runbook.md has recipes.',
+)
+  .usage('<action> [type] [id] --via <url> [options]')
+  .argument('[words...]')
+  .option('--via <url>', 'the HTTP address of any node of "actorum serve"')
+  .addOption(tokenFileOption())
+  .addOption(tlsCaOption())
+  .option('--value <state>', 'with replace: the new state, such as paid, shipping.packed or JSON')
+  .option('--context <json>', 'with replace: the whole new context')
+  .option(
+    '--limit <n>',
+    'the most actors or steps; with check-upgrade, the most ids for each reason (default there: 20)',
+    integer(1, 1e9),
+  )
+  .option(
+    '--step-timeout-ms <n>',
+    'with check-upgrade: the deadline that the nodes have (default: 250)',
+    integer(1, 45_000),
+  )
+  .option(
+    '--timeout-s <n>',
+    'give up when a request has no answer for so many seconds',
+    number(0.1, 1800),
+    15,
+  )
+  .option('--json', 'print JSON; list and history print one object a line')
+  .optionsGroup('Filters:')
+  .option('--state <state>', 'in this state, such as paid or shipping.packed')
+  .option(
+    '--status <status>',
+    'active, paused, done, or error for suspended actors',
+    choice(['active', 'paused', 'done', 'error']),
+  )
+  .option('--version <version>', 'stored by this version of the machine; "" for none')
+  .option('--older-than <time>', 'in the same state for so long, such as 90s, 2h or 30d')
+  .option('--all', 'change all actors of the type, without a filter')
+  .addHelpText(
+    'after',
+    helpList('Actions:', [
+      ['count [TYPE]', 'count actors by state, status and version'],
+      ['list TYPE', 'list the actors that match the filters'],
+      ['show TYPE ID', 'explain an actor: its state and age, timers, invocations, error and latest steps'],
+      ['history TYPE ID', 'list its steps, oldest first'],
+      ['send TYPE ID EVENT', 'send an event: its type, or JSON'],
+      [
+        'retry TYPE [ID]',
+        'let suspended actors go on. Without an id, this and the next four change all that match',
+      ],
+      ['pause TYPE [ID]', 'stop actors: they refuse events, and their timers, invocations and messages wait'],
+      ['resume TYPE [ID]', 'let paused actors go on'],
+      ['replace TYPE [ID]', 'set --value, --context or both. No action runs'],
+      ['delete TYPE [ID]', 'delete actors with their histories'],
+      [
+        'check-upgrade FILE...',
+        'load all stored actors under new code, and list those that would not fit. It changes nothing',
+      ],
+    ]),
+  )
+  .addHelpText(
+    'after',
+    `
+Examples:
+  npx actorum actors list order --state charging --older-than 10m --via http://127.0.0.1:7070
+  npx actorum actors show order o-17 --via http://127.0.0.1:7070
+  npx actorum actors retry order --status error --via http://127.0.0.1:7070
+  npx actorum actors check-upgrade order.ts --via http://127.0.0.1:7070
+
+Exit status: 0 done, 1 not done, or an actor has refused or would not fit, 2 wrong usage.`,
+  );
+
+type Options = Given<typeof ACTORS>;
+
+/** What an action works with. */
+type Session = {
+  readonly given: Options;
+  readonly filter: ActorFilter;
+  readonly address: HttpAddress;
+  readonly connection: Connection;
+  readonly cluster: Cluster;
+  /** Prints a result: as JSON with `--json`, and otherwise as its text. */
+  print(result: object, text: () => string): Promise<void>;
+};
+
+type Action = {
+  /** Those in brackets may be left out. */
+  readonly operands: string;
+  /** Besides those that all actions take. */
+  readonly options: readonly (keyof Options)[];
+  /** Resolves with whether all went well. */
+  run(session: Session, ...operands: string[]): Promise<boolean>;
+};
+
+const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
+const COMMON = ['operands', 'via', 'tokenFile', 'tlsCa', 'timeoutS', 'json'];
+const DONE = {
+  retry: 'retried',
+  pause: 'paused',
+  resume: 'resumed',
+  replace: 'replaced',
+  delete: 'deleted',
+} as const;
+/** How many steps `show` prints. */
+const LATEST_STEPS = 5;
+
+const repair = (name: keyof typeof DONE, ...options: (keyof Options)[]): Action => ({
+  operands: 'TYPE [ID]',
+  options: [...FILTERS, 'all', 'limit', ...options],
+  run: (session, type, id?: string) =>
+    id === undefined ? repairAll(session, name, type) : repairOne(session, name, type, id),
+});
+
+const ACTIONS: { readonly [name: string]: Action } = {
+  count: { operands: '[TYPE]', options: FILTERS, run: count },
+  list: { operands: 'TYPE', options: [...FILTERS, 'limit'], run: list },
+  show: { operands: 'TYPE ID', options: [], run: show },
+  history: { operands: 'TYPE ID', options: ['limit'], run: history },
+  send: { operands: 'TYPE ID EVENT', options: [], run: send },
+  retry: repair('retry'),
+  pause: repair('pause'),
+  resume: repair('resume'),
+  replace: repair('replace', 'value', 'context'),
+  delete: repair('delete'),
+  'check-upgrade': { operands: 'FILE...', options: ['limit', 'stepTimeoutMs'], run: checkUpgrade },
+};
+
+/** A failure that needs no stack. */
+class NotDone extends Error {}
+
+/** Resolves with the exit code. @throws UsageError */
+export async function actorsCommand(args: readonly string[]): Promise<number> {
+  const given = parse(ACTORS, args);
+  if (given === null) return 0;
+  const [[name, ...operands]] = given.operands;
+  const action = actionOf(name, operands, given);
+  const session = sessionOf(given);
+  try {
+    return (await action.run(session, ...operands)) ? 0 : 1;
+  } catch (error) {
+    if (!(error instanceof RequestFailed || error instanceof NotDone)) throw error;
+    const { status, applied = false } = error as Partial<RequestFailed>;
+    const text = texts.failureText(error);
+    if (status === 400) throw new UsageError(text, 'try: npx actorum actors --help');
+    if (given.json) await session.print({ error: { status, text, applied } }, () => '');
+    else process.stderr.write(`actorum actors: ${texts.printable(text)}\n`);
+    return 1;
+  } finally {
+    session.cluster.close();
+  }
+}
+
+const flagOf = (option: string) => `--${option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+
+function actionOf(name: string | undefined, operands: readonly string[], given: Options): Action {
+  const action = name !== undefined && Object.hasOwn(ACTIONS, name) ? ACTIONS[name] : undefined;
+  if (action === undefined) {
+    const problem = name === undefined ? 'no action is given' : `there is no action "${name}"`;
+    throw new UsageError(problem, `the actions are ${Object.keys(ACTIONS).join(', ')}`);
+  }
+  const usage = `write: npx actorum actors ${name} ${action.operands} --via URL`;
+  const names = action.operands.split(' ');
+  const [missing, excess] = [names[operands.length], operands[names.length]];
+  if (missing !== undefined && !missing.startsWith('['))
+    throw new UsageError(`${missing.replace('...', '')} is missing`, usage);
+  if (excess !== undefined && !action.operands.endsWith('...'))
+    throw new UsageError(`unexpected argument "${excess}"`, usage);
+  const unusable = operands.find((word) => ['', '.', '..'].includes(word));
+  if (unusable !== undefined) throw new UsageError(`an argument is "${unusable}"`, usage);
+  const foreign = Object.keys(given).find((one) => ![...COMMON, ...action.options].includes(one));
+  if (foreign !== undefined)
+    throw new UsageError(`${flagOf(foreign)} does not work with ${name}`, 'leave it out');
+  return action;
+}
+
+function sessionOf(given: Options): Session {
+  const { via, state, status, version, olderThan } = given;
+  if (via === undefined)
+    throw new UsageError('--via is missing', 'name the address of a node, such as http://127.0.0.1:7070');
+  // "30" would mean milliseconds, and select nearly all actors.
+  if (olderThan !== undefined && (durationOf(olderThan) === null || !/[a-z]/i.test(olderThan)))
+    throw new UsageError(`--older-than is "${olderThan}"`, `it takes ${DURATIONS.replace(/^.*?, or /, '')}`);
+  const address = readHttpAddress('--via', via, given);
+  const deadlineMs = 1000 * given.timeoutS;
+  // There is no other node to ask, so an attempt may take all the time.
+  const settings = {
+    token: address.token,
+    deadlineMs,
+    timeoutMs: deadlineMs,
+    fetch: fetchTrusting(address.ca),
+  };
+  const connection = new Connection([address.url], settingsOf(settings));
+  return {
+    given,
+    filter: { state, status, version, olderThan },
+    address,
+    connection,
+    cluster: new Cluster(connection),
+    async print(result, text) {
+      const line = given.json ? JSON.stringify(result) : texts.printable(text());
+      if (!process.stdout.write(`${line}\n`)) await once(process.stdout, 'drain');
+    },
+  };
+}
+
+/** The types that the asked node runs. */
+async function typesOf({ address, given }: Session): Promise<readonly string[]> {
+  const options = { ...address, timeoutMs: 1000 * given.timeoutS };
+  const { body } = await requestJson(`${address.url}/actors`, options).catch((error: Error) => ({
+    body: { text: error.message },
+  }));
+  if (isFields(body) && Array.isArray(body.types)) return body.types as string[];
+  throw new NotDone(`${address.url}: ${(isFields(body) && body.text) || 'no node answers there'}`);
+}
+
+async function count(session: Session, only?: string): Promise<boolean> {
+  const groups: texts.CountedGroup[] = [];
+  for (const type of only === undefined ? await typesOf(session) : [only]) {
+    const counted = await session.cluster.actors(type, session.filter).count();
+    groups.push(...counted.groups.toSorted((a, b) => b.count - a.count).map((group) => ({ type, ...group })));
+  }
+  const total = groups.reduce((sum, group) => sum + group.count, 0);
+  await session.print({ count: total, groups }, () => texts.countText(groups, total));
+  return true;
+}
+
+async function list({ cluster, filter, given, print }: Session, type: string): Promise<boolean> {
+  const table = new texts.Table(texts.LIST_COLUMNS);
+  const actors = cluster.actors(type, { ...filter, limit: given.limit });
+  if ((await printAll(print, given, actors, table, texts.listRow)) === 0 && !given.json)
+    process.stderr.write(`no ${type} matches\n`);
+  return true;
+}
+
+async function history({ cluster, given, print }: Session, type: string, id: string): Promise<boolean> {
+  const steps = cluster.actor(type, id).history({ limit: given.limit });
+  if (
+    (await printAll(print, given, steps, new texts.Table(texts.STEP_COLUMNS), texts.stepRow)) === 0 &&
+    !given.json
+  )
+    process.stderr.write(`${type} ${id} has no history; see meta.history of its machine\n`);
+  return true;
+}
+
+/** Prints items as they arrive, so that a million need no memory. Resolves with their number. */
+async function printAll<T extends object>(
+  print: Session['print'],
+  { json }: Options,
+  items: AsyncIterable<T>,
+  table: texts.Table,
+  rowOf: (item: T) => readonly string[],
+): Promise<number> {
+  let printed = 0;
+  for await (const item of items) {
+    printed += 1;
+    if (json) await print(item, () => '');
+    else if (table.add(rowOf(item)) === 1000) await print({}, () => table.take());
+  }
+  const rest = json || printed === 0 ? '' : table.take();
+  if (rest !== '') await print({}, () => rest);
+  return printed;
+}
+
+async function show({ cluster, given, print }: Session, type: string, id: string): Promise<boolean> {
+  const actor = cluster.actor(type, id);
+  const snapshot = await actor.getSnapshot();
+  if (snapshot === undefined) throw new NotDone(`${type} ${id} does not exist`);
+  const steps: texts.Step[] = [];
+  if (!given.json)
+    for await (const step of actor.history()) if (steps.push(step) > LATEST_STEPS) steps.shift();
+  await print(snapshot, () => texts.explanationText(`${type} ${id}`, snapshot, steps));
+  return true;
+}
+
+async function send({ cluster, print }: Session, type: string, id: string, text: string): Promise<boolean> {
+  const event = /^\s*[{[]/.test(text) ? objectIn('EVENT', text) : { type: text };
+  const snapshot = await cluster.actor(type, id).send(event as { type: string });
+  await print(snapshot, () => texts.headline(`${type} ${id}`, snapshot));
+  return true;
+}
+
+function objectIn(name: string, text: string): object {
+  let problem = 'it is no object';
+  try {
+    const value: unknown = JSON.parse(text);
+    if (isFields(value)) return value;
+  } catch (error) {
+    problem = (error as Error).message;
+  }
+  throw new UsageError(
+    `${name} is ${text}: ${problem}`,
+    `it takes a JSON object in single quotes, such as '{"a": 1}'`,
+  );
+}
+
+function stateOf({ value, context }: Options): ActorState {
+  if (value === undefined && context === undefined)
+    throw new UsageError('replace needs --value or --context', 'add the new state, such as --value paid');
+  const nested = (path: string) =>
+    (path.split('.') as unknown[]).reduceRight((inner, name) => ({ [name as string]: inner }));
+  return {
+    ...(value !== undefined && { value: /^\s*\{/.test(value) ? objectIn('--value', value) : nested(value) }),
+    ...(context !== undefined && { context: objectIn('--context', context) }),
+  } as ActorState;
+}
+
+async function repairOne(
+  { cluster, given, print }: Session,
+  name: keyof typeof DONE,
+  type: string,
+  id: string,
+): Promise<boolean> {
+  const filter = [...FILTERS, 'all' as const, 'limit' as const].find((one) => given[one] !== undefined);
+  if (filter !== undefined)
+    throw new UsageError(`${flagOf(filter)} does not work with an id`, 'leave one of the two out');
+  const actor: ClusterActor = cluster.actor(type, id);
+  if (name === 'delete') {
+    // The cluster would also confirm the deletion of a misspelled id.
+    const changed = (await actor.getSnapshot()) === undefined ? 0 : 1;
+    if (changed > 0) await actor.delete();
+    await print({ changed, refused: [] }, () =>
+      changed > 0 ? `deleted ${type} ${id}` : `${type} ${id} does not exist`,
+    );
+    return true;
+  }
+  const snapshot = await (name === 'replace' ? actor.replace(stateOf(given)) : actor[name]());
+  await print(snapshot, () => texts.headline(`${type} ${id}`, snapshot));
+  return true;
+}
+
+async function repairAll(
+  { cluster, given, filter, print }: Session,
+  name: keyof typeof DONE,
+  type: string,
+): Promise<boolean> {
+  const { all, limit = Number.POSITIVE_INFINITY } = given;
+  if (!all && FILTERS.every((one) => given[one] === undefined))
+    throw new UsageError(
+      `this would ${name} every ${type}`,
+      'add an id, a filter such as --status error, or --all',
+    );
+  const state = name === 'replace' ? stateOf(given) : null;
+  const actors = cluster.actors(type, { ...filter, limit });
+  const total = Math.min(limit, (await actors.count()).count);
+  const progress = new Progress();
+  let result: BulkResult = { changed: 0, refused: [] };
+  const onProgress = (soFar: BulkResult) => {
+    result = soFar;
+    progress.show(() => `${DONE[name]} ${formatNumber(soFar.changed)} of ${texts.actors(total)}`);
+  };
+  try {
+    const options = { all, onProgress };
+    await (name === 'replace' ? actors.replace(state as ActorState, options) : actors[name](options));
+  } catch (error) {
+    if (result.changed > 0)
+      process.stderr.write(`\n${DONE[name]} at least ${texts.actors(result.changed)} before the failure\n`);
+    throw error;
+  } finally {
+    progress.end();
+  }
+  await print(result, () => texts.bulkText(DONE[name], type, result));
+  return result.refused.length === 0;
+}
+
+async function checkUpgrade(session: Session, ...files: string[]): Promise<boolean> {
+  const { limit = 20, stepTimeoutMs = 250 } = session.given;
+  const { loadTypes, checkActors, upgradeText } = await import('./check-upgrade.ts');
+  const types = await loadTypes(files);
+  const report = await checkActors(session.connection, await typesOf(session), types, {
+    ids: limit,
+    stepTimeoutMs,
+  });
+  await session.print(report, () => upgradeText(files.join(', '), report));
+  return report.fits;
+}

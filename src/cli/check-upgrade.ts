@@ -1,0 +1,179 @@
+import type { ActorRow } from '../../machines/durable/changes.ts';
+import { ActorTypes } from '../actors/actor-types.ts';
+import type { Sandbox } from '../actors/ports.ts';
+import { nameOf } from '../actors/record.ts';
+import { show } from '../actors/step.ts';
+import { openSandbox } from '../actors/user-code.ts';
+import { ActorList, type ListedActor } from '../client/actor-list.ts';
+import type { Connection } from '../client/connection.ts';
+import { pagesOf, partOf } from '../client/reads.ts';
+import { wallMs } from '../host/clock.ts';
+import { loadMachines } from '../testing/scenario/load.ts';
+import { formatNumber } from '../util/format.ts';
+import { actors } from './actor-texts.ts';
+import { Progress } from './progress.ts';
+
+/** `actorum actors check-upgrade`: loads the stored actors of a cluster under other code, in this process. */
+
+type Stored = ListedActor & { readonly stored: ActorRow };
+
+/** The actors of a type and a version that do not fit for the same reason. */
+type Misfits = {
+  readonly type: string;
+  readonly version: string | null;
+  /** That of the first of them. The others may differ in ids and numbers. */
+  readonly reason: string;
+  count: number;
+  /** The first of them. */
+  readonly ids: string[];
+};
+
+export type UpgradeReport = {
+  readonly fits: boolean;
+  readonly checked: number;
+  readonly unfit: number;
+  /** The largest group first. */
+  readonly groups: readonly Misfits[];
+  /** The types that the cluster runs and the code lacks, with the number of their actors. */
+  readonly missingTypes: readonly { readonly type: string; readonly count: number }[];
+  /** The check has ended early, because too many actors have passed the deadline. */
+  readonly isCutOff: boolean;
+};
+
+/** Further reasons share one group for each type and version. */
+const MAX_GROUPS = 30;
+/** A migration that never returns would take days for a million actors. */
+const MAX_OVERDUE = 20;
+
+/** @throws UsageError where a node would refuse to start with these modules */
+export async function loadTypes(files: readonly string[]): Promise<ActorTypes> {
+  return new ActorTypes(await loadMachines(files));
+}
+
+/**
+ * Reads all actors page by page. No invocation starts, because only an owner starts them.
+ * @param running the types of the cluster
+ * @param options `ids`: the most ids of a group
+ */
+export async function checkActors(
+  connection: Connection,
+  running: readonly string[],
+  types: ActorTypes,
+  options: { readonly ids: number; readonly stepTimeoutMs: number },
+): Promise<UpgradeReport> {
+  const counts: { type: string; count: number }[] = [];
+  for (const type of running)
+    counts.push({ type, count: (await new ActorList(connection, type, {}).count()).count });
+  const missingTypes = counts.filter(({ type }) => types.get(type) === undefined);
+  const kept = counts.filter((one) => !missingTypes.includes(one));
+  const progress = new Progress();
+  const warn = (actor: string | null, text: string) =>
+    void process.stderr.write(`${actor ?? 'the code'}: ${text}\n`);
+  const sandbox = openSandbox({ deadlineMs: options.stepTimeoutMs, warn, ownsProcess: false });
+  const check = new Check(types, sandbox, options.ids);
+  try {
+    for (const { type } of kept) {
+      const request = { type: 'actors', key: type, path: `/actors/${partOf('type', type)}` };
+      // With a limit, the client asks for the longest pages.
+      for await (const { items } of pagesOf<Stored>(
+        connection,
+        request,
+        { stored: 'true' },
+        { limit: Number.MAX_SAFE_INTEGER },
+      )) {
+        check.take(type, items);
+        progress.show(() => `checked ${formatNumber(check.checked)} of ${actors(sumOf(kept))}`);
+        if (check.isCutOff) break;
+      }
+    }
+  } finally {
+    sandbox.close();
+    progress.end();
+  }
+  const groups = [...check.groups.values()].sort((a, b) => b.count - a.count);
+  const unfit = sumOf(groups) + sumOf(missingTypes);
+  const checked = check.checked + sumOf(missingTypes);
+  return { fits: unfit === 0, checked, unfit, groups, missingTypes, isCutOff: check.isCutOff };
+}
+
+const sumOf = (all: readonly { readonly count: number }[]) => all.reduce((sum, { count }) => sum + count, 0);
+
+class Check {
+  readonly groups = new Map<string, Misfits>();
+  checked = 0;
+  readonly #types: ActorTypes;
+  readonly #sandbox: Sandbox;
+  readonly #ids: number;
+  #overdue = 0;
+
+  constructor(types: ActorTypes, sandbox: Sandbox, ids: number) {
+    this.#types = types;
+    this.#sandbox = sandbox;
+    this.#ids = ids;
+  }
+
+  get isCutOff(): boolean {
+    return this.#overdue >= MAX_OVERDUE;
+  }
+
+  take(type: string, page: readonly Stored[]): void {
+    const sandbox = this.#sandbox;
+    const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
+    const problems: (string | undefined)[] = [];
+    let stalledAt = -1;
+    while (problems.length < page.length && !this.isCutOff) {
+      const ended = sandbox.run((hasTime) => {
+        for (const { id, stored } of page.slice(problems.length)) {
+          const name = nameOf(type, id);
+          problems.push(sandbox.as(name, () => show(this.#types, name, stored, context)).fault);
+          if (!hasTime()) return;
+        }
+      });
+      if (ended === 'in time' || problems.length === page.length) continue;
+      // A busy machine is not the fault of the code.
+      if (ended === 'stalled' && stalledAt !== problems.length) stalledAt = problems.length;
+      else {
+        problems.push(`its migration has passed its deadline of ${sandbox.deadlineMs} ms`);
+        this.#overdue += 1;
+      }
+    }
+    this.checked += problems.length;
+    for (const [place, problem] of problems.entries())
+      if (problem !== undefined) this.#add(type, page[place] as Stored, problem);
+  }
+
+  #add(type: string, { id, version }: Stored, problem: string): void {
+    let reason = problem.replace(`${type} ${id} cannot be read by this code: `, '').slice(0, 1000);
+    const keyOf = (text: string) => JSON.stringify([type, version, text]);
+    // A number within a word belongs to a name, such as that of the state `step2`.
+    const pattern = reason
+      .split(/([\s"'(),:;]+)/)
+      .map((word) => (word === id || /^-?\d/.test(word) ? '#' : word));
+    let key = keyOf(pattern.join(''));
+    if (!this.groups.has(key) && this.groups.size >= MAX_GROUPS)
+      [key, reason] = [keyOf(''), `other reasons, such as: ${reason}`];
+    const group = this.groups.get(key) ?? { type, version, reason, count: 0, ids: [] };
+    this.groups.set(key, group);
+    group.count += 1;
+    if (group.ids.length < this.#ids) group.ids.push(id);
+  }
+}
+
+/** @param code what the text calls the modules */
+export function upgradeText(
+  code: string,
+  { fits, checked, unfit, groups, missingTypes, isCutOff }: UpgradeReport,
+): string {
+  const lines = groups.flatMap(({ type, version, reason, count, ids }) => [
+    `${type}${version === null ? '' : `, version ${version}`}, ${actors(count)}: ${reason}`,
+    `  ${ids.join(', ')}${count > ids.length ? ` and ${formatNumber(count - ids.length)} more` : ''}`,
+  ]);
+  for (const { type, count } of missingTypes)
+    lines.push(`${type}, ${actors(count)}: the cluster runs this type, and ${code} lacks it`);
+  if (isCutOff)
+    lines.push(`The check has ended early, because ${MAX_OVERDUE} actors have passed the deadline.`);
+  const verdict = fits
+    ? `${code} fits all stored actors: ${formatNumber(checked)} checked.`
+    : `${formatNumber(unfit)} of ${actors(checked)} would not fit ${code}.`;
+  return [...lines, `${verdict} Nothing was changed.`].join('\n');
+}

@@ -1,0 +1,153 @@
+import type { AnyStateMachine } from 'xstate';
+import { type ActorSnapshot, type ActorState, type ExplainedSnapshot, exactJson } from './actor.ts';
+import type { Connection, Request } from './connection.ts';
+import { List } from './list.ts';
+import { type CallOptions, perform } from './perform.ts';
+import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
+
+/** Selects actors as they are stored. All given conditions must hold. */
+export type ActorFilter = {
+  /** An active state, such as `paid`, or `shipping.packed` for a state within another. */
+  readonly state?: string | undefined;
+  /** Suspended actors have `error`. */
+  readonly status?: ActorSnapshot['status'] | undefined;
+  /** The `version` of the machine that has stored the actor; empty for none. */
+  readonly version?: string | undefined;
+  /** The actor has had its state value for so long: milliseconds, or a text such as `2h`. The oldest then come first. */
+  readonly olderThan?: number | string | undefined;
+};
+
+export type ActorListOptions = ActorFilter & PageOptions;
+
+type Summary<M extends AnyStateMachine> = Pick<
+  ExplainedSnapshot<M>,
+  'value' | 'status' | 'version' | 'since'
+>;
+
+/** An actor in a list, without its context. */
+export type ListedActor<M extends AnyStateMachine = AnyStateMachine> = Summary<M> & {
+  readonly id: string;
+  readonly index: number;
+};
+
+export type ActorCount<M extends AnyStateMachine = AnyStateMachine> = {
+  readonly count: number;
+  /** One for each state value, status and version. `since` is that of its oldest actor. */
+  readonly groups: readonly (Summary<M> & { readonly count: number })[];
+};
+
+export type BulkResult = {
+  readonly changed: number;
+  /** The actors that stay as they were, each with the reason. */
+  readonly refused: readonly { readonly id: string; readonly text: string }[];
+};
+
+/** The deadline applies to each page. */
+export type BulkOptions = CallOptions & {
+  /** Without a filter, the operation fails with status 400 unless this is true. */
+  readonly all?: boolean | undefined;
+  /** Called after each page, with the result so far. */
+  readonly onProgress?: ((result: BulkResult) => void) | undefined;
+};
+
+/** How many actors one request changes. */
+const BULK_PAGE = 200;
+
+/**
+ * The actors that match a filter, by the UTF-8 bytes of their ids. Created by `cluster.actors`.
+ *
+ * A change of all of them is not atomic: each actor takes its own step. After a failure, repeat the call.
+ */
+export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List<ListedActor<M>> {
+  readonly #connection: Connection;
+  readonly #target: Pick<Request, 'key' | 'path'>;
+  readonly #filter: { readonly [name in keyof ActorFilter]-?: string | undefined };
+  readonly #options: PageOptions;
+
+  constructor(connection: Connection, type: string, given: ActorListOptions) {
+    const { state, status, version, olderThan, ...options } = given;
+    const [unknown] = Object.keys(options).filter((name) => !OPTIONS.includes(name));
+    // A misspelled condition would select too many actors.
+    if (unknown !== undefined)
+      throw new TypeError(
+        `there is no option "${unknown}": the filters are state, status, version, olderThan`,
+      );
+    const filter = { state, status, version, olderThan: olderThan?.toString() };
+    const target = { key: type, path: `/actors/${partOf('type', type)}` };
+    super(async function* () {
+      const pages = pagesOf<ListedActor<M>>(connection, { type: 'actors', ...target }, filter, options);
+      for await (const { items } of pages) yield* items;
+    });
+    this.#connection = connection;
+    this.#target = target;
+    this.#filter = filter as never;
+    this.#options = options;
+  }
+
+  /** Counts all that match the filter, from an index. `after` and `limit` do not apply. */
+  async count(): Promise<ActorCount<M>> {
+    const { key, path } = this.#target;
+    const request = { type: 'count', key, path: path + textOf({ ...this.#filter, count: 'true' }) };
+    const { body } = await read(this.#connection, request, this.#options);
+    const { count, groups } = body as unknown as ActorCount<M>;
+    return { count, groups };
+  }
+
+  /** @see ClusterActor.retry */
+  retry(options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('retry', {}, options);
+  }
+
+  /** @see ClusterActor.pause */
+  pause(options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('pause', {}, options);
+  }
+
+  /** @see ClusterActor.resume */
+  resume(options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('resume', {}, options);
+  }
+
+  /** An actor that takes a step between its selection and its change is refused. @see ClusterActor.replace */
+  replace(state: ActorState<M>, options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('replace', state, options);
+  }
+
+  /** An actor that takes a step between its selection and its deletion is refused. @see ClusterActor.delete */
+  delete(options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('delete', {}, options);
+  }
+
+  async #change(
+    action: string,
+    state: object,
+    { all, onProgress, ...call }: BulkOptions,
+  ): Promise<BulkResult> {
+    const { key, path } = this.#target;
+    const body = exactJson({ ...state, action }, 'state');
+    const { limit = Number.POSITIVE_INFINITY } = this.#options;
+    const refused: BulkResult['refused'][number][] = [];
+    let changed = 0;
+    let after: string | null | undefined = this.#options.after;
+    while (after !== null && changed + refused.length < limit) {
+      const size = String(Math.min(BULK_PAGE, limit - changed - refused.length));
+      const query = textOf({ ...this.#filter, all: all ? 'true' : undefined, after, limit: size });
+      const request = { type: action, key, method: 'POST', path: path + query, body } as const;
+      const reply = await perform(this.#connection, request, { ...this.#options, ...call });
+      const page = reply.body as unknown as BulkResult & { readonly next: string | null };
+      changed += page.changed;
+      refused.push(...page.refused);
+      after = page.next;
+      onProgress?.({ changed, refused });
+    }
+    return { changed, refused };
+  }
+}
+
+const OPTIONS: readonly string[] = [
+  'after',
+  'limit',
+  'consistency',
+  'signal',
+  'deadlineMs',
+] satisfies (keyof PageOptions)[];
