@@ -2,7 +2,7 @@ import ms from 'ms';
 import type { ActorSnapshot, ExplainedSnapshot, HistoryStep, OpenInvocation } from '../client/actor.ts';
 import type { ActorCount, BulkResult, ListedActor } from '../client/actor-list.ts';
 import { RequestFailed } from '../client/request-failed.ts';
-import { wallMs } from '../host/clock.ts';
+import { utcText, wallMs } from '../host/clock.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { counted, formatNumber, shortened } from '../util/format.ts';
 
@@ -17,8 +17,6 @@ export const STEP_COLUMNS = ['INDEX', 'TIME', 'CAUSE', 'STATE', 'EVENT'];
 export const actors = (count: number) => counted(count, 'actor');
 const span = (lengthMs: number) => (lengthMs < 1000 ? 'less than a second' : ms(lengthMs, { long: true }));
 const age = (since: number | null) => (since === null ? '-' : span(wallMs() - since));
-/** A timer can be due later than a date can be. */
-const moment = (timeMs: number) => new Date(timeMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'never';
 const stateOf = (value: unknown) => stateText(value as never) || '-';
 
 /** Clients choose ids and events, and must not control the terminal of an operator. */
@@ -80,7 +78,7 @@ export function stepRow({
     followsGap ? '(earlier steps are no longer kept)' : '',
   ];
   const state = stateOf(value) + (status === 'active' ? '' : ` (${status})`);
-  return [String(index), moment(time), cause, state, notes.filter(Boolean).join(' ')];
+  return [String(index), utcText(time), cause, state, notes.filter(Boolean).join(' ')];
 }
 
 export function countText(groups: readonly CountedGroup[], total: number): string {
@@ -109,11 +107,11 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
   const frames = stack?.match(/^ +at .*/gm)?.map((frame) => `  ${frame.trim()}`) ?? [];
   const timerText = ({ event, due, child }: (typeof timers)[number]) => {
     const when = due > wallMs() ? `in ${span(due - wallMs())}` : `overdue for ${age(due)}`;
-    return `${event ?? 'a delayed event'}${child === undefined ? '' : ` of ${child}`}: ${when} (${moment(due)})`;
+    return `${event ?? 'a delayed event'}${child === undefined ? '' : ` of ${child}`}: ${when} (${utcText(due)})`;
   };
   const sections: readonly (readonly [string, readonly string[]])[] = [
     ['error', error === undefined ? [] : [error, ...frames]],
-    ['since', since === null ? [] : [`${age(since)} ago (${moment(since)})`]],
+    ['since', since === null ? [] : [`${age(since)} ago (${utcText(since)})`]],
     ['invocations', invocations.flatMap((one) => invocationLines(one, isHalted))],
     ['timers', timers.map(timerText)],
     ['takes', status === 'active' ? [takes.join(', ') || 'no events'] : []],

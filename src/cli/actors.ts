@@ -9,6 +9,7 @@ import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { fetchTrusting, requestJson } from '../host/request-json.ts';
 import { isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
+import { formatNumber } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import * as texts from './actor-texts.ts';
 import {
@@ -23,7 +24,6 @@ import {
   tokenFileOption,
 } from './command.ts';
 import { Progress } from './progress.ts';
-import { formatNumber } from '../util/format.ts';
 
 const ACTORS = command(
   'actors',

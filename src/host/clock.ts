@@ -18,6 +18,11 @@ export function wallMs(): number {
   return Date.now();
 }
 
+/** Milliseconds since 1970 as `2026-03-02T09:14:07Z`; `never` for a time that no date can hold. */
+export function utcText(timeMs: number): string {
+  return new Date(timeMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'never';
+}
+
 /** Resolves after this many milliseconds, or when the signal is aborted. The process waits for it, unlike for `pause`. */
 export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   await timers.setTimeout(ms, undefined, signal === undefined ? {} : { signal }).catch(() => {});

@@ -141,6 +141,8 @@ it('resumes a stream from the history after a restart, and says 410 rather than 
   await client.actor('c', 'again').delete();
   await client.actor('c', 'gone').delete();
   const fresh = [await add('again'), await add('again')];
+  // Only a checkpoint takes the steps out of the log, which a start replays.
+  for (const _ of range(1, 20)) await client.put('filler', 'x'.repeat(1_000_000));
   await restart();
   const resumed = next('a', indexes[1], 4);
   await expect(next('a', indexes[0], 1)).rejects.toMatchObject({ status: 410 });

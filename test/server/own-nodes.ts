@@ -14,12 +14,7 @@ export type OwnNodes = {
   readonly urls: readonly string[];
   readonly directory: string;
   /** One request to the first node. A body that is no string is sent as JSON. */
-  ask(
-    method: string,
-    path: string,
-    body?: unknown,
-    headers?: Record<string, string>,
-  ): Promise<Answer>;
+  ask(method: string, path: string, body?: unknown, headers?: Record<string, string>): Promise<Answer>;
   /** Restarts the leader, so that a new owner takes over. With `actors`, it has other code afterwards. */
   restart(actors?: NodeOptions['actors']): Promise<void>;
 };

@@ -1,6 +1,15 @@
 import { setTimeout } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { type AnyEventObject, type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, sendTo, setup } from 'xstate';
+import {
+  type AnyEventObject,
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  fromCallback,
+  fromPromise,
+  sendTo,
+  setup,
+} from 'xstate';
 import { ownNodes } from './own-nodes.ts';
 
 /** Pause, resume, replace, retry and delete, on real nodes. */

@@ -113,6 +113,10 @@ export class ServedCluster {
     this.#nodes.get(id)?.process.kill('SIGCONT');
   }
 
+  pid(id: string): number | undefined {
+    return this.#nodes.get(id)?.process.pid;
+  }
+
   hasEnded(id: string): boolean {
     const { exitCode, signalCode } = (this.#nodes.get(id) as Served).process;
     return exitCode !== null || signalCode !== null;
