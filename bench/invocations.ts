@@ -133,6 +133,7 @@ async function repeat({ open, seconds }: Exclude<ReturnType<typeof readOptions>,
   };
   try {
     await watch('the invocations begin', () => Promise.all(Array.from({ length: 32 }, fill)), 0);
+    await watch('nothing changes', async () => {});
     await watch('the leader restarts', async () => restart([await leaderOf(urls)], 'SIGTERM'));
     await watch('the leader is killed', async () => restart([await leaderOf(urls)], 'SIGKILL'));
     await watch('all nodes are killed', () => restart(IDS, 'SIGKILL'));
