@@ -67,7 +67,7 @@ const SURVIVED_MS = 10_000;
  */
 const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as const;
 /** In each tick, a new owner reads so many actors of earlier owners, and starts so many of their invocations. */
-const RESUMING = { tickMs: 25, actors: 250, starts: 25 } as const;
+const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
 /** The longest time that the stand-in for an invocation takes. */
 const STAND_IN_MS = 600;
 /** A stand-in fails alike at each attempt, and a run is short. */
@@ -94,6 +94,8 @@ export class Invocations {
   #tasks: Task[] = [];
   /** The actors of earlier owners that are not read yet, the next one last. */
   #unread: string[] = [];
+  /** How many of them are being read. Requests queue behind them, so they count against the next tick. */
+  #reading = 0;
   /** How many more invocations of earlier owners may start in this tick. */
   #budget: number = RESUMING.starts;
   /** Those of them whose attempt is not committed yet. They count against the next tick, so a slow store sets the pace. */
@@ -128,6 +130,11 @@ export class Invocations {
   recover(names: readonly string[]): void {
     this.#unread = names.toReversed();
     this.#tick();
+  }
+
+  /** The step for one of those actors has run. */
+  onRecovered(): void {
+    this.#reading -= 1;
   }
 
   /**
@@ -270,8 +277,7 @@ export class Invocations {
   #tick(): void {
     this.#isTicking = false;
     if (this.#isStopping) return;
-    for (const name of this.#unread.splice(-RESUMING.actors).reverse())
-      this.#host.submit(name, { type: 'recover' });
+    for (const name of this.#nextUnread()) this.#host.submit(name, { type: 'recover' });
     // Suspects queue behind all others. So kills that have another cause do not meet the same invocations each time.
     for (let room = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
       const next = this.#suspects.first;
@@ -286,6 +292,12 @@ export class Invocations {
     this.#budget = RESUMING.starts - this.#resuming.size;
     if (this.#unread.length + this.#suspects.size + this.#resuming.size > 0) this.#tickSoon();
     this.#dispatch();
+  }
+
+  #nextUnread(): readonly string[] {
+    const names = this.#unread.splice(Math.max(0, this.#unread.length - (RESUMING.actors - this.#reading)));
+    this.#reading += names.length;
+    return names.reverse();
   }
 
   #suspect(open: Open): void {

@@ -380,6 +380,7 @@ export class Owner {
       const { job, cause, result } = done;
       const { actor } = job;
       if (job.cause.type === 'due') actor.dueJobs -= 1;
+      else if (cause.type === 'recover') this.#invocations.onRecovered();
       if (result.row !== undefined) {
         actor.row = result.row;
         actor.writes += 1;

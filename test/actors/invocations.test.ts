@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, setup } from 'xstate';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
-import { NO_SANDBOX } from '../../src/actors/ports.ts';
+import { NO_SANDBOX, type Sandbox } from '../../src/actors/ports.ts';
 import { invocationsOf } from '../../src/actors/record.ts';
 import type { SourceOptions } from '../../src/actors/sources.ts';
 import { MORE } from '../support/more.ts';
@@ -19,7 +19,11 @@ type Call = {
 };
 
 /** An owner of actors that call the services `a`, `b` and `c`, or listen. A call ends when the test says so. */
-function services(sources: { [name: string]: SourceOptions } = {}, maxPromises?: number) {
+function services(
+  sources: { [name: string]: SourceOptions } = {},
+  maxPromises?: number,
+  sandbox = NO_SANDBOX,
+) {
   const calls: Call[] = [];
   const listeners: string[] = [];
   const service = (source: string) =>
@@ -59,7 +63,7 @@ function services(sources: { [name: string]: SourceOptions } = {}, maxPromises?:
       failed: {},
     },
   } as never) as unknown as AnyStateMachine;
-  const owner = new MemoryOwner([machine], NO_SANDBOX, { maxPromises });
+  const owner = new MemoryOwner([machine], sandbox, { maxPromises });
   let count = 0;
   return {
     owner,
@@ -196,14 +200,34 @@ describe('a new owner', () => {
     await invoke('listen', 300);
     listeners.length = 0;
     owner.crash();
-    await owner.run(60);
+    await owner.run(110);
     owner.begin('t/599', { type: 'send', event: '{"type":"TELL"}' });
     await invoke('b');
     expect(open('b')).toHaveLength(1);
-    expect(open('a').length + listeners.length).toBeLessThanOrEqual(100);
+    expect(open('a').length + listeners.length).toBeLessThanOrEqual(150);
     expect(listeners.length).toBeGreaterThan(0);
     await owner.run(600);
-    expect([open('a').length, listeners.length, listeners.at(-1)]).toEqual([300, 301, 'told']);
+    expect([open('a').length, listeners.length, listeners.includes('told')]).toEqual([300, 301, true]);
+  });
+
+  it('answers a request before it has read all actors, also if that is slow', async () => {
+    let isSlow = false;
+    const sandbox: Sandbox = {
+      ...NO_SANDBOX,
+      run(batch) {
+        batch(() => !isSlow);
+        return 'in time';
+      },
+    };
+    const { owner, invoke } = services({ a: { concurrency: 1 } }, undefined, sandbox);
+    await invoke('a', 600);
+    // One step now takes a millisecond.
+    isSlow = true;
+    owner.crash();
+    await owner.run(200);
+    const answers = owner.begin('t/new', { type: 'create' });
+    await owner.run(120);
+    expect(answers).toHaveLength(1);
   });
 
   it('submits no more attempts while the store commits none', async () => {
