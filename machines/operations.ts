@@ -62,8 +62,8 @@ export type ActorOperation = Change &
   );
 
 /** Reads which events the actors got between two indexes. Only clusters under test keep them. */
-export type TrailOperation = {
-  readonly type: 'trail';
+export type StepLogOperation = {
+  readonly type: 'step_log';
   readonly from: number;
   readonly to: number;
   readonly nowMs: number;
@@ -142,7 +142,7 @@ export type OnceOperation = ChangeMembersOperation | TransferLeadershipOperation
 export type AdminOperation = MembersOperation | OnceOperation;
 
 /** Reads, which do not go through the log. */
-export type UnloggedOperation = ReadOperation | ReadActorOperation | TrailOperation | MembersOperation;
+export type UnloggedOperation = ReadOperation | ReadActorOperation | StepLogOperation | MembersOperation;
 
 /** All operations. The workload decides which of them a node accepts. */
 export type ClientOperation =
@@ -182,7 +182,7 @@ const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>([
 const LEADERS: ReadonlySet<string> = new Set([
   ...LOGGED,
   ...FOR_OWNER,
-  ...(['read', 'look', 'trail', 'members', 'change_members', 'transfer_leadership'] satisfies (
+  ...(['read', 'look', 'step_log', 'members', 'change_members', 'transfer_leadership'] satisfies (
     | UnloggedOperation
     | AdminOperation
   )['type'][]),

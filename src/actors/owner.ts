@@ -14,9 +14,9 @@ import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
-import { recordedCause } from './recent-steps.ts';
 import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
 import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
+import { recordedCause } from './step-log.ts';
 import type { ActorStore, Loaded } from './store.ts';
 
 export type Reply = (outcome: Outcome, index: number) => void;

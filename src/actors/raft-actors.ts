@@ -5,21 +5,21 @@ import {
   bytesOf,
   type CommitOperation,
 } from '../../machines/durable/changes.ts';
-import type { Once, Outcome, ReadActorOperation, TrailOperation } from '../../machines/operations.ts';
+import type { Once, Outcome, ReadActorOperation, StepLogOperation } from '../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../machines/raft/events.ts';
 import type { Result } from '../../machines/requests/events.ts';
 import { type ActorTables, timeField } from '../replica/raft/actor-tables.ts';
 import { scoped } from '../replica/raft/idempotency.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../replica/raft/state-items.ts';
-import { type ActorHooks, TRAIL } from '../replica/raft/state-machine.ts';
+import { type ActorHooks, STEP_LOG } from '../replica/raft/state-machine.ts';
 import type { Streams } from '../replica/replica.ts';
 import { emit, listen } from '../runtime/chart-actor.ts';
 import { Owner } from './owner.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
-import type { TrailPage } from './recent-steps.ts';
 import { detailsOf, explanationOf, nameOf } from './record.ts';
 import { type Shown, show, showAsStored, titleOf, unreadable } from './step.ts';
+import type { StepLogPage } from './step-log.ts';
 import type { ActorStore, Loaded } from './store.ts';
 
 /** The most requests that wait while a new leader commits the entries of earlier terms. Nodes repeat the others. */
@@ -133,8 +133,8 @@ export class RaftActors implements ActorHooks {
   }
 
   /** Serves a read that this node has confirmed as the leader. */
-  read(op: ReadActorOperation | TrailOperation): Outcome {
-    if (op.type === 'trail') return { type: 'read_ok', value: this.#trail(op) };
+  read(op: ReadActorOperation | StepLogOperation): Outcome {
+    if (op.type === 'step_log') return { type: 'read_ok', value: this.#stepLog(op) };
     return this.readActor(op, (name, row) => {
       const { types, sandbox } = this.#host;
       const stored = showAsStored(types, name, row);
@@ -165,12 +165,12 @@ export class RaftActors implements ActorHooks {
     return { type: 'look_ok', view: shown.row[0], takes: shown.takes, details, written: stored.index };
   }
 
-  #trail({ from, to, nowMs }: TrailOperation): TrailPage {
+  #stepLog({ from, to, nowMs }: StepLogOperation): StepLogPage {
     const { registers } = this.#replica;
     const through = Math.min(to, registers.appliedIndex);
     const entries: string[] = [];
     for (let index = from; index <= through; index += 1) {
-      const stored = registers.items.get<readonly [number, string]>(TRAIL + index);
+      const stored = registers.items.get<readonly [number, string]>(STEP_LOG + index);
       if (stored !== undefined) entries.push(stored[1]);
     }
     return { entries, through, nowMs };

@@ -23,9 +23,9 @@ export function actorProtocol(wallMs: () => number): Protocol {
       ['create', v.object({ type: v.literal('create'), ...actor, once: ONCE })],
       ['look', v.object({ type: v.literal('look'), ...actor })],
       [
-        'trail',
+        'step_log',
         v.pipe(
-          v.object({ type: v.literal('trail'), from: INDEX, to: INDEX }),
+          v.object({ type: v.literal('step_log'), from: INDEX, to: INDEX }),
           v.transform((op) => ({ ...op, nowMs: wallMs() })),
         ),
       ],

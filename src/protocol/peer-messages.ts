@@ -245,7 +245,7 @@ function isOnce(value: unknown): boolean {
 
 function isUnloggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
-  if (value.type === 'trail') return isCount(value.from) && isCount(value.to) && isClock(value.nowMs);
+  if (value.type === 'step_log') return isCount(value.from) && isCount(value.to) && isClock(value.nowMs);
   if (value.type === 'look') return isActor(value);
   return value.type === 'read' ? isStorable(value.key) : value.type === 'members' && isFlag(value.local);
 }

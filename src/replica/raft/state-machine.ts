@@ -7,7 +7,7 @@ import {
   type LoggedOperation,
   type Outcome,
   type ReadActorOperation,
-  type TrailOperation,
+  type StepLogOperation,
   type UnloggedOperation,
 } from '../../../machines/operations.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
@@ -30,7 +30,7 @@ import { upgrade } from './upgrade.ts';
 
 /** Prefixes of items: origins by their node, and the steps of a cluster under test by their indexes. */
 const ORIGIN = 'origin/';
-export const TRAIL = 'trail/';
+export const STEP_LOG = 'steps/';
 
 const NO_ACTORS = {
   type: 'error',
@@ -53,7 +53,7 @@ export type ActorHooks = {
   onCommit(change: CommitOperation, index: number, term: number): void;
   /** Called when the restore of a backup begins or ends. */
   onRestore(): void;
-  read(op: ReadActorOperation | TrailOperation): Outcome;
+  read(op: ReadActorOperation | StepLogOperation): Outcome;
 };
 
 /**
@@ -257,12 +257,12 @@ export class ReplicatedState {
     const index = this.revision;
     this.tables.apply(change, index);
     if (request !== undefined) this.idempotency.record(request.once, request.hash, index, outcomeOf(change));
-    if (cause !== undefined) this.items.add(TRAIL + index, [index, JSON.stringify([index, change])]);
+    if (cause !== undefined) this.items.add(STEP_LOG + index, [index, JSON.stringify([index, change])]);
     this.actors?.onCommit(change, index, term);
   }
 
   #perform(op: LoggedOperation | UnloggedOperation): Outcome {
-    if (op.type === 'look' || op.type === 'trail') return this.actors?.read(op) ?? NO_ACTORS;
+    if (op.type === 'look' || op.type === 'step_log') return this.actors?.read(op) ?? NO_ACTORS;
     const type = this.#types.get(op.type);
     invariant(type !== undefined, 'each operation belongs to a type of actors', () => op);
     return type.perform(op, this.revision);

@@ -1,6 +1,6 @@
 import { excerpt, type Json, sameJson } from '../../../machines/json.ts';
-import type { TrailEntry, TrailPage } from '../../actors/recent-steps.ts';
 import { viewOf } from '../../actors/record.ts';
+import type { StepLogEntry, StepLogPage } from '../../actors/step-log.ts';
 import { REPEATED_STATE_LENGTH } from '../../replica/raft/idempotency.ts';
 import { counted } from '../../util/format.ts';
 import type { HistoryEvent } from '../histories/history.ts';
@@ -19,14 +19,14 @@ export type Watched = {
 };
 
 /**
- * Checks a history of actors. The cluster's trail names an order of all steps. The history is linearizable (Herlihy and
+ * Checks a history of actors. The cluster's step log names an order of all steps. The history is linearizable (Herlihy and
  * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every answer that the
  * clients got, and if the order agrees with real time. This takes linear time.
  */
 export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]): Verdict {
   const all = operations(history, false);
-  const reads = all.filter(({ f, outcome }) => f === 'trail' && outcome === 'ok');
-  const pages = reads.map(({ completion }) => completion?.value as TrailPage);
+  const reads = all.filter(({ f, outcome }) => f === 'step_log' && outcome === 'ok');
+  const pages = reads.map(({ completion }) => completion?.value as StepLogPage);
   // The key of a read is the last index that it asked for.
   const last = pages.find(({ through }, place) => through < Number(reads[place]?.key));
   const nothing = { anomalies: [], contradictions: [], figures: [], details: {} };
@@ -42,7 +42,7 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
   const replay = new Replay(scenario);
   try {
     for (const { entries } of pages)
-      for (const entry of entries) replay.apply(JSON.parse(entry) as TrailEntry);
+      for (const entry of entries) replay.apply(JSON.parse(entry) as StepLogEntry);
     const asked = all.filter(({ f }) => f === 'send' || f === 'read');
     checkOrder(replay, asked);
     for (const operation of asked) checkAnswer(replay, operation);
@@ -165,7 +165,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
   );
 }
 
-/** A subscriber sees every state, once and in order. @param known the last index of the trail */
+/** A subscriber sees every state, once and in order. @param known the last index of the step log */
 function checkWatch(replay: Replay, { key, completion }: Operation, known: number): void {
   const actor = String(key);
   const { after, through, snapshots } = (completion as HistoryEvent).value as Watched;

@@ -2,8 +2,8 @@ import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.
 import { excerpt } from '../../../machines/json.ts';
 import type { JsonEvent, Once } from '../../../machines/operations.ts';
 import { statesOf } from '../../actors/actor-types.ts';
-import { hashOf, type RecordedCause, type TrailEntry } from '../../actors/recent-steps.ts';
 import { detailsOf, invocationsOf, partsOf, restingStateOf, viewOf } from '../../actors/record.ts';
+import { hashOf, type RecordedCause, type StepLogEntry } from '../../actors/step-log.ts';
 import { REJECTED, RESOLVED } from '../../actors/xstate-internals.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { stateText } from '../../runtime/plain-data.ts';
@@ -48,7 +48,7 @@ const STORY_LINES = 20;
 export const formatOnce = ({ series, number }: Once) => `${series} ${number}`;
 
 /**
- * Follows the changes of a trail, one at a time. It checks that each step ran on the committed state of its actor and had a
+ * Follows the changes of a step log, one at a time. It checks that each step ran on the committed state of its actor and had a
  * cause that was open, and checks the properties after each. It runs no machine, because machines need not be pure.
  */
 export class Replay {
@@ -107,7 +107,7 @@ export class Replay {
   }
 
   /** @throws Finding */
-  apply([index, change]: TrailEntry): void {
+  apply([index, change]: StepLogEntry): void {
     const { name: actor, row, emitted, request, sent = [], taken = [], timeMs } = change;
     const cause = JSON.parse(change.cause) as RecordedCause;
     const known = this.#actors[actor];

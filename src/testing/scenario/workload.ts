@@ -1,8 +1,8 @@
 import type { Json } from '../../../machines/json.ts';
 import { type ActorView, ERROR, isDefinite } from '../../../machines/operations.ts';
 import { takenBy } from '../../actors/actor-types.ts';
-import type { TrailPage } from '../../actors/recent-steps.ts';
 import { partsOf } from '../../actors/record.ts';
+import type { StepLogPage } from '../../actors/step-log.ts';
 import { plainText } from '../../actors/values.ts';
 import { anything, index, type ReplyShapes } from '../workloads/replies.ts';
 import {
@@ -30,7 +30,7 @@ const REPLIES: ReplyShapes = {
     type: 'look_ok',
     fields: { ...view, takes: anything, commit_index: index },
   })),
-  trail: [{ type: 'read_ok', fields: { value: anything, commit_index: index } }],
+  step_log: [{ type: 'read_ok', fields: { value: anything, commit_index: index } }],
 };
 
 /** The workload of `--actors`: clients send the events of a scenario, and read the actors. */
@@ -51,7 +51,7 @@ export function actorsWorkload(scenario: Scenario): Workload {
   };
 }
 
-/** How many indexes of the trail one request reads. */
+/** How many indexes of the step log one request reads. */
 const PAGE = 500;
 /** Clients sometimes return to one of so many earlier copies, so that events meet timers and late states. */
 const EARLIER_COPIES = 20;
@@ -74,7 +74,7 @@ class ActorClients implements Clients {
   readonly #takes = new Map<string, readonly string[]>();
   #copyCount = 0;
   #eventCount = 0;
-  /** The node that lists the trail, and how far it has. */
+  /** The node that lists the step log, and how far it has. */
   #reader: string | null = null;
   #through = 0;
 
@@ -117,20 +117,20 @@ class ActorClients implements Clients {
       this.#again.set(client, call);
     else this.#again.delete(client);
     if (typeof value !== 'object' || value === null) return outcome;
-    if (f !== 'trail') {
+    if (f !== 'step_log') {
       const { machine } = typeOf(this.#scenario, String(key));
       const view = value as ActorView;
       this.#takes.set(String(key), view.status === 'active' ? takenBy(machine, view.value) : []);
-    } else if (call.node === this.#reader) this.#through = (value as TrailPage).through;
+    } else if (call.node === this.#reader) this.#through = (value as StepLogPage).through;
     return outcome;
   }
 
-  /** One node lists the whole trail. Each other one shows its clock. */
+  /** One node lists the whole step log. Each other one shows its clock. */
   *finalCalls(node: string): Iterable<Call> {
     const page = (from: number, to: number): Call => ({
       node,
-      operation: { f: 'trail', key: to },
-      request: { type: 'trail', from, to },
+      operation: { f: 'step_log', key: to },
+      request: { type: 'step_log', from, to },
     });
     this.#reader ??= node;
     if (node !== this.#reader) return yield page(1, 0);
@@ -165,7 +165,7 @@ function outcomeOf(f: string, reply: Reply): Outcome {
   if (typeof reply === 'string') return { type: open, error: reply };
   const { type, in_reply_to: _, msg_id: __, takes: ___, commit_index: shownIndex, ...view } = reply;
   if (type !== 'error') {
-    const value = f === 'trail' ? view.value : 'status' in view ? view : null;
+    const value = f === 'step_log' ? view.value : 'status' in view ? view : null;
     return { type: 'ok', value: value as Json, shownIndex: shownIndex as number };
   }
   // A refusal shows the state of the actor, so it is checked like any answer.

@@ -89,7 +89,7 @@ export class ActorRun extends LogRun {
     ];
   }
 
-  /** The checker sees the trail of one node. All nodes at the same index must have the same actors. */
+  /** The checker sees the step log of one node. All nodes at the same index must have the same actors. */
   #compareNodes(): void {
     const all = this.cluster.hosts.flatMap(({ node, failure }) =>
       failure === null ? (node?.raftReplica?.registers ?? []) : [],

@@ -4,9 +4,9 @@ import seats from '../../../examples/seats/seats.ts';
 import {
   hashOf,
   type RecordedCause,
-  type TrailEntry,
-  type TrailPage,
-} from '../../../src/actors/recent-steps.ts';
+  type StepLogEntry,
+  type StepLogPage,
+} from '../../../src/actors/step-log.ts';
 import type { HistoryEvent } from '../../../src/testing/histories/history.ts';
 import { checkActors, type Sent, type Watched } from '../../../src/testing/scenario/checker.ts';
 import { CALM, simulateActors } from './simulate.ts';
@@ -14,16 +14,16 @@ import { CALM, simulateActors } from './simulate.ts';
 /** Each test spoils one thing in the history of a correct run. */
 const { scenario, history } = simulateActors(order, 1, CALM);
 const pageIn = ({ f, type, value }: HistoryEvent) =>
-  f === 'trail' && type === 'ok' ? (value as TrailPage) : null;
-const trailIn = (events: readonly HistoryEvent[]) =>
-  events.flatMap((event) => pageIn(event)?.entries ?? []).map((text) => JSON.parse(text) as TrailEntry);
-const trail = trailIn(history);
-const causeOf = ([, { cause }]: TrailEntry) => JSON.parse(cause) as RecordedCause;
-const timer = trail.findLast((entry) => causeOf(entry).type === 'timer') as TrailEntry;
-const result = trail.find((entry) => causeOf(entry).type === 'invocation') as TrailEntry;
-const sent = trail.find(([, { row, request }]) => row && request) as TrailEntry;
+  f === 'step_log' && type === 'ok' ? (value as StepLogPage) : null;
+const stepLogIn = (events: readonly HistoryEvent[]) =>
+  events.flatMap((event) => pageIn(event)?.entries ?? []).map((text) => JSON.parse(text) as StepLogEntry);
+const stepLog = stepLogIn(history);
+const causeOf = ([, { cause }]: StepLogEntry) => JSON.parse(cause) as RecordedCause;
+const timer = stepLog.findLast((entry) => causeOf(entry).type === 'timer') as StepLogEntry;
+const result = stepLog.find((entry) => causeOf(entry).type === 'invocation') as StepLogEntry;
+const sent = stepLog.find(([, { row, request }]) => row && request) as StepLogEntry;
 
-function withTrail(entries: readonly TrailEntry[], events = history): readonly HistoryEvent[] {
+function withStepLog(entries: readonly StepLogEntry[], events = history): readonly HistoryEvent[] {
   const texts = entries.map((entry) => JSON.stringify(entry));
   return events.map((event) => {
     const page = pageIn(event);
@@ -47,16 +47,16 @@ function withAnswer(
 }
 
 /** The step once more, on the last state of its actor. */
-function again(entry: TrailEntry, all = trail, events = history) {
+function again(entry: StepLogEntry, all = stepLog, events = history) {
   const [, change] = entry;
   const last = all.findLast(([, { name, row }]) => name === change.name && row)?.[1].row ?? null;
   const cause = JSON.stringify({ ...causeOf(entry), before: hashOf(last) });
-  return withTrail([...all, [99_999, { ...change, cause }]], events);
+  return withStepLog([...all, [99_999, { ...change, cause }]], events);
 }
-const endingBefore = (entry: TrailEntry) =>
-  withTrail(
-    trail.filter(([index, { name }]) => name === entry[1].name && index < entry[0]),
-    history.filter(({ f }) => f === 'trail'),
+const endingBefore = (entry: StepLogEntry) =>
+  withStepLog(
+    stepLog.filter(([index, { name }]) => name === entry[1].name && index < entry[0]),
+    history.filter(({ f }) => f === 'step_log'),
   );
 const isSnapshot = (value: unknown) => typeof value === 'object' && value !== null;
 /** The history of clients whose events may all have been applied. */
@@ -71,11 +71,11 @@ it('accepts the correct run', () => {
   expect(checkActors(scenario, history).valid).toBe(true);
 });
 
-it('has no verdict without the trail', () => {
+it('has no verdict without the step log', () => {
   expect(
     checkActors(
       scenario,
-      history.filter(({ f }) => f !== 'trail'),
+      history.filter(({ f }) => f !== 'step_log'),
     ).valid,
   ).toBe('unknown');
 });
@@ -89,12 +89,12 @@ it.each([
   [
     'an answered event that is gone',
     'LOST EVENT',
-    withTrail(
-      trail.filter(([, { name }]) => name !== sent[1].name),
+    withStepLog(
+      stepLog.filter(([, { name }]) => name !== sent[1].name),
       history.filter(({ f }) => f !== 'read'),
     ),
   ],
-  ['a step on a state that was lost', 'WRONG STATE', withTrail(trail.filter((entry) => entry !== sent))],
+  ['a step on a state that was lost', 'WRONG STATE', withStepLog(stepLog.filter((entry) => entry !== sent))],
   [
     'a wrong refusal',
     'but the cluster has committed',
@@ -128,16 +128,16 @@ it.each([
 
 describe('events between actors', () => {
   const run = simulateActors(seats, 1, CALM);
-  const all = trailIn(run.history);
+  const all = stepLogIn(run.history);
   const marks = (spoiled: readonly HistoryEvent[]) => checkActors(run.scenario, spoiled).headlines[0]?.mark;
-  const message = all.find((entry) => causeOf(entry).type === 'message') as TrailEntry;
+  const message = all.find((entry) => causeOf(entry).type === 'message') as StepLogEntry;
   const [index, change] = all.find(([, { sent }]) =>
     sent?.some(({ id }) => id === causeOf(message).key),
-  ) as TrailEntry;
+  ) as StepLogEntry;
   const [first] = change.sent ?? [];
   const withSent = (sent: unknown[]) =>
-    withTrail(
-      all.map((entry) => (entry[0] === index ? ([index, { ...change, sent }] as TrailEntry) : entry)),
+    withStepLog(
+      all.map((entry) => (entry[0] === index ? ([index, { ...change, sent }] as StepLogEntry) : entry)),
       run.history,
     );
 

@@ -6,14 +6,14 @@ import { plainText } from './values.ts';
 
 /**
  * In `actorum sim` and `actorum test`, the cluster keeps every change with its cause. Clients do not see when timers and
- * invocations end. The trail gives the checker that order, so it needs no search.
+ * invocations end. The step log gives the checker that order, so it needs no search.
  */
 
-export type TrailEntry = readonly [index: number, change: ActorChange & { readonly cause: string }];
+export type StepLogEntry = readonly [index: number, change: ActorChange & { readonly cause: string }];
 
-/** The answer to a `TrailOperation`. */
-export type TrailPage = {
-  /** Each `TrailEntry` as JSON. */
+/** The answer to a `StepLogOperation`. */
+export type StepLogPage = {
+  /** Each `StepLogEntry` as JSON. */
   readonly entries: readonly string[];
   /** The page has all entries up to this index. */
   readonly through: number;
