@@ -98,17 +98,17 @@ const shebang = '#!/usr/bin/env -S node --max-semi-space-size=64';
 // 22.7 loads it as CommonJS when it is copied elsewhere. So its text has no `import` or `export` statements.
 // The check of the Node version runs first, in any version that can parse the file. The function is in
 // parentheses so that V8 compiles it at once. Without them, V8 parses the text twice, and a node starts a
-// fifth slower.
+// fifth slower. `import()` of node:fs would also load its streams and promises.
 const banner = `${shebang}
 if (parseInt(process.versions.node) < ${oldestNode}) {
   console.error('actorum needs Node.js ${oldestNode} or later, and this is ' + process.version + ': install a later one from https://nodejs.org');
   process.exit(2);
 }
-Promise.all([import('node:module'), import('node:fs'), import('node:url')]).then((function (loaded) {
+import('node:module').then((function (__modules) {
 'use strict';
-const [{ createRequire }, { realpathSync }, { pathToFileURL }] = loaded;
-const __url = pathToFileURL(realpathSync(process.argv[1])).href;
-const require = createRequire(__url);
+const __load = __modules.createRequire(process.argv[1]);
+const __url = __load('node:url').pathToFileURL(__load('node:fs').realpathSync(process.argv[1])).href;
+const require = __modules.createRequire(__url);
 const module = { exports: {} };`;
 
 // The executable contains the Maelstrom node with its packages, so that it starts fast and runs when it is copied.
