@@ -116,7 +116,7 @@ describe('the package, installed into an empty project with the newest xstate 5,
   installed('has copies of packages only in the executable and the pages, and installs those, too', () => {
     const read = (name: string) => readFileSync(join(own, 'dist', name), 'utf8');
     // esbuild names the source of each part in a comment. The executable and the pages have no comments.
-    const sources = filesIn('dist', /\.js$/).flatMap(
+    const sources = filesIn('dist', /(?<!inspector-browser)\.js$/).flatMap(
       (name) => read(name).match(/^\/\/ \S+\.[cm]?[jt]s$/gm) ?? [],
     );
     expect(sources).toContain('// src/server/http.ts');
