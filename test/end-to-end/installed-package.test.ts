@@ -45,7 +45,6 @@ export const lamp = createMachine({ id: Id.Lamp, initial: 'off', states });
 /** Exits with 1 if the machine was not accelerated. Any output is a warning. */
 const ACCELERATED = `import { accelerate } from 'actorum/accelerate';
 import { createMachine } from 'xstate';
-import { soakOnly } from '../support/more.ts';
 const machine = createMachine({});
 process.exitCode = accelerate(machine) === machine ? 1 : 0;
 `;
