@@ -1,5 +1,13 @@
 import type { Json } from '../../machines/json.ts';
-import type { Change } from './served-node.ts';
+
+/** The latest write to a key has changed or deleted it. */
+export type Change = {
+  readonly key: string;
+  readonly index: number;
+  readonly value: Json | undefined;
+  /** The value as JSON, in place of `value`. */
+  readonly text?: string;
+};
 
 /** A change with its value as JSON text; null for a deletion. */
 export type RecordedChange = { readonly index: number; readonly key: string; readonly value: string | null };

@@ -7,8 +7,7 @@ import { isActiveIn } from '../actors/migration.ts';
 import type { RaftActors } from '../actors/raft-actors.ts';
 import { answerText, DELETED_VIEW, nameOf } from '../actors/record.ts';
 import type { ActorGroup, ActorTables, StoredActor } from '../replica/raft/actor-tables.ts';
-import type { RecordedChange } from './change-history.ts';
-import type { Change } from './served-node.ts';
+import type { Change, RecordedChange } from './change-history.ts';
 
 /** Selects actors of a type. All given conditions must hold. */
 export type ActorFilter = {

@@ -7,6 +7,7 @@ import type { Notice } from '../replica/notices.ts';
 import type { FrozenItems } from '../replica/raft/state-items.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Addresses, PeerState } from '../transport/peer-transport.ts';
+import type { Change } from './change-history.ts';
 import type { NodeActors } from './node-actors.ts';
 
 /** The outcome of an operation, and the index of the log at which it was applied or read; null without one. */
@@ -18,15 +19,6 @@ export type StoredItem = {
   readonly value: Json;
   /** The index of the latest write. */
   readonly index: number;
-};
-
-/** The latest write to a key has changed or deleted it. */
-export type Change = {
-  readonly key: string;
-  readonly index: number;
-  readonly value: Json | undefined;
-  /** The value as JSON, in place of `value`. */
-  readonly text?: string;
 };
 
 /** What a node knows about itself and its cluster. */
