@@ -19,8 +19,8 @@ Exit status: 0 all checks hold, 1 one does not, 2 wrong usage.`;
 
 const IDS = ['n1', 'n2', 'n3'];
 const MACHINES = join(import.meta.dirname, 'soak/machines.ts');
-/** A customer who arrives while so many orders are open goes away. */
-const MAX_OPEN = 2000;
+/** Customers go away while the orders of so many seconds are open. Their retries would overload this process. */
+const BACKLOG_S = 8;
 /** Caches and the log need some minutes to fill. */
 const SHORTEST_QUIET_MS = 5 * 60_000;
 /** How much the peak of the last third of the quiet time may exceed that of the third before it. */
@@ -158,7 +158,7 @@ function startLoad(beganMs: number): () => void {
   let arrived = 0;
   const arrive = () => {
     for (; arrived < ((Date.now() - beganMs) / 1000) * rate; arrived += 1)
-      if (shop.counts.open < MAX_OPEN) void shop.order();
+      if (shop.counts.open < BACKLOG_S * rate) void shop.order();
   };
   const rowMs = Math.max(10_000, (minutes * 60_000) / 40);
   const print = () => {
