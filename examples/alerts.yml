@@ -8,7 +8,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not serve. Its log has the reason.'
+          summary: "{{ $labels.instance }} does not serve. Its log has the reason."
       - alert: ActorumNoLeader
         expr: max by (job) (actorum_raft_is_leader) == 0
         for: 30s
@@ -25,13 +25,13 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}.'
+          summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}."
       - alert: ActorumClockSkew
         expr: abs(actorum_clock_skew_seconds) > 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Timers would shift by {{ $value | humanizeDuration }} if {{ $labels.instance }} became the leader.'
+          summary: "Timers would shift by {{ $value | humanizeDuration }} if {{ $labels.instance }} became the leader."
 
   - name: actorum-actors
     rules:
@@ -40,7 +40,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value }} actors are suspended. GET /actors/{{ $labels.type }}?status=error lists them.'
+          summary: "{{ $value }} actors are suspended. GET /actors/{{ $labels.type }}?status=error lists them."
       - alert: ActorumFailingSteps
         expr: sum by (job) (increase(actorum_actor_failures_total[5m])) > 0
         labels: { severity: warning }
@@ -51,19 +51,19 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Steps of {{ $labels.type }} block the leader for {{ $value | humanizeDuration }}.'
+          summary: "Steps of {{ $labels.type }} block the leader for {{ $value | humanizeDuration }}."
       - alert: ActorumLateTimers
         expr: histogram_quantile(0.9, sum by (job, type, le) (rate(actorum_actor_timer_lag_seconds_bucket[5m]))) > 5
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Timers of {{ $labels.type }} fire {{ $value | humanizeDuration }} late.'
+          summary: "Timers of {{ $labels.type }} fire {{ $value | humanizeDuration }} late."
       - alert: ActorumWaitingInvocations
         expr: sum by (job, source) (actorum_invocations{state="waiting"}) > 100
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} invocations of {{ $labels.source }} wait. Its service is slow, or its concurrency too low.'
+          summary: "{{ $value }} invocations of {{ $labels.source }} wait. Its service is slow, or its concurrency too low."
       - alert: ActorumFailingInvocations
         expr: >
           sum by (job, source) (rate(actorum_invocation_duration_seconds_count{outcome=~"rejected|timeout"}[5m]))
@@ -71,10 +71,10 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the attempts of {{ $labels.source }} fail.'
+          summary: "{{ $value | humanizePercentage }} of the attempts of {{ $labels.source }} fail."
       - alert: ActorumWaitingEvents
         expr: sum by (job) (actorum_outbox_events) > 100
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} events wait for actors that are suspended, paused or not created.'
+          summary: "{{ $value }} events wait for actors that are suspended, paused or not created."

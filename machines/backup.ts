@@ -28,18 +28,3 @@ export type BackupRecord =
   | { readonly message: OutboxMessage; readonly index: number; readonly place: number }
   /** The idempotency records of a series of requests: its floor, and the first result of each number. */
   | { readonly requests: string; readonly floor: number; readonly results: readonly Json[] };
-
-/**
- * A part of a restore. Clients see nothing of it before its `end`. The parts of one restore have the same `id`, and each
- * may be repeated.
- */
-export type RestoreOperation = {
-  readonly type: 'restore';
-  readonly id: string;
-} /** Parts are numbered from 0. Part 0 needs an empty cluster. */ & (
-  | { readonly action: 'load'; readonly part: number; readonly records: readonly BackupRecord[] }
-  /** Makes all `parts` visible. Later writes get indexes above `floor`. */
-  | { readonly action: 'end'; readonly parts: number; readonly floor: number }
-  /** Removes some of what was loaded. The leader repeats it until nothing is left. */
-  | { readonly action: 'abort' }
-);

@@ -1,4 +1,3 @@
-import type { RestoreOperation } from './backup.ts';
 import type { StoreOperation, StoreOutcome } from './conflict-store/operations.ts';
 import type { Json } from './json.ts';
 import type { Membership } from './raft/types.ts';
@@ -90,6 +89,21 @@ export type ForgetOperation = { readonly type: 'forget'; readonly minute: number
 export type CallOperation = { readonly type: 'call'; readonly body: JsonEvent };
 /** The outcome of a call: the body of its reply, or an error. */
 export type CallOutcome = Extract<Outcome, { type: 'call_ok' | 'error' }>;
+
+/**
+ * A part of a restore. Clients see nothing of it before its `end`. The parts of one restore have the same `id`, and each
+ * may be repeated.
+ */
+export type RestoreOperation = {
+  readonly type: 'restore';
+  readonly id: string;
+} /** Parts are numbered from 0. Part 0 needs an empty cluster. Each record is a `BackupRecord` of `backup.ts`. */ & (
+  | { readonly action: 'load'; readonly part: number; readonly records: readonly Json[] }
+  /** Makes all `parts` visible. Later writes get indexes above `floor`. */
+  | { readonly action: 'end'; readonly parts: number; readonly floor: number }
+  /** Removes some of what was loaded. The leader repeats it until nothing is left. */
+  | { readonly action: 'abort' }
+);
 
 /** The operations that go through the log. */
 export type LoggedOperation =

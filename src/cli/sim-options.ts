@@ -37,7 +37,7 @@ export function runOptions(): Option[] {
     ),
     option('--crash-rate <n>', 'crashes per second, beside the other faults: short for kill@N'),
     option('--moves <list>', 'what a player did, such as 900:kill:n1,1500:start:n1 (docs/play.md)'),
-    option('--strikes <list>', 'inject faults only at these times, as --explain prints them'),
+    option('--fault-times <list>', 'inject faults only at these times, as --explain prints them'),
   ];
 }
 

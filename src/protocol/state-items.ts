@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import type { RestoreOperation } from '../../machines/backup.ts';
+import type { RestoreOperation } from '../../machines/operations.ts';
 import { isCount, isFields, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);

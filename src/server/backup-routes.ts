@@ -1,6 +1,6 @@
 import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
-import type { RestoreOperation } from '../../machines/backup.ts';
+import type { RestoreOperation } from '../../machines/operations.ts';
 import { eventsHeard, wallMs } from '../host/clock.ts';
 import { isRestoreOperation } from '../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../protocol/values.ts';

@@ -1,6 +1,6 @@
-import type { BackupRecord, RestoreOperation } from '../../../machines/backup.ts';
+import type { BackupRecord } from '../../../machines/backup.ts';
 import type { Json } from '../../../machines/json.ts';
-import { ERROR, type Outcome } from '../../../machines/operations.ts';
+import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import type { Stored } from '../actor-type.ts';
 import { ACTOR_PREFIXES, ACTORS, type ActorTables, actorRecordOf, OUTBOX } from './actor-tables.ts';
@@ -113,7 +113,7 @@ export function applyRestore(
   else if ((op.action === 'load' ? op.part : op.parts) !== status.parts)
     return refused(`the cluster has ${status.parts} parts of this restore`);
   else if (op.action === 'load') {
-    for (const record of op.records) load(items, tables, record, revision);
+    for (const record of op.records) load(items, tables, record as BackupRecord, revision);
     status = { ...status, parts: status.parts + 1 };
   } else {
     const floor = Math.max(op.floor, revision);

@@ -75,7 +75,7 @@ export function formatNemesis(injections: readonly Injection[]): string {
 }
 
 /**
- * Reads the value of `--strikes`: `none`, or a list of MS:FAULT~SEED, such as `812:kill:leader~7,0:loss:0.2~0`.
+ * Reads the value of `--fault-times`: `none`, or a list of MS:FAULT~SEED, such as `812:kill:leader~7,0:loss:0.2~0`.
  * @throws UsageError that names the wrong part
  */
 export function readTimedFaults(text: string): readonly TimedFault[] {
@@ -84,7 +84,7 @@ export function readTimedFaults(text: string): readonly TimedFault[] {
     const [, atMs, name, seed] = /^(\d+(?:\.\d+)?):([^@]+)~(\d+)$/.exec(part) ?? [];
     if (name === undefined) {
       throw new UsageError(
-        `--strikes contains "${part}"`,
+        `--fault-times contains "${part}"`,
         'it takes MS:FAULT~SEED, such as 812:kill:leader~7',
       );
     }

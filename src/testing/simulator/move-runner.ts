@@ -36,7 +36,7 @@ export class MoveRunner {
     const { cluster, network } = this.#parts;
     const { verb, nodes, atMs } = move;
     const amount = move.amount ?? 0;
-    if (verb === 'dice') return this.#reseed(amount);
+    if (verb === 'reseed') return this.#reseed(amount);
     if (atMs >= this.#untilMs) return;
     if (verb === 'writer') return this.#writeEvery(amount);
     if (verb === 'lose') network.dropped.add(amount);

@@ -17,7 +17,7 @@ const FORMS = {
   /** The message with this number never arrives. */
   lose: ['N'],
   /** All later random choices are different ones. */
-  dice: ['N'],
+  reseed: ['N'],
   /** Ends all active faults. */
   repair: [],
 } as const;

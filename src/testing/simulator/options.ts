@@ -245,7 +245,7 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
       Object.entries(NUMBERS).map(([name, { field }]) => [name, unless(options[field], drawn[field])]),
     ),
     nemesis: unless(formatNemesis(options.nemesis), formatNemesis(drawn.nemesis)),
-    strikes: timedFaults && formatTimedFaults(timedFaults),
+    'fault-times': timedFaults && formatTimedFaults(timedFaults),
     'crash-at': crashAt && formatCrash(crashAt),
     bug,
     moves: unless(formatMoves(moves), ''),

@@ -31,7 +31,7 @@ export const RUN_OPTIONS: readonly string[] = [
   ...Object.keys(NUMBERS),
   'nodes',
   'nemesis',
-  'strikes',
+  'fault-times',
   'crash-rate',
   'crash-at',
   'bug',
@@ -72,7 +72,7 @@ export function readFixed(given: Given): Fixed {
     fixed.nemesis = readNemesis(nemesis, faultsFor(fixed.workload ?? 'lin-kv', fixed.actors !== undefined));
   const crashAt = textOf('crash-at');
   if (crashAt !== undefined) fixed.crashAt = readCrashPoint(crashAt);
-  const [crashRate, timedFaults, moves, bug] = ['crash-rate', 'strikes', 'moves', 'bug'].map(textOf);
+  const [crashRate, timedFaults, moves, bug] = ['crash-rate', 'fault-times', 'moves', 'bug'].map(textOf);
   if (crashRate !== undefined)
     fixed.crashRate = numberOption('--crash-rate', crashRate, { min: 0, max: 100 });
   if (timedFaults !== undefined) fixed.timedFaults = readTimedFaults(timedFaults);
@@ -135,7 +135,10 @@ export function checkNames(options: SimulationOptions): void {
   for (const { fault, parameter } of timedFaults) {
     if (nemesis.some((one) => one.fault === fault && one.parameter === parameter)) continue;
     const name = formatNemesis([{ fault, parameter, perSecond: null }]);
-    throw new UsageError(`--strikes names the fault "${name}", which this run lacks`, 'add it to --nemesis');
+    throw new UsageError(
+      `--fault-times names the fault "${name}", which this run lacks`,
+      'add it to --nemesis',
+    );
   }
 }
 

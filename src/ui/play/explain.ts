@@ -167,7 +167,7 @@ function kindOf(failure: string): string {
 }
 
 function withOtherPrng(options: SimulationOptions, atMs: number, variant: number): SimulationOptions {
-  const kept = (options.moves ?? []).filter((move) => move.verb !== 'dice' || move.atMs <= atMs);
-  const moves: Move[] = [...kept, { atMs, verb: 'dice', nodes: [], amount: variant }];
+  const kept = (options.moves ?? []).filter((move) => move.verb !== 'reseed' || move.atMs <= atMs);
+  const moves: Move[] = [...kept, { atMs, verb: 'reseed', nodes: [], amount: variant }];
   return { ...options, moves: moves.sort((a, b) => a.atMs - b.atMs) };
 }

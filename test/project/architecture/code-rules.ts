@@ -114,7 +114,7 @@ const STANDARD_TERMS = new Map(
 );
 
 /** Files in which such a word is part of a format: the move in links that players have saved, and a key of `lab --json`. */
-const IN_FORMATS = ['src/testing/simulator/moves.ts dice', 'src/ui/lab/lab.ts judgement'];
+const IN_FORMATS = ['src/ui/lab/lab.ts judgement'];
 
 export function codeViolations(sources: readonly Source[]): Violation[] {
   return sources.flatMap((source) => [

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import type { BackupRecord, RestoreOperation } from '../../../machines/backup.ts';
-import { ERROR } from '../../../machines/operations.ts';
+import type { BackupRecord } from '../../../machines/backup.ts';
+import { ERROR, type RestoreOperation } from '../../../machines/operations.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
 import { RaftCluster } from '../../actors/raft-cluster.ts';
 

@@ -24,7 +24,7 @@ function fiddle(game: Game, prng: Prng): void {
   ];
   game.seek(Math.max(0, nowMs + prng.pick([0, 200, prng.between(-100, 300)])));
   if (prng.chance(0.3)) game.step(prng.pick([-1, 1] as const), prng.chance(0.5));
-  game.play(prng.pick([...atNode, ...faults, 'repair', 'dice:1', 'writer:300']));
+  game.play(prng.pick([...atNode, ...faults, 'repair', 'reseed:1', 'writer:300']));
 }
 
 it.each(Array.from({ length: 3 * MORE }, (_, at) => at + 1))(
@@ -104,7 +104,7 @@ it('a player can repair a link that the nemesis has cut', () => {
 it('another seed keeps the past, and changes even the time of the next fault', () => {
   const timesOf = (moves: string) =>
     resultOf(`nemesis=pause@3&time-limit=4&moves=${moves}`).faults.map(({ fromMs }) => fromMs);
-  const [usual, other] = [timesOf(''), timesOf('2000:dice:1')];
+  const [usual, other] = [timesOf(''), timesOf('2000:reseed:1')];
   expect(other.filter((ms) => usual.includes(ms))).toEqual(usual.filter((ms) => ms < 2000));
 });
 
@@ -121,7 +121,7 @@ it.each([
   ['moves=5:cut:n1', '--moves contains "5:cut:n1"'],
   ['moves=5:disk:n1:1001', '--moves contains "5:disk:n1:1001"'],
   ['moves=5:constructor', '--moves contains "5:constructor"'],
-  ['strikes=5:kill~1', '--strikes names the fault "kill"'],
+  ['fault-times=5:kill~1', '--fault-times names the fault "kill"'],
   ['workload=lww-kv&bug=stale-read', '--bug has no effect'],
 ])('refuses the link %s', (link, message) => {
   expect(() => readLink(link)).toThrow(message);

@@ -22,7 +22,7 @@ const LINKS = [
   ...Array.from({ length: SOAK ? 12 : 2 }, (_, at) => `seed=${at + 1}`),
   ...WORKLOADS.map((workload) => `seed=13&workload=${workload}&nodes=3&time-limit=2&rate=20`),
   ...PLANTED.map(({ link, bug }) => `${link}&bug=${bug}`),
-  'seed=7&time-limit=2&crash-at=n1:5:none&moves=900:kill:n1,950:dice:1',
+  'seed=7&time-limit=2&crash-at=n1:5:none&moves=900:kill:n1,950:reseed:1',
 ];
 
 type Place = { readonly x: number; readonly y: number };

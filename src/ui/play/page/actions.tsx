@@ -93,12 +93,13 @@ function actionsOn({ hosts, leader, run, options, nowMs }: Session): Action[] {
   const writes = moves.findLast(({ verb, atMs }) => verb === 'writer' && atMs <= nowMs)?.amount;
   const writer: Action = writes ? ['Stop writing', ['writer:0']] : ['Keep writing', [`writer:${WRITER_MS}`]];
   const killer: Action = ['Kill the leader', leader ? [`kill:${leader.name}`] : [], 'harm'];
-  const variant = 1 + Math.max(0, ...moves.map(({ verb, amount }) => (verb === 'dice' ? Number(amount) : 0)));
+  const variant =
+    1 + Math.max(0, ...moves.map(({ verb, amount }) => (verb === 'reseed' ? Number(amount) : 0)));
   return [
     ...(hasLog(options.workload) ? [killer] : []),
     ['Split the network', run.network.cutLinks.length === 0 ? cutsBetween(few, names) : [], 'harm'],
     ['Repair all', isBroken ? ['repair'] : []],
     ...(options.opsPerSecond === 0 && run.clients.takesSingles ? [writer] : []),
-    ['Another future', [`dice:${variant}`]],
+    ['Another future', [`reseed:${variant}`]],
   ];
 }
