@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import { type Json, lengthOf } from '../../../machines/json.ts';
 import { ERROR, type Once, type Outcome } from '../../../machines/operations.ts';
 import { hash } from '../../util/hash.ts';
 import type { StateItems } from './state-items.ts';
@@ -31,6 +31,12 @@ const MAX_NUMBERS = 10_000;
 /** A result includes the state of its actor up to this length as JSON, for so many results of a series. */
 export const REPEATED_STATE_LENGTH = 2048;
 const MAX_STATES = 1000;
+/**
+ * A series is one item, which must fit into a message between nodes and into a part of a restore. So a result that is
+ * longer than this, apart from its state, gets an item of its own, and the series has `APART` in its place.
+ */
+const SHARED_LENGTH = { first: 100_000, later: 160 } as const;
+const APART = { type: 'send_ok', view: '', emitted: '' } as const;
 
 /**
  * The results of requests that applications may repeat (`once`). A repetition is not applied again, and gets the first
@@ -80,23 +86,37 @@ export class IdempotencyRecords {
   /** The first result of a request; `expired` if its client has declared it answered, and null if it is new. */
   find({ series: name, number }: Once): First | 'expired' | null {
     const { first, floor } = this.#series(name);
-    return first.get(number) ?? (number < floor ? 'expired' : null);
+    const found = first.get(number);
+    if (found === undefined) return number < floor ? 'expired' : null;
+    if (!isApart(found)) return found;
+    return this.#items.get<SeriesItem>(apartName(name, number))?.[2][0]?.[1] ?? 'expired';
   }
 
   /** Remembers the first result of a request. @param check a hash of the request */
   record({ series: name, number, floor }: Once, check: number, index: number, outcome: Outcome): void {
     const series = this.#series(name);
     series.index = index;
-    series.first.set(number, [index, remembered(outcome, series.first.size), check]);
+    const first: First = [index, remembered(outcome, series.first.size), check];
+    const isShared = lengthBesideState(outcome) <= SHARED_LENGTH[series.first.size === 0 ? 'first' : 'later'];
+    series.first.set(number, isShared ? first : [index, APART, check]);
+    if (!isShared) {
+      const own = apartName(name, number);
+      const item = [index, 0, [[number, first]]] as unknown as Json;
+      this.#items[this.#items.get(own) === undefined ? 'add' : 'set'](own, item);
+    }
+    const drop = (earlier: number) => {
+      if (isApart(series.first.get(earlier) as First)) this.#items.set(apartName(name, earlier), undefined);
+      series.first.delete(earlier);
+    };
     if (series.first.size > MAX_NUMBERS)
       for (const oldest of series.first.keys()) {
-        series.first.delete(oldest);
+        drop(oldest);
         series.floor = Math.max(series.floor, oldest + 1);
         break;
       }
     if (floor > series.floor) {
       series.floor = floor;
-      for (const earlier of series.first.keys()) if (earlier < floor) series.first.delete(earlier);
+      for (const earlier of series.first.keys()) if (earlier < floor) drop(earlier);
     }
     this.#changed.set(name, series);
   }
@@ -160,6 +180,20 @@ function remembered(outcome: Outcome, open: number): Outcome {
   return open < MAX_STATES && outcome.view.length <= REPEATED_STATE_LENGTH
     ? outcome
     : { ...outcome, view: '' };
+}
+
+function lengthBesideState(outcome: Outcome): number {
+  if (outcome.type === 'send_ok') return outcome.emitted.length;
+  return outcome.type === 'error' ? lengthOf(outcome as Json) : 0;
+}
+
+function isApart([, outcome]: First): boolean {
+  return outcome.type === 'send_ok' && outcome.emitted === '';
+}
+
+/** The item of a long result. It has the form of a series, so sweeps and backups treat it alike. */
+function apartName(series: string, number: number): string {
+  return `${ONCE}\n${number}\n${series}`;
 }
 
 /** The error for a request under the idempotency key of another one. */

@@ -24,6 +24,29 @@ it('a record lasts at least 60 minutes of the replicated clock, and is gone afte
   expect([...items.scan(ONCE)].length).toBeLessThanOrEqual(71 * each);
 });
 
+it('no item grows with the long results of a series, and each is repeated alike until the floor passes it', () => {
+  const items = new StateItems();
+  const records = new IdempotencyRecords(items);
+  const numbered = (number: number, floor = 1) => ({ series: 'c-', number, floor });
+  const outcomeOf = (number: number) => {
+    const text = `"${number}${'x'.repeat(10_000)}"`;
+    return number % 2 === 0
+      ? ({ type: 'send_ok', view: '{}', emitted: `[${text}]` } as const)
+      : ({ type: 'error', code: 14, text } as const);
+  };
+  for (let number = 1; number <= 200; number += 1)
+    records.record(numbered(number), 7, number, outcomeOf(number));
+  records.flush();
+  expect(Math.max(...Array.from(items.scan(ONCE), (item) => JSON.stringify(item).length))).toBeLessThan(
+    30_000,
+  );
+  for (const number of [1, 2, 199, 200])
+    expect(new IdempotencyRecords(items).find(numbered(number))).toEqual([number, outcomeOf(number), 7]);
+  records.record(numbered(201, 201), 7, 201, { type: 'write_ok' });
+  records.flush();
+  expect([records.find(numbered(200)), [...items.scan(ONCE)].length]).toEqual(['expired', 1]);
+});
+
 it('the leader advances that clock once a minute, and a restart does not hasten it', async () => {
   const counter = createMachine({
     context: { n: 0 },
