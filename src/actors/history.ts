@@ -45,7 +45,7 @@ function eventText(
 ): string {
   // The machine may have modified the object.
   const sent = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
-  if (sent.startsWith('{')) return sent;
+  if (sent.startsWith('{') && sent.length <= MAX_EVENT_LENGTH) return sent;
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = eventOf(types, cause, before, event) ?? shown;

@@ -7,6 +7,7 @@ import {
   type Resting,
 } from '../../machines/durable/durable-actor.machine.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
+import { bytesOfJson } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { createStepper } from '../runtime/step.ts';
 import { type ActorType, type ActorTypes, takenBy } from './actor-types.ts';
@@ -171,6 +172,8 @@ const MAX_REASON_LENGTH = 2000;
 const MAX_STACK_LENGTH = 8000;
 /** HTTP could neither read nor delete an actor with a longer id. */
 const MAX_ID_BYTES = 1024;
+/** A step must fit into one message between nodes, together with the event in its history. */
+const MAX_STEP_BYTES = 12_100_000;
 
 function runMachine(
   types: ActorTypes,
@@ -222,11 +225,7 @@ function runMachine(
       forCallbacks: instances.flatMap((live) => live.forCallbacks),
       live: stored?.[3] ? instances.at(-1) : undefined,
     };
-    if (
-      (ran.sent?.reduce((sum, one) => sum + one.event.length + 200, ran.emitted?.length ?? 0) as number) >
-      MAX_ROW_LENGTH
-    )
-      throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
+    checkSize(row, ran);
     for (const live of instances.splice(0)) live.phase = 'ended';
     return ran;
   } catch (error) {
@@ -433,4 +432,16 @@ export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expir
   });
   if (counted.every((child, place) => child === children[place])) return {};
   return { row: rowOf(row[0], { ...details, children: counted }) };
+}
+
+/** @throws Unstorable if no follower could receive the step */
+function checkSize(row: ActorRow, { emitted = '', sent = [] }: Ran): void {
+  let length = emitted.length;
+  for (const { from, to, event } of sent) length += 200 + from.length + to.length + event.length;
+  if (length > MAX_ROW_LENGTH)
+    throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
+  // A character takes at most three bytes, also with its escape.
+  if (3 * (length + row[0].length + row[1].length) <= MAX_STEP_BYTES) return;
+  if (bytesOfJson([row, emitted, sent]) > MAX_STEP_BYTES)
+    throw new Unstorable('its state and the events that it sends and emits have more than 12 MB together');
 }

@@ -5,6 +5,7 @@ import {
   createActor,
   createMachine,
   emit,
+  enqueueActions,
   forwardTo,
   fromCallback,
   fromPromise,
@@ -508,6 +509,14 @@ describe('a bug', () => {
       'context.a.list[1] cannot be stored: it is a function',
     ],
     ['grows too large', assign({ a: () => 'x'.repeat(5e6) }), 'more than 4000000 characters'],
+    [
+      'has a step that fits into no message',
+      enqueueActions(({ enqueue }) => {
+        enqueue.assign({ a: '漢'.repeat(3e6) });
+        enqueue.emit({ type: '漢'.repeat(3e6) });
+      }),
+      'more than 12 MB together',
+    ],
     [
       'sends to an unknown type',
       sendTo(({ system }) => system.get('stok/a'), { type: 'TAKE' }),

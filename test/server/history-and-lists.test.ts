@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { firstValueFrom, take, toArray } from 'rxjs';
 import { expect, it } from 'vitest';
-import { assign, createMachine, emit } from 'xstate';
+import { assign, createMachine, emit, sendTo } from 'xstate';
 import type { ActorFilter } from '../../src/client/index.ts';
 import { MORE } from '../support/more.ts';
 import { ownNodes } from './own-nodes.ts';
@@ -51,6 +51,17 @@ it('keeps the latest steps up to the limit of the type, in pages and across rest
   await lowered.send(ADD);
   expect(countsOf(await lowered.history())).toEqual(range(92, 111));
   expect(countsOf(await lowered.history({ after: long[100]?.index, limit: 2 }))).toEqual([102, 103]);
+});
+
+it('keeps only the type of a long event from another actor, so that the step fits into a message', async () => {
+  const long = { ...ADD, text: 'x'.repeat(2e6) };
+  const sender = createMachine({ entry: sendTo(({ system }) => system.get('plain/a'), long) });
+  const { ask } = await ownNodes({ sender, plain: counterWith() });
+  await ask('PUT', '/actors/sender/a', {});
+  const history = () => ask('GET', '/actors/plain/a/history');
+  await expect.poll(history, { timeout: 60_000 }).toMatchObject({ status: 200 });
+  const [{ event }] = (await history()).body.items;
+  expect([event.type, event.truncated, 'text' in event]).toEqual(['ADD', true, false]);
 });
 
 it('keeps odd ids apart, in histories, repairs and lists', async () => {
