@@ -184,8 +184,13 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Stops after the messages and requests that have arrived. */
   async close(): Promise<void> {
-    // A node that has failed answers nothing more.
-    if (this.failure === null) await new Promise<void>((resolve) => this.replica.drain(resolve));
+    // A node that has failed answers nothing more. Its disk may also fail during the last sync.
+    if (this.failure === null) {
+      await new Promise<void>((resolve) => {
+        this.failures.subscribe(() => resolve());
+        this.replica.drain(resolve);
+      });
+    }
     this.stop();
     this.#timers.clearAll();
     this.#streams.complete();

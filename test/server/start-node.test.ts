@@ -4,7 +4,11 @@ import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise } from 'xstate';
 import { order } from '../../examples/order/order.ts';
+import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { createLogger } from '../../src/host/log.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
+import { checkOptions } from '../../src/server/options.ts';
+import { serve } from '../../src/server/serving.ts';
 import { freePorts } from '../support/served-cluster.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-node-'));
@@ -26,7 +30,12 @@ it('runs machines inside another program, and remembers them', async () => {
   // The promise may have ended before the restart or after it.
   for (;;) {
     const answer = await fetch(`${node.url}/actors/order/o-1`);
-    const { value, context } = (await answer.json()) as { value: string; context: { receipt: string } };
+    const { value, context, error } = (await answer.json()) as {
+      value: string;
+      context: { receipt: string };
+      error: unknown;
+    };
+    expect(error).toBeNull();
     if (value === 'charging') continue;
     expect([value, context.receipt]).toEqual(['paid', expect.stringMatching(/^order\/o-1\/charge\/./)]);
     break;
@@ -96,6 +105,17 @@ it('says when the outcome of a call is unknown', async () => {
     ({ status, applied }) =>
       (status === 504 && applied === 'unknown') || (status === 503 && applied === false),
   );
+});
+
+it('stops, even if its disk fails during the last sync', async () => {
+  const options = checkOptions({ dataDir: join(directory, 'n1'), http: '127.0.0.1:0' });
+  const serving = (await serve(options, new ActorTypes([]), createLogger('silent'), false)) ?? expect.fail();
+  const { replica } = serving.node;
+  await serving.node.ready();
+  // The sync never ends.
+  replica.drain = () => replica.halt('the disk is full');
+  await serving.close();
+  expect(serving.node.failure).toBe('the disk is full');
 });
 
 it('says which option is wrong', async () => {
