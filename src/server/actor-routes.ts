@@ -382,5 +382,5 @@ async function repairAll(node: ServedNode, request: FastifyRequest): Promise<obj
     );
   });
   const next = found.length > limit ? page.at(-1)?.position : null;
-  return { changed: page.length - refused.length, refused, next, index: node.status().appliedIndex };
+  return { changed: page.length - refused.length, refused, next, index: node.status().revision };
 }

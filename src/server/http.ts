@@ -134,7 +134,8 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     done();
   });
   app.setErrorHandler<FastifyError>((error, request, reply) => {
-    const failure = error instanceof HttpError ? error : frameworkError(error, limits.bodyBytes);
+    const failure =
+      error instanceof HttpError ? error : frameworkError(error, request.routeOptions.bodyLimit);
     const reason = failure.status === 500 ? (error.stack ?? error.message) : failure.message;
     // Load balancers ask again and again. The log has the changes of the leader.
     const isProbe = request.url === '/ready' || request.url === '/health';

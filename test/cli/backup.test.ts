@@ -134,6 +134,8 @@ it('no index of the old cluster names a write of a restored one, also after a re
   for (const path of ['/kv/a', '/actors/alarm/a'])
     expect((await fetch(target.url + path, { headers })).status).toBe(410);
   expect(await ask(target, '/kv/b', { headers: { 'actorum-index': String(second.index) } })).toBe(2);
+  const paused = await ask(target, '/actors/alarm?all=true', { method: 'POST', body: '{"action":"pause"}' });
+  expect(paused.index).toBeGreaterThan(second.index);
 
   const again = await start();
   expect(await restoreCommand([again.url, file]), errors).toBe(0);
