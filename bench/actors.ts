@@ -22,7 +22,7 @@ them runs one XState actor that syncs its snapshot to a file after each event. T
   --seconds S           each measurement, after as much warming up (default 5)
   --clients N           inside each node (default 256); HTTP has 64 connections in all
   --idle N,…            the numbers of shipped orders, each with a timer (default 100000,1000000,5000000). Five million
-                        need 15 GB of disk at first
+                        need 14 GB of disk
   --real                send the events of each order. By default, copies of one order are restored from a backup
   --baseline DIR        a built checkout of another commit, which is filled with real events, up to a million orders
   --keep DIR            keep the filled nodes there, and use those of an earlier run
@@ -180,7 +180,8 @@ function tableOf(rows: readonly Row[]): string {
       ['disk, MB', ({ diskMb }) => whole(diskMb)],
     ],
   );
-  return `${speed}\n\n${memory}`;
+  // A table without rows has only its two lines of headings.
+  return [speed, memory].filter((table) => table.trim().split('\n').length > 2).join('\n\n');
 }
 
 runScript({ name: 'bench:actors', help: HELP, readOptions, repeat, tableOf, subject: () => 'durable nodes' });

@@ -1,9 +1,24 @@
-import { setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
-/** Sets V8's garbage collector for a process that holds many actors (measured with `npm run bench:actors`). */
+/** The young generation stops growing when both its halves together have this size. */
+const YOUNG_BYTES = 30 * 1024 * 1024;
+const CHECK_MS = 50;
+
+/** Sets V8's garbage collector for a process that runs many actors (measured with `npm run bench:actors`). */
 export function tuneHeapForActors(): void {
   // V8 would allocate the short-lived objects of events among the old ones, and leave most of those pages empty.
   setFlagsFromString('--no-allocation-site-pretenuring');
   // By default, the heap may grow to four times its live size between two collections.
   setFlagsFromString('--heap-growing-percent=30');
+  // The executable allows a young generation of 128 MiB, for Maelstrom nodes. That would be a third of this process.
+  // V8 reads the limit only at its start, and the factor at each growth.
+  let factor = 2;
+  const limitGrowth = () => {
+    const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+    const wanted = (young?.space_size ?? 0) < YOUNG_BYTES ? 2 : 1;
+    if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${wanted}`);
+    factor = wanted;
+  };
+  limitGrowth();
+  setInterval(limitGrowth, CHECK_MS).unref();
 }
