@@ -8,6 +8,7 @@ import {
 import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
 import { reusedKey } from '../replica/raft/idempotency.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
+import { innerFrames } from '../util/format.ts';
 import { hash } from '../util/hash.ts';
 import { historyOf } from './history.ts';
 import { Invocations } from './invocations.ts';
@@ -455,14 +456,16 @@ export class Owner {
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
   }
 
-  #finish({ job: { actor }, result: { failure, row } }: Done): void {
-    if (failure !== undefined && !failure.isUnreadable) {
-      const frames = failure.stack?.match(/^ +at .*/gm)?.slice(0, 3) ?? [];
+  #finish({ job: { actor }, cause, result: { failure, row } }: Done): void {
+    // A replacement with an unknown state is the operator's mistake, and must not raise an alert.
+    const isMistake = cause.type === 'replace' && failure?.stack === undefined;
+    if (failure !== undefined && !failure.isUnreadable && !isMistake) {
+      const frames = innerFrames(failure.stack, 3);
       const text = `${failure.text}${row === undefined ? '' : '; it is suspended'}`;
       this.#host.notify({
         kind: 'failed actor',
         actor: actor.name,
-        text: [text, ...frames.map((frame) => frame.trim())].join(' '),
+        text: frames.length === 0 ? text : `${text}; thrown ${frames.join(' ')}`,
       });
     }
     actor.jobs -= 1;

@@ -343,7 +343,7 @@ function checkValue(node: AnyStateNode, value: unknown): void {
   if (parts === null || !isOne || parts.some(([name]) => !names.includes(name))) {
     const where = node.path.length === 0 ? `the machine ${node.id}` : `the state ${node.path.join('.')}`;
     const known = names.length === 0 ? 'it has none' : `its states are ${names.join(', ')}`;
-    throw new Error(`${where} has no state ${JSON.stringify(value)}; ${known}`);
+    throw new Unstorable(`${where} has no state ${JSON.stringify(value)}; ${known}`);
   }
   for (const [name, inner] of parts)
     if (inner !== undefined) checkValue(node.states[name] as AnyStateNode, inner);

@@ -374,7 +374,7 @@ function refusalOf(
     : takes.length === 0
       ? 'it takes no events'
       : `it takes ${takes.join(', ')}, not ${event}`;
-  return refused(`${title} is ${where}: ${why}`);
+  return refused(`${title} ${row === null ? 'does not exist, and would start as' : 'is'} ${where}: ${why}`);
 }
 
 /** An actor as a read shows it, and the types of events that it takes. */

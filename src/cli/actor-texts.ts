@@ -4,7 +4,7 @@ import type { ActorCount, BulkResult, ListedActor } from '../client/actor-list.t
 import { RequestFailed } from '../client/request-failed.ts';
 import { utcText, wallMs } from '../host/clock.ts';
 import { stateText } from '../runtime/plain-data.ts';
-import { counted, formatNumber, shortened } from '../util/format.ts';
+import { counted, formatNumber, innerFrames, shortened } from '../util/format.ts';
 
 /** What `actorum actors` prints for people. */
 
@@ -100,11 +100,14 @@ export function headline(title: string, { value, status }: ActorSnapshot): strin
   return `${title} is ${where === '' ? how : status === 'active' ? where : `${how} in ${where}`}`;
 }
 
+/** `--json` has the whole stack. */
+const SHOWN_FRAMES = 10;
+
 /** Answers why an actor is in its state. @param steps its latest ones */
 export function explanationText(title: string, snapshot: ExplainedSnapshot, steps: readonly Step[]): string {
   const { status, since, error, stack, timers, invocations, takes, version, context, output } = snapshot;
   const isHalted = status === 'paused' || status === 'error';
-  const frames = stack?.match(/^ +at .*/gm)?.map((frame) => `  ${frame.trim()}`) ?? [];
+  const frames = innerFrames(stack, SHOWN_FRAMES).map((frame) => `  ${frame}`);
   const timerText = ({ event, due, child }: (typeof timers)[number]) => {
     const when = due > wallMs() ? `in ${span(due - wallMs())}` : `overdue for ${age(due)}`;
     return `${event ?? 'a delayed event'}${child === undefined ? '' : ` of ${child}`}: ${when} (${utcText(due)})`;
@@ -149,8 +152,7 @@ function invocationLines(
 /** The most refusals that are printed without `--json`. */
 const SHOWN_REFUSALS = 20;
 
-export function bulkText(done: string, type: string, { changed, refused }: BulkResult): string {
-  if (changed + refused.length === 0) return `no ${type} matches`;
+export function bulkText(done: string, { changed, refused }: BulkResult): string {
   const more = refused.length - SHOWN_REFUSALS;
   return [
     `${done} ${actors(changed)}${refused.length === 0 ? '' : `; ${formatNumber(refused.length)} refused:`}`,

@@ -8,8 +8,9 @@ import { RequestFailed } from '../client/request-failed.ts';
 import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { fetchTrusting, requestJson } from '../host/request-json.ts';
 import { isFields } from '../protocol/values.ts';
+import { stateText } from '../runtime/plain-data.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
-import { formatNumber } from '../util/format.ts';
+import { formatNumber, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import * as texts from './actor-texts.ts';
 import {
@@ -251,11 +252,22 @@ async function count(session: Session, only?: string): Promise<boolean> {
   return true;
 }
 
-async function list({ cluster, filter, given, print }: Session, type: string): Promise<boolean> {
+/** Names the states that actors are in, if none is in that of the filter: it may be misspelled, or wait for a migration. */
+async function noMatchText({ cluster, filter: { state } }: Session, type: string): Promise<string> {
+  const text = `no ${type} matches`;
+  if (state === undefined || (await cluster.actors(type, { state }).count()).count > 0) return text;
+  const { groups } = await cluster.actors(type).count();
+  const states = [...new Set(groups.map(({ value }) => stateText(value as never)))].sort();
+  if (states.length === 0) return text;
+  return `${text}: none is stored in the state "${state}", only in ${shortened(states.join(', '), 300)}`;
+}
+
+async function list(session: Session, type: string): Promise<boolean> {
+  const { cluster, filter, given, print } = session;
   const table = new texts.Table(texts.LIST_COLUMNS);
   const actors = cluster.actors(type, { ...filter, limit: given.limit });
   if ((await printAll(print, given, actors, table, texts.listRow)) === 0 && !given.json)
-    process.stderr.write(`no ${type} matches\n`);
+    process.stderr.write(`${texts.printable(await noMatchText(session, type))}\n`);
   return true;
 }
 
@@ -355,11 +367,8 @@ async function repairOne(
   return true;
 }
 
-async function repairAll(
-  { cluster, given, filter, print }: Session,
-  name: keyof typeof DONE,
-  type: string,
-): Promise<boolean> {
+async function repairAll(session: Session, name: keyof typeof DONE, type: string): Promise<boolean> {
+  const { cluster, given, filter, print } = session;
   const { all, limit = Number.POSITIVE_INFINITY } = given;
   if (!all && FILTERS.every((one) => given[one] === undefined))
     throw new UsageError(
@@ -385,7 +394,9 @@ async function repairAll(
   } finally {
     progress.end();
   }
-  await print(result, () => texts.bulkText(DONE[name], type, result));
+  const isEmpty = result.changed + result.refused.length === 0;
+  const text = isEmpty ? await noMatchText(session, type) : texts.bulkText(DONE[name], result);
+  await print(result, () => text);
   return result.refused.length === 0;
 }
 

@@ -1,4 +1,4 @@
-import { createReadStream, createWriteStream, renameSync, rmSync, statSync } from 'node:fs';
+import { createReadStream, createWriteStream, existsSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
@@ -98,6 +98,8 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   if (given === null) return 0;
   const [url, file] = given.operands;
   const address = readHttpAddress('URL', url, given);
+  if (!existsSync(file))
+    throw new UsageError(`there is no file "${file}"`, 'name a file that "actorum backup" has written');
   const progress = new Progress();
   let content: BackupContent;
   try {
@@ -164,7 +166,7 @@ async function readParts(
       part.push(record);
       characters += record.length;
     }
-    onProgress(`${Math.floor((100 * reader.content.bytes) / size)} % of ${megabytes(size)}`);
+    onProgress(`${Math.floor((100 * reader.content.bytes) / size)} % of ${sizeText(size)}`);
   }
   const content = reader.end();
   await take(part);
@@ -187,10 +189,11 @@ async function send(address: HttpAddress, body: object, patienceMs = PATIENCE_MS
 
 function describe({ keys, actors, steps, messages, bytes }: BackupContent): string {
   const waiting = messages === 0 ? '' : `, ${counted(messages, 'event')} between actors`;
-  return `${counted(keys, 'key')}, ${counted(actors, 'actor')}, ${counted(steps, 'step')} of history${waiting} (${megabytes(bytes)})`;
+  return `${counted(keys, 'key')}, ${counted(actors, 'actor')}, ${counted(steps, 'step')} of history${waiting} (${sizeText(bytes)})`;
 }
 
-const megabytes = (bytes: number) => `${(bytes / 1e6).toFixed(1)} MB`;
+const sizeText = (bytes: number) =>
+  bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
 
 function reasonIn(body = ''): string {
   try {

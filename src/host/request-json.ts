@@ -31,7 +31,9 @@ export function openRequest(
     const options = { method, headers, timeout: timeoutMs, ...(ca === undefined ? {} : { ca }) };
     const request = send(url, options, resolve);
     request.on('timeout', () => request.destroy(new Error(`no answer within ${timeoutMs} ms`)));
-    request.on('error', reject);
+    request.on('error', (error: NodeJS.ErrnoException) =>
+      reject(error.code === 'ECONNREFUSED' ? new Error('no server listens there', { cause: error }) : error),
+    );
     request.end(body === undefined ? undefined : JSON.stringify(body));
   });
 }

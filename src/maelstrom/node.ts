@@ -33,7 +33,7 @@ type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
 export class Node {
   readonly #streams = new Streams();
   // Streams for observers. They complete when the node exits, after its last message.
-  /** Every step of every actor. */
+  /** Every step of every chart actor. */
   readonly steps: Observable<ActorStep> = this.#streams.steps.asObservable();
   /** Each leader that this node learns of. */
   readonly leaderChanges: Observable<LeaderChange> = this.#streams.leaderChanges.asObservable();

@@ -374,7 +374,10 @@ async function repairAll(node: ServedNode, request: FastifyRequest): Promise<obj
     if (result.status === 'fulfilled') return [];
     if (!(result.reason instanceof HttpError)) throw result.reason;
     const { status, message } = result.reason;
-    if (status < 429) return { id: page[place]?.id, text: message };
+    const id = page[place]?.id;
+    if (status === 412)
+      return { id, text: `${actor} ${id} took a step after its selection; select it again` };
+    if (status < 429) return { id, text: message };
     throw new HttpError(
       504,
       ERROR.timeout,

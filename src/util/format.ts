@@ -77,6 +77,13 @@ export function quoted(text: string): string {
   return JSON.stringify(text.length <= 60 ? text : `${text.slice(0, 60)}…`);
 }
 
+/** The innermost frames of a stack, each as `at …`. They end where XState has called the user's code. */
+export function innerFrames(stack: string | undefined, most: number): string[] {
+  const frames = stack?.match(/(?<=^ +)at .*/gm)?.slice(0, most) ?? [];
+  const end = frames.findIndex((frame) => /node_modules[/\\]xstate[/\\]/.test(frame));
+  return end > 0 ? frames.slice(0, end) : frames;
+}
+
 /** The message of whatever was thrown. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -53,7 +53,7 @@ describe('requests', () => {
   it('refuses an event that the state does not take, says what it takes, and creates nothing', async () => {
     const owner = new MemoryOwner([order]);
     expect((await owner.send('order/a', { type: 'PAY', amount: 0 })).text).toBe(
-      'order a is open: a condition refuses this PAY',
+      'order a does not exist, and would start as open: a condition refuses this PAY',
     );
     expect(owner.readActor('order/a')).toBeNull();
     await owner.send('order/a', { type: 'PAY', amount: 5 });
@@ -579,7 +579,7 @@ describe('a bug', () => {
       output: expect.stringContaining("reading 'code'"),
     });
     expect(owner.notices).toEqual([
-      expect.stringMatching(/^t a fails on .*; it is suspended at .*owner.test.ts/),
+      expect.stringMatching(/^t a fails on .*; it is suspended; thrown at .*owner.test.ts[:\d)]+$/),
     ]);
     expect((await owner.send('t/a', { type: 'STOP' })).text).toContain('suspended until it is retried');
     await owner.ask('t/a', { type: 'retry' });

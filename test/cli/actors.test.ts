@@ -80,6 +80,13 @@ it('explains failures, reports refusals, and prints JSON', async () => {
   expect((await actors('show', 'job', 'c')).out).toMatch(
     /^job c is suspended in failing\n {2}error +job c fails on .*actors\.test\.ts.*timers .*overdue.*timer +failing \(error\)/s,
   );
+  expect((await actors('show', 'job', 'c')).out).not.toContain('node_modules');
+  expect((await actors('list', 'job', '--state', 'opne')).err).toBe(
+    'no job matches: none is stored in the state "opne", only in closed, failing, open\n',
+  );
+  expect((await actors('pause', 'job', '--state', 'open', '--status', 'done')).out).toBe('no job matches\n');
+  expect((await actors('replace', 'job', 'a', '--value', 'opne')).err).toContain('has no state "opne"');
+  expect(await (await fetch(`${urls[0]}/metrics`)).text()).toContain('\nactorum_actor_failures_total 1\n');
   expect((await actors('list', 'job')).out).toContain('\nb\\x1b[2J  closed');
   expect(await json('list', 'job', '--limit', '2')).toMatchObject([{ id: 'a' }, { status: 'done' }]);
   expect(await json('history', 'job', 'a')).toMatchObject([{ event: { type: 'SET', to: 1 } }]);

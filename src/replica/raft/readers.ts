@@ -143,7 +143,7 @@ type ReadersHost = {
 
 type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly request: ReadRequest };
 
-/** The reads by token that wait at this node. Each has an actor, which is removed when the read ends. */
+/** The reads by token that wait at this node. Each has a chart actor, which is removed when the read ends. */
 export class Readers {
   readonly #host: ReadersHost;
   readonly #steps: Subject<ActorStep>;

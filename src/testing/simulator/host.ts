@@ -27,7 +27,7 @@ export const DEFAULT_STORE = { mode: 'lww', gossipIntervalMs: 500, tombstoneGrac
 
 /** Is told what the nodes do. */
 export type HostWatcher = {
-  /** Called for every step of every actor. */
+  /** Called for every step of every chart actor. */
   onStep?(host: SimulatedHost, step: ActorStep): void;
   /** Called when a node has become the leader. */
   onElection?(host: SimulatedHost, term: number): void;

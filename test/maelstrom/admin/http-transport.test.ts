@@ -23,6 +23,6 @@ describe('admin requests over HTTP', () => {
   it('need a node at the address', async () => {
     server = await startServer();
     await server.close();
-    await expect(connectHttp({ url: server.url })).rejects.toThrow('ECONNREFUSED');
+    await expect(connectHttp({ url: server.url })).rejects.toThrow('no server listens there');
   });
 });
