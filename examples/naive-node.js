@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // A first attempt at Maelstrom's lin-kv workload: each node keeps its own copy of the data and replicates nothing.
-// Check it: npx actorum bench --bin examples/naive-node.js
+// Check it: npx actorum test --bin examples/naive-node.js --time-limit 5 --rate 100
 import { createInterface } from 'node:readline';
 
 const store = new Map();

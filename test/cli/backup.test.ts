@@ -158,6 +158,7 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
   const whole = readFileSync(file, 'utf8');
   const lines = whole.split('\n');
   const damaged = join(directory, 'damaged.jsonl');
+  await expect(restoreCommand([target.url, damaged])).rejects.toMatchObject({ name: 'UsageError' });
   const keysOnly = (...records: string[]) =>
     ['{"format":"actorum-backup","version":1,"index":9}', ...records, `{"keys":${records.length}}\n`].join(
       '\n',
