@@ -118,7 +118,14 @@ test('actors are listed over all pages, or by their state', async () => {
   await reached(first as NonNullable<typeof first>, 'paid');
   const shipped = await first?.send({ type: 'SHIP' });
   expect(await cluster.actors<typeof order>('order', { state: 'shipped', after: 'z/' })).toEqual([
-    { id: 'z/1000', value: 'shipped', status: 'active', index: shipped?.index },
+    {
+      id: 'z/1000',
+      value: 'shipped',
+      status: 'active',
+      version: null,
+      since: expect.any(Number),
+      index: shipped?.index,
+    },
   ]);
 });
 
