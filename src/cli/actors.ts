@@ -237,8 +237,12 @@ async function typesOf({ address, given }: Session): Promise<readonly string[]> 
   const { body } = await requestJson(`${address.url}/actors`, options).catch((error: Error) => ({
     body: { text: error.message },
   }));
-  if (isFields(body) && Array.isArray(body.types)) return body.types as string[];
-  throw new NotDone(`${address.url}: ${(isFields(body) && body.text) || 'no node answers there'}`);
+  if (!isFields(body) || !Array.isArray(body.types))
+    throw new NotDone(`${address.url}: ${(isFields(body) && body.text) || 'no node answers there'}`);
+  // Its cluster may still have actors, so "0 actors" or "all fit" could be false.
+  if (body.types.length === 0)
+    throw new NotDone(`${address.url} runs no machines; ask a node that was started with --actors FILE`);
+  return body.types as string[];
 }
 
 async function count(session: Session, only?: string): Promise<boolean> {

@@ -80,7 +80,8 @@ const SERVE = command(
     `
 Examples:
   npx actorum serve --actors order.ts                                             one node on this machine
-  npx actorum serve --id n2 --join http://127.0.0.1:7070 --http 127.0.0.1:7072    add a second one
+  npx actorum serve --actors order.ts \\
+    --id n2 --join http://127.0.0.1:7070 --http 127.0.0.1:7072                    add a second one
 
   npx actorum serve --id n1 --cluster n1=10.0.0.1:7071,n2=10.0.0.2:7071,n3=10.0.0.3:7071 --http 10.0.0.1:7070 \\
     --tls-cert n1.pem --tls-key n1-key.pem --tls-ca ca.pem                        one of three machines (docs/deploy.md)`,

@@ -158,7 +158,7 @@ function checkType({ actors: { types } }: ServedNode, type: string): string {
   const known = types.names.join(', ');
   const text =
     known === ''
-      ? 'this cluster runs no machines; start its nodes with --actors FILE'
+      ? 'this node runs no machines; start every node with --actors FILE'
       : `the types are ${known}`;
   throw new HttpError(404, ERROR.keyDoesNotExist, `there is no actor type ${JSON.stringify(type)}: ${text}`);
 }

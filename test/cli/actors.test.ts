@@ -176,6 +176,15 @@ it('check-upgrade groups the actors that would not fit, and neither changes nor 
   expect((await ask('GET', '/actors/job')).body.index).toBe(index);
 });
 
+it('does not count or check through a node without machines', async () => {
+  const { urls } = await ownNodes({});
+  for (const args of [['count'], ['check-upgrade', 'examples/order/order.ts']])
+    expect(await run(urls[0], ...args)).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('runs no machines'),
+    });
+});
+
 it.skipIf(spawnSync('openssl', ['version']).status !== 0)('uses a token file and a private CA', async () => {
   const { directory } = await ownNodes({});
   const files = { ...createAuthority()('n1'), reader: `${'r'.repeat(32)} read\n` };
