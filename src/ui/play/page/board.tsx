@@ -148,11 +148,11 @@ function Remarks({ host, ring, isFirst }: RemarksProps) {
 }
 
 /** The vote of a follower in an election that it has not seen end. The lower line comes first. */
-function voteOf({ name, raft, witness }: SimulatedHost): string[] {
+function voteOf({ name, raft, diskChecker }: SimulatedHost): string[] {
   if (raft === null) return [];
   const { votedFor, term, log } = raft.context;
   if (votedFor === null || votedFor === name || lastTerm(log) === term) return [];
-  const isDurable = witness.durable.term === term && witness.durable.votedFor === votedFor;
+  const isDurable = diskChecker.durable.term === term && diskChecker.durable.votedFor === votedFor;
   return [...(isDurable ? [] : ['not on disk yet']), `voted for ${votedFor}`];
 }
 

@@ -53,9 +53,9 @@ export function Inside(props: Props & { readonly host: SimulatedHost }) {
   );
 }
 
-function votesOf({ name, raft, witness, isRunning }: SimulatedHost): string[] {
+function votesOf({ name, raft, diskChecker, isRunning }: SimulatedHost): string[] {
   const nameOf = (node: string) => (node === name ? 'itself' : node);
-  const { durable } = witness;
+  const { durable } = diskChecker;
   if (raft === null) {
     if (isRunning)
       return ['It needs no leader: it answers its clients by itself, and tells the others later.'];
