@@ -6,7 +6,13 @@ import type { ActorType, InvocationResult } from './actor-types.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import { LiveActor, type StepContext } from './live-actor.ts';
 import { load } from './persistence.ts';
-import type { AttemptOutcome, Backlog, MonitoredAttempt, OwnerHost } from './ports.ts';
+import {
+  type AttemptOutcome,
+  type Backlog,
+  MAX_STALLS,
+  type MonitoredAttempt,
+  type OwnerHost,
+} from './ports.ts';
 import { type ChildRecord, type Invocation, invocationsOf, partsOf } from './record.ts';
 import { backoffMsOf, MAX_PROMISES, Slots, type Source } from './sources.ts';
 import { type Cause, type Edit, type StepResult, titleOf } from './step.ts';
@@ -54,7 +60,7 @@ type Task = {
   readonly attempt: Attempt | null;
   run(): void;
   isEnd?: true;
-  hasStalled?: true;
+  stalls?: number;
 };
 
 /** An invocation is suspended when this many processes have ended soon after its start. */
@@ -184,7 +190,8 @@ export class Invocations {
       }
     }, true);
     const late = ended === 'in time' ? undefined : tasks[done];
-    if (late !== undefined && ended === 'stalled' && !late.hasStalled) late.hasStalled = true;
+    if (late !== undefined && ended === 'stalled' && late.stalls !== MAX_STALLS)
+      late.stalls = (late.stalls ?? 0) + 1;
     else if (late !== undefined) {
       done += 1;
       const { actor, child } = late.open;

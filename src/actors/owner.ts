@@ -14,7 +14,7 @@ import { historyOf } from './history.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
-import type { Backlog, OwnerHost } from './ports.ts';
+import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
 import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
 import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
 import { recordedCause } from './step-log.ts';
@@ -37,8 +37,8 @@ type Job = {
   readonly request?: Request | undefined;
   /** The step fails with this reason, without running. */
   fault?: string;
-  /** The process has stood still during its first run. */
-  hasStalled?: true;
+  /** In how many of its runs the process has stood still. */
+  stalls?: number;
 };
 
 /** An actor with jobs or uncommitted changes. All others are only in the store. */
@@ -326,8 +326,8 @@ export class Owner {
       this.#rest();
     }
     const interrupted = ended === 'in time' ? undefined : jobs[done.length];
-    if (interrupted !== undefined && ended === 'stalled' && !interrupted.hasStalled)
-      interrupted.hasStalled = true;
+    if (interrupted !== undefined && ended === 'stalled' && interrupted.stalls !== MAX_STALLS)
+      interrupted.stalls = (interrupted.stalls ?? 0) + 1;
     else if (interrupted !== undefined)
       interrupted.fault = `it has not returned within its deadline of ${sandbox.deadlineMs} ms; move long work into a promise`;
     this.#queue = this.#queue.slice(done.length);

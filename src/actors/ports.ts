@@ -79,3 +79,9 @@ export const NO_SANDBOX: Sandbox = {
   },
   as: (_actor, call) => call(),
 };
+
+/**
+ * A call that has `stalled` runs again, so often. A busy machine can stall a correct call several times in a row. A call
+ * that blocks without computing looks the same, so there is a limit.
+ */
+export const MAX_STALLS = 4;

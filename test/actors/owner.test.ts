@@ -20,7 +20,7 @@ import {
 } from 'xstate';
 import { order } from '../../examples/order/order.ts';
 import { MAX_CRASHES } from '../../src/actors/invocations.ts';
-import { NO_SANDBOX } from '../../src/actors/ports.ts';
+import { MAX_STALLS, NO_SANDBOX } from '../../src/actors/ports.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
 /** A machine of the type `t`, without the checks of XState's types. */
@@ -760,4 +760,17 @@ describe('events between actors', () => {
     await owner.advance(5);
     expect(owner.readActor('a%2Fb c.d%25/x/y')?.context).toEqual({ n: 1 });
   });
+});
+
+it('a process that stalls several times in a row suspends no actor, and a step that always blocks fails', async () => {
+  let [period, runs] = [4, 0];
+  const owner = new MemoryOwner([order], {
+    ...NO_SANDBOX,
+    run: (batch) => (++runs % period === 0 ? NO_SANDBOX.run(batch) : 'stalled'),
+  });
+  expect(await owner.send('order/a', { type: 'PAY', amount: 5 })).toMatchObject({ value: 'charging' });
+  await owner.settle(5000);
+  expect([owner.readActor('order/a')?.status, owner.notices]).toEqual(['active', []]);
+  [period, runs] = [MAX_STALLS + 2, 0];
+  expect((await owner.send('order/b', { type: 'PAY', amount: 5 })).text).toContain('within its deadline');
 });

@@ -21,7 +21,13 @@ afterEach(async () => {
 });
 
 it('runs machines inside another program, and remembers them', async () => {
-  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', actors: { order } };
+  // A busy machine must not interrupt a step.
+  const options = {
+    dataDir: join(directory, 'n1'),
+    http: '127.0.0.1:0',
+    actors: { order },
+    electionTimeoutMs: 8000,
+  };
   node = await startNode(options);
   const paying = await node.send('order', 'o-1', { type: 'PAY', amount: 5 });
   expect(paying).toMatchObject({ value: 'charging', context: { amount: 5 } });
