@@ -137,6 +137,10 @@ export class ClusterNode implements NodeCore {
       if (entries.length === 0 || restore.floor !== before.floor) emit(this.#changes, null);
       if (restore !== before) this.#watchRestore();
     });
+    // The client of a restore can make no progress during an election.
+    listen(streams.leaderChanges, () => {
+      if (replica.registers.isRestoring) this.#watchRestore();
+    });
     listen(replica.answers, (answers) => this.#answer(answers));
     listen(replica.failures, ({ text }) => {
       this.failure = text;

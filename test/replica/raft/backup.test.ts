@@ -71,6 +71,17 @@ it('a restore whose client has gone leaves an empty cluster, also when the leade
   expect(await cluster.send('x', 'GO')).toMatchObject({ outcome: { type: 'send_ok' } });
 });
 
+it('a new leader gives the client of a restore its full time again', async () => {
+  const cluster = await started();
+  await ask(cluster, { action: 'load', part: 0, records: [] });
+  await cluster.run(8000);
+  cluster.isolated = cluster.leader;
+  await cluster.run(4000);
+  cluster.isolated = null;
+  await cluster.run(1500);
+  expect(await ask(cluster, { action: 'end', parts: 1, floor: 1e6 })).toEqual({ type: 'restore_ok' });
+});
+
 it('an event that meets the beginning of a restore is either refused with it or not acknowledged', async () => {
   for (const ms of [0, 0.1, 0.3, 1, 3]) {
     const cluster = await started();
