@@ -43,6 +43,8 @@ type TestArguments = Given<typeof TEST> & {
 
 const MOST_NODES = 99;
 const INIT_TIMEOUT_MS = 10_000;
+/** With `--actors`, each node first compiles the user's module. */
+const ACTORS_INIT_TIMEOUT_MS = 60_000;
 /** The number of spare nodes, for faults that change the membership. */
 const SPARES = 2;
 
@@ -238,7 +240,7 @@ export function readOptions(given: TestArguments, freshSeed: () => number, actor
     seed: given.seed ?? freshSeed(),
     settings: Object.fromEntries(settings.map((name) => [name, given[name]])) as Settings,
     settleMs: Math.max(workload.leastSettleMs ?? 0, given.settleTime * 1000),
-    initTimeoutMs: INIT_TIMEOUT_MS,
+    initTimeoutMs: actors === undefined ? INIT_TIMEOUT_MS : ACTORS_INIT_TIMEOUT_MS,
     logs: [
       ...(given.logStderr ? (['stderr'] as const) : []),
       ...(given.logNetSend ? (['send'] as const) : []),

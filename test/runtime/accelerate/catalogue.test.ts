@@ -102,7 +102,8 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
       }
     }
     expect(
-      simulateActors(order, 1, { nodes: '3', seconds: '4', ops: '100', nemesis: 'kill:leader' }).failure,
+      simulateActors(order, 1, { nodes: '3', 'time-limit': '4', rate: '100', nemesis: 'kill:leader' })
+        .failure,
     ).toBeNull();
   });
 

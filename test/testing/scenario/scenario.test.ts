@@ -144,7 +144,7 @@ it('properties see an actor with a fixed id, and the events that are under way t
 it('without a scenario, the fields of events and outputs are guessed, and lead to every state', () => {
   const guessed = guessScenario([{ name: 'order', machine: order }]);
   expect(guessed.copy(null).events.map(({ event }) => event)).toContainEqual({ type: 'PAY', amount: 2 });
-  expect(simulateActors(guessed, 1, { ...CALM, seconds: '20' })).toMatchObject({
+  expect(simulateActors(guessed, 1, { ...CALM, 'time-limit': '20' })).toMatchObject({
     failure: null,
     verdict: { details: { unseen: [] } },
   });

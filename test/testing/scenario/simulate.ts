@@ -1,9 +1,9 @@
 import { Scenario, type ScenarioOptions } from '../../../src/testing/scenario/scenario.ts';
 import { ActorRun } from '../../../src/testing/simulator/actor-run.ts';
-import { optionsFor, readFixed } from '../../../src/testing/simulator/read-options.ts';
+import { optionsFor, RUN_OPTIONS, readFixed } from '../../../src/testing/simulator/read-options.ts';
 
 /** A short run of three nodes without faults. */
-export const CALM = { nodes: '3', seconds: '3', ops: '60', nemesis: 'none', 'max-delay-ms': '3' };
+export const CALM = { nodes: '3', 'time-limit': '3', rate: '60', nemesis: 'none', 'max-delay-ms': '3' };
 
 /** Simulates a scenario, as `actorum sim --actors` does with these options. */
 export function simulateActors(
@@ -12,6 +12,8 @@ export function simulateActors(
   options: { readonly [name: string]: string } = {},
 ) {
   const scenario = given instanceof Scenario ? given : new Scenario(given.scenario as ScenarioOptions);
+  const unknown = Object.keys(options).find((name) => !RUN_OPTIONS.includes(name));
+  if (unknown !== undefined) throw new Error(`there is no option ${unknown}`);
   const fixed = readFixed({ actors: 'module', ...options });
   return { scenario, ...new ActorRun(scenario, optionsFor({ fixed }, seed)).run() };
 }

@@ -20,8 +20,8 @@ it.each(seeds(1))(
     const nemesis = 'kill:leader@0.15,kill-all@0.05,partition@0.15,client-loss:0.02';
     const { failure, verdict, history } = simulateActors(order, seed, {
       nodes: '3',
-      seconds: '60',
-      ops: '40',
+      'time-limit': '60',
+      rate: '40',
       concurrency: '10',
       'checkpoint-entries': '20',
       'max-delay-ms': '30',
@@ -50,8 +50,8 @@ it.each(Object.entries({ order, seats }))(
     const nemesis = 'deploy@2,partition:leader@0.5,kill:leader@0.3,transfer@0.5,duplicate:0.1';
     const options = {
       nodes: '3',
-      seconds: '10',
-      ops: '100',
+      'time-limit': '10',
+      rate: '100',
       concurrency: '20',
       'max-delay-ms': '30',
       'sync-ms': '20',
@@ -81,8 +81,8 @@ it('promises that wait, time out and are retried all end, through kills and depl
   const scenario = new Scenario({ actors: { job: machine }, events: { job: [{ type: 'GO' }] }, results });
   const options = {
     nodes: '3',
-    seconds: '8',
-    ops: '30',
+    'time-limit': '8',
+    rate: '30',
     'max-delay-ms': '10',
     nemesis: 'kill:leader@0.2,deploy@0.2',
   };
@@ -101,6 +101,9 @@ it('random machines with children pass under every fault', () => {
       events: { m0: EVENTS.map((type) => ({ type })) },
     };
     const scenario = new Scenario(options, { failures: [], alwaysThrows: false });
-    expect(simulateActors(scenario, seed, { seconds: '2', ops: '10' }).failure, `seed ${seed}`).toBeNull();
+    expect(
+      simulateActors(scenario, seed, { 'time-limit': '2', rate: '10' }).failure,
+      `seed ${seed}`,
+    ).toBeNull();
   }
 });
