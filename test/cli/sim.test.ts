@@ -132,7 +132,7 @@ describe('actorum sim', () => {
 
   it.each([
     [['--node-count', '0'], /--node-count is "0"/],
-    [['--nodes', 'three'], /--node-count is "three"/],
+    [['--nodes', 'three'], /--nodes is "three"/],
     [['--node-count', '2.5'], /--node-count is "2.5"/],
     [['--nemesis', 'loss:1.5'], /--nemesis loss: is "1.5"/],
     [['--seed', '-1'], /--seed/],
