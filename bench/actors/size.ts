@@ -23,8 +23,8 @@ export type Size = {
 
 /** A filled node takes so many more orders by real events before it is measured. */
 const LAST_ORDERS = 20_000;
-/** V8 returns its free memory after some idle seconds. */
-const IDLE_MS = 20_000;
+/** Promises and checkpoints come to their end. */
+const IDLE_MS = 3000;
 const CONNECTIONS = 64;
 
 /**

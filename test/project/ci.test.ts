@@ -47,6 +47,7 @@ describe('.ci/run', () => {
     'install -y --no-install-recommends nats-server',
     'install -y --no-install-recommends openssl',
     'install -y --no-install-recommends python3',
+    'install -y --no-install-recommends prometheus',
     'install -y --no-install-recommends ruby',
   ];
 
@@ -61,7 +62,7 @@ describe('.ci/run', () => {
   });
 
   it('installs nothing if all is there, and CHROMIUM names a browser', () => {
-    for (const program of ['nats-server', 'openssl', 'python3', 'ruby']) standIn(program, '');
+    for (const program of ['nats-server', 'openssl', 'python3', 'promtool', 'ruby']) standIn(program, '');
     expect(run(WELL, { ...bareMachine(), CHROMIUM: '/somewhere/chrome' })).toEqual([
       '12 passed, 0 failed',
       0,

@@ -51,9 +51,14 @@ export function dataOf({ options, found }: Results) {
       name,
       title,
       verdicts: finding.verdicts.map((verdict) => ({ ...verdict, holds: holds(verdict) })),
-      stories: finding.stories.map(({ strategy, script, events, shown, converged, anomalies }) => {
-        return { strategy, script, events, shown, converged, judgement: anomalies };
-      }),
+      stories: finding.stories.map(({ strategy, script, events, shown, converged, anomalies }) => ({
+        strategy,
+        script,
+        events,
+        shown,
+        converged,
+        anomalies,
+      })),
       curves: finding.curves,
     })),
   };

@@ -113,9 +113,6 @@ const STANDARD_TERMS = new Map(
   }),
 );
 
-/** Files in which such a word is part of a format: the move in links that players have saved, and a key of `lab --json`. */
-const IN_FORMATS = ['src/ui/lab/lab.ts judgement'];
-
 export function codeViolations(sources: readonly Source[]): Violation[] {
   return sources.flatMap((source) => [
     ...CODE_RULES.flatMap((rule) => breaches(rule, source)),
@@ -150,7 +147,7 @@ function privateWords({ file, code }: Source): Violation[] {
   // Splits names such as `faultDice` and `FAULT_DICE` into words.
   return [...code.matchAll(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g)].flatMap(({ 0: word, index }) => {
     const term = STANDARD_TERMS.get(word.toLowerCase());
-    if (term === undefined || IN_FORMATS.includes(`${file} ${word}`)) return [];
+    if (term === undefined) return [];
     return { rule: 'Standard terms', file, line: lineAt(code, index), text: `"${word}": write "${term}"` };
   });
 }
