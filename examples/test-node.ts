@@ -10,7 +10,7 @@ import type { AnyStateMachine } from 'xstate';
 export async function testNode(actors: { readonly [type: string]: AnyStateMachine }) {
   const dataDir = mkdtempSync(join(tmpdir(), 'actorum-example-'));
   const node = await startNode({ dataDir, http: '127.0.0.1:0', actors });
-  const cluster = connect([node.url]);
+  const cluster = connect([node.url], { deadlineMs: 60_000 });
   onTestFinished(async () => {
     await cluster.close();
     await node.stop();
