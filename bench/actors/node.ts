@@ -14,7 +14,7 @@ import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
 tuneHeapForActors();
 const types = new ActorTypes([{ name: counter.id, machine: counter }]);
 const options = readServeOptions(process.argv.slice(2), {}) as ServeOptions;
-const { node, url } = (await serve(options, types, createLogger('warn'))) as Serving;
+const { node, actors, url } = (await serve(options, types, createLogger('warn'))) as Serving;
 
 async function perform(op: ClientOperation): Promise<void> {
   const { outcome } = await node.request(op, 100);
@@ -23,7 +23,7 @@ async function perform(op: ClientOperation): Promise<void> {
 
 /** As `send` of `actorum/node` does it. */
 async function send(actor: string, id: string, event: JsonEvent): Promise<void> {
-  await callActor(node, { type: 'send', actor, id, event });
+  await callActor(actors, { type: 'send', actor, id, event });
 }
 
 const OPERATIONS: { readonly [kind in Phase['kind']]: (number: number) => Promise<void> } = {

@@ -19,7 +19,8 @@ import { partsOf } from '../actors/record.ts';
 import { reasonOf } from '../actors/values.ts';
 import { monotonicMs } from '../host/clock.ts';
 import { stateText } from '../runtime/plain-data.ts';
-import type { Answer, Measurement } from './served-node.ts';
+import type { Answer } from './actor-service.ts';
+import type { Measurement } from './served-node.ts';
 
 /** Times and spans of what actors do. Spans are created only while the process has an OpenTelemetry SDK. */
 

@@ -1,12 +1,12 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type ActorOperation, ERROR } from '../../machines/operations.ts';
 import { historyText } from '../actors/history.ts';
-import { answerText, nameOf } from '../actors/record.ts';
-import { eventsHeard, wallMs } from '../host/clock.ts';
+import { answerText } from '../actors/record.ts';
+import { wallMs } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { traceRequest } from './actor-monitor.ts';
-import type { ChangeStreams } from './change-streams.ts';
+import type { ActorFilter, ActorService } from './actor-service.ts';
 import { HttpError, malformed } from './errors.ts';
 import {
   checkKey,
@@ -19,19 +19,8 @@ import {
   repetitionIn,
   wantsEvents,
 } from './headers.ts';
-import {
-  catchUp,
-  conditionIn,
-  ENVELOPE_BYTES,
-  failure,
-  latestIndex,
-  pageFrom,
-  pageOf,
-  watch,
-} from './key-routes.ts';
-import type { ActorFilter } from './node-actors.ts';
+import { conditionIn, ENVELOPE_BYTES, failure, pageOf, pageText, watch } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
-import type { ServedNode } from './served-node.ts';
 
 /** `/actors`: the actors of the user's machines. */
 
@@ -58,20 +47,20 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
  * @throws HttpError when the call is malformed or refused, or its outcome is unknown
  */
 export async function callActor(
-  node: ServedNode,
+  actors: ActorService,
   call: ActorCall,
   headers: FastifyRequest['headers'] | null = null,
 ): Promise<{ index: number; body: string }> {
-  checkType(node, call.actor);
+  checkType(actors, call.actor);
   if (typeof call.id !== 'string') throw malformed(`the id is ${typeof call.id}; it must be a string`);
   checkKey(call.id, 'id');
   if (call.type === 'send') checkEvent(call.event);
   if (call.type === 'replace') checkState(call.state);
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
-  const text = field in call ? encoded(node, call[field as keyof ActorCall], field) : null;
+  const text = field in call ? encoded(actors, call[field as keyof ActorCall], field) : null;
   const op = (text === null ? call : { ...call, [field]: text }) as ActorOperation;
   const { outcome, index } = await traceRequest(op, headers, (traced) =>
-    node.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
+    actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
   );
   if (index === null || outcome.type === 'error') throw failure(outcome);
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
@@ -95,7 +84,7 @@ function checkState(state: unknown): void {
   if ('context' in state && !isFields(state.context)) throw malformed('context must be an object');
 }
 
-function encoded({ actors }: ServedNode, value: unknown, field: string): string {
+function encoded(actors: ActorService, value: unknown, field: string): string {
   let text: string;
   try {
     text = actors.types.codec.encode(value, (path) => field + path);
@@ -107,53 +96,53 @@ function encoded({ actors }: ServedNode, value: unknown, field: string): string 
   throw new HttpError(413, ERROR.malformedRequest, problem);
 }
 
-/** @param streams the changes of actors, by their names `type/id` */
-export function addActorRoutes(routes: RouteContext, streams: ChangeStreams): void {
-  const { node } = routes;
+export function addActorRoutes(routes: RouteContext): void {
+  const { actors } = routes;
   addResource(routes, `${PREFIX}:type/*`, {
     GET: (request, reply) => {
-      if (suffixIn(request, ['history']) !== null) return history(node, request, reply);
-      const { actor, id } = actorIn(node, request);
+      if (suffixIn(request, ['history']) !== null) return history(actors, request, reply);
+      const { actor, id } = actorIn(actors, request);
       queryIn(request, ['since']);
       if (wantsEvents(request))
-        return watch({ ...routes, streams }, request, reply, { key: nameOf(actor, id) });
-      return readActor(node, actor, id, request, reply);
+        return watch(routes, request, reply, (after) => actors.watch(actor, id, after));
+      return readActor(actors, actor, id, request, reply);
     },
     POST: (request, reply) => {
       const body = jsonIn(request);
       // An id may end with the name of a repair, too. An event always has a type.
       const type = isFields(body) && body.type === undefined ? suffixIn(request, REPAIRS) : null;
-      const target = actorIn(node, request, type);
+      const target = actorIn(actors, request, type);
       return change(
-        node,
+        actors,
         type === null ? { type: 'send', ...target, event: body } : repairOf(type, target, body as object),
         request,
         reply,
       );
     },
     PUT: (request, reply) => {
-      const target = actorIn(node, request);
+      const target = actorIn(actors, request);
       const body = jsonIn(request);
       if (!isFields(body) || Object.keys(body).some((name) => name !== 'input'))
         throw malformed('the body must be {"input": …}, or {} for the input {"id": …}');
-      return change(node, { ...body, type: 'create', ...target }, request, reply);
+      return change(actors, { ...body, type: 'create', ...target }, request, reply);
     },
-    DELETE: (request, reply) => change(node, { type: 'remove', ...actorIn(node, request) }, request, reply),
+    DELETE: (request, reply) =>
+      change(actors, { type: 'remove', ...actorIn(actors, request) }, request, reply),
   });
   addResource(routes, `${PREFIX}:type`, {
-    GET: (request, reply) => list(node, request, reply),
-    POST: (request) => repairAll(node, request),
+    GET: (request, reply) => list(actors, request, reply),
+    POST: (request) => repairAll(actors, request),
   });
   addResource(routes, '/actors', {
     GET: (request) => {
       queryIn(request, []);
-      return { types: node.actors.types.names };
+      return { types: actors.types.names };
     },
   });
 }
 
 /** @throws HttpError 404 when no machine has this name */
-function checkType({ actors: { types } }: ServedNode, type: string): string {
+function checkType({ types }: ActorService, type: string): string {
   if (types.get(type) !== undefined) return type;
   const known = types.names.join(', ');
   const text =
@@ -163,8 +152,8 @@ function checkType({ actors: { types } }: ServedNode, type: string): string {
   throw new HttpError(404, ERROR.keyDoesNotExist, `there is no actor type ${JSON.stringify(type)}: ${text}`);
 }
 
-function typeIn(node: ServedNode, request: FastifyRequest): string {
-  return checkType(node, (request.params as { readonly type: string }).type);
+function typeIn(actors: ActorService, request: FastifyRequest): string {
+  return checkType(actors, (request.params as { readonly type: string }).type);
 }
 
 /** The last part of the path, if it follows an id and is one of these. An id that ends alike must encode its slash. */
@@ -176,8 +165,8 @@ function suffixIn<const T extends string>({ url }: FastifyRequest, suffixes: rea
 
 type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'once'>;
 
-function actorIn(node: ServedNode, request: FastifyRequest, suffix: string | null = null): Target {
-  const actor = typeIn(node, request);
+function actorIn(actors: ActorService, request: FastifyRequest, suffix: string | null = null): Target {
+  const actor = typeIn(actors, request);
   // The type may be percent-encoded.
   const [encodedType = ''] = request.url.slice(PREFIX.length).split('/');
   return { actor, id: keyIn(request, `${PREFIX}${encodedType}/`, suffix === null ? '' : `/${suffix}`) };
@@ -191,7 +180,7 @@ function repairOf(type: (typeof REPAIRS)[number] | 'remove', target: Target, fie
 }
 
 async function change(
-  node: ServedNode,
+  actors: ActorService,
   call: ActorCall,
   request: FastifyRequest,
   reply: FastifyReply,
@@ -200,7 +189,7 @@ async function change(
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);
   const { index, body } = await callActor(
-    node,
+    actors,
     {
       ...call,
       ...(ifIndex === null ? {} : { ifIndex }),
@@ -215,20 +204,13 @@ async function change(
 }
 
 async function readActor(
-  node: ServedNode,
+  actors: ActorService,
   actor: string,
   id: string,
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<string> {
-  const seen = indexIn(request.headers['actorum-index'], 'Actorum-Index');
-  if (seen !== null) await catchUp(node, seen);
-  // Only the owner runs migrations.
-  const own = seen === null ? null : node.actors.readActor(actor, id);
-  const { outcome, index } =
-    own === null
-      ? await node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES)
-      : { outcome: own, index: node.status().revision };
+  const { outcome, index } = await actors.read(actor, id, seenIn(request));
   if (outcome.type !== 'look_ok') throw failure(outcome);
   reply.header('actorum-index', index ?? 0);
   const { view, takes, details, written = 0 } = outcome;
@@ -242,32 +224,20 @@ async function readActor(
   );
 }
 
-/** Waits until this node has all that the client has seen, or by default all that is committed. */
-async function catchUpFor(node: ServedNode, { headers }: FastifyRequest): Promise<void> {
-  await catchUp(node, indexIn(headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)));
+/** The index that the client has seen; null for a linearizable read. */
+function seenIn({ headers }: FastifyRequest): number | null {
+  return indexIn(headers['actorum-index'], 'Actorum-Index');
 }
 
-/** The body of a page. @param more further JSON fields, each after a comma */
-function pageText(
-  node: ServedNode,
-  reply: FastifyReply,
-  { items, next }: ReturnType<typeof pageFrom>,
-  more = '',
-): string {
-  const { revision } = node.status();
-  reply.header('actorum-index', revision).type(JSON_TYPE);
-  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${revision}}`;
-}
-
-async function history(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<string> {
-  const { actor, id } = actorIn(node, request, 'history');
+async function history(actors: ActorService, request: FastifyRequest, reply: FastifyReply): Promise<string> {
+  const { actor, id } = actorIn(actors, request, 'history');
   const after = indexIn(queryIn(request, ['limit', 'after']).after, 'after') ?? 0;
   const { limit } = pageOf(request);
-  await catchUpFor(node, request);
-  const found = node.actors.history(actor, id, after);
+  const found = await actors.history(actor, id, { after, limit }, seenIn(request));
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
-  const page = pageFrom(found.steps(), limit, ({ index, step }) => [historyText(index, step), index]);
-  return pageText(node, reply, page, `,"truncated":${found.isTruncated}`);
+  const { items, hasMore, index, isTruncated } = found;
+  const texts = items.map((item) => historyText(item.index, item.step));
+  return pageText(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
 }
 
 /**
@@ -305,37 +275,31 @@ function flagIn(text: string | undefined, name: string): boolean {
   throw malformed(`${name} is ${JSON.stringify(text)}; it takes true or false`);
 }
 
-async function list(node: ServedNode, request: FastifyRequest, reply: FastifyReply): Promise<unknown> {
-  const type = typeIn(node, request);
+async function list(actors: ActorService, request: FastifyRequest, reply: FastifyReply): Promise<unknown> {
+  const type = typeIn(actors, request);
   const query = queryIn(request, [...FILTERS, 'limit', 'after', 'count', 'stored']);
   const [isCount, isStored] = [flagIn(query.count, 'count'), flagIn(query.stored, 'stored')];
   const { limit, after: given } = pageOf(request);
   const { filter, after, nextOf } = selectionIn(query, given);
-  await catchUpFor(node, request);
+  const seen = seenIn(request);
   if (!isCount) {
-    const page = pageFrom(
-      node.actors.list(type, filter, after, limit + 1),
-      limit,
-      ({ actor, row, position }) => [
-        JSON.stringify(isStored ? { ...actor, stored: row } : actor),
-        nextOf(position),
-      ],
+    const { items, hasMore, index } = await actors.list(
+      type,
+      filter,
+      { after, limit, withRows: isStored },
+      seen,
     );
-    return pageText(node, reply, page);
+    const texts = items.map(({ actor, row }) => JSON.stringify(isStored ? { ...actor, stored: row } : actor));
+    return pageText(reply, texts, hasMore ? nextOf(items.at(-1)?.position ?? '') : null, index);
   }
-  const { beforeMs } = filter;
-  const groups =
-    beforeMs === undefined
-      ? node.actors.counts(type, filter)
-      : await node.actors.countOlder(type, { ...filter, beforeMs }, eventsHeard);
-  const { revision: index } = node.status();
+  const { groups, index } = await actors.counts(type, filter, seen);
   reply.header('actorum-index', index);
   return { count: groups.reduce((sum, { count }) => sum + count, 0), groups, index };
 }
 
 /** Repairs or deletes one page of the actors that match a filter. Each has its own step. */
-async function repairAll(node: ServedNode, request: FastifyRequest): Promise<object> {
-  const actor = typeIn(node, request);
+async function repairAll(actors: ActorService, request: FastifyRequest): Promise<object> {
+  const actor = typeIn(actors, request);
   const query = queryIn(request, [...FILTERS, 'all', 'limit', 'after']);
   const { limit, after: given } = pageOf(request);
   const body = jsonIn(request);
@@ -354,18 +318,14 @@ async function repairAll(node: ServedNode, request: FastifyRequest): Promise<obj
   // Each actor has its own record of the key. A numbered key would have one record for all of them.
   const key = request.headers['idempotency-key'];
   const repetition = key === undefined ? {} : { once: onceOf(key) };
-  await catchUpFor(node, request);
-  const found = Array.from(node.actors.list(actor, filter, after, limit + 1), ({ actor, position }) => ({
-    ...actor,
-    position: nextOf(position),
-  }));
-  const page = found.slice(0, limit);
+  const found = await actors.list(actor, filter, { after, limit, withRows: false }, seenIn(request));
+  const page = found.items.map((item) => item.actor);
   // An actor that has had a step since the list may no longer match, and these two cannot be undone.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');
   const results = await Promise.allSettled(
     page.map(({ id, index }) =>
       callActor(
-        node,
+        actors,
         repairOf(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
       ),
     ),
@@ -384,6 +344,7 @@ async function repairAll(node: ServedNode, request: FastifyRequest): Promise<obj
       `some of the actors may have changed, and others not: ${message}`,
     );
   });
-  const next = found.length > limit ? page.at(-1)?.position : null;
-  return { changed: page.length - refused.length, refused, next, index: node.status().revision };
+  const next = found.hasMore ? nextOf(found.items.at(-1)?.position ?? '') : null;
+  const indexes = results.map((result) => (result.status === 'fulfilled' ? result.value.index : 0));
+  return { changed: page.length - refused.length, refused, next, index: Math.max(found.index, ...indexes) };
 }

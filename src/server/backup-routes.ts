@@ -9,6 +9,7 @@ import { backupText } from './backup-file.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
 import { catchUp, failure, latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
+import type { ServedNode } from './served-node.ts';
 
 /** `/backup` and `/restore`, which `actorum backup` and `actorum restore` use. */
 
@@ -24,8 +25,8 @@ const MAX_PART_BYTES = 15 * 1024 * 1024;
  */
 const INDEX_GAP = 2 ** 32;
 
-export function addBackupRoutes(routes: RouteContext): void {
-  const { node, authorize } = routes;
+export function addBackupRoutes(routes: RouteContext, node: ServedNode): void {
+  const { authorize } = routes;
   const open = { admin: 0, other: 0 };
   const kindOf = (request: FastifyRequest) => {
     try {

@@ -13,6 +13,7 @@ import {
 } from 'rxjs';
 import { unlessDamaged } from '../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../runtime/ports.ts';
+import type { ChangeSink } from './actor-service.ts';
 import { ChangeHistory, type RecordedChange } from './change-history.ts';
 import type { NodeStatus, ServedNode } from './served-node.ts';
 
@@ -68,8 +69,26 @@ type Options = {
 /** How long a browser waits before it reconnects. */
 const RECONNECT_MS = 1000;
 
+/** Writes changes as server-sent events. */
+export function asEvents(response: EventSink): ChangeSink {
+  let hasBegun = false;
+  const write = (text: string) => response.destroyed || response.writableEnded || response.write(text);
+  return {
+    change: (index, data) => write(`id: ${index}\ndata: ${data}\n\n`),
+    // An event without data is not shown to the application. It tells a browser from where to resume.
+    progress(index) {
+      const first = hasBegun ? ': keep-alive' : `retry: ${RECONNECT_MS}`;
+      hasBegun = true;
+      return write(`${first}\nid: ${index}\n\n`);
+    },
+    on: (event, listener) => response.on(event, listener),
+    end: () => response.end(),
+    destroy: () => response.destroy(),
+  };
+}
+
 /**
- * Sends changes of keys to clients, as server-sent events. A client that reads slowly gets the changes from the common
+ * Sends changes of keys to clients. A client that reads slowly gets the changes from the common
  * history when it is ready for more, so it needs no memory of its own. If the history no longer has its next change,
  * the connection is closed.
  */
@@ -129,7 +148,7 @@ export class ChangeStreams {
    * Sends all changes after `index` until the client disconnects.
    * @param index one from which `reachesBack`
    */
-  open(response: EventSink, watched: Watched, index: number): void {
+  open(response: ChangeSink, watched: Watched, index: number): void {
     const stream = new ChangeStream(
       response,
       this.#history,
@@ -185,7 +204,7 @@ function dataOfKey({ value }: RecordedChange, key: string | null): string {
 }
 
 class ChangeStream {
-  readonly #response: EventSink;
+  readonly #response: ChangeSink;
   readonly #history: ChangeHistory;
   readonly #watched: Watched;
   readonly #past: (after: number) => Iterable<RecordedChange> | null;
@@ -198,7 +217,7 @@ class ChangeStream {
   #isStuck = false;
 
   constructor(
-    response: EventSink,
+    response: ChangeSink,
     history: ChangeHistory,
     watched: Watched,
     index: number,
@@ -219,8 +238,7 @@ class ChangeStream {
       this.#isStuck = false;
       unlessDamaged(() => this.#catchUp());
     });
-    // An event without data is not shown to the application. It tells a browser from where to resume.
-    this.#write(`retry: ${RECONNECT_MS}\nid: ${this.#index}\n\n`);
+    this.#isBehind = !this.#response.progress(this.#index);
     if (!this.#isBehind) this.#catchUp();
   }
 
@@ -237,7 +255,7 @@ class ChangeStream {
     }
     // With this index, the client can resume later, even if its own keys have not changed for long.
     this.#index = Math.max(this.#index, this.#history.latest);
-    this.#write(`: keep-alive\nid: ${this.#index}\n\n`);
+    this.#isBehind = !this.#response.progress(this.#index);
   }
 
   end(): void {
@@ -271,11 +289,6 @@ class ChangeStream {
   #send(change: RecordedChange): void {
     this.#index = change.index;
     const data = this.#dataOf(change, 'key' in this.#watched ? null : change.key);
-    this.#write(`id: ${change.index}\ndata: ${data}\n\n`);
-  }
-
-  #write(text: string): void {
-    if (this.#response.destroyed || this.#response.writableEnded) return;
-    this.#isBehind = !this.#response.write(text);
+    this.#isBehind = !this.#response.change(change.index, data);
   }
 }

@@ -44,6 +44,12 @@ export function preconditionFailed(text: string): HttpError {
   return new HttpError(412, ERROR.preconditionFailed, text);
 }
 
+/** A stream cannot resume at this index. */
+export function changesGone(index: number): HttpError {
+  const text = `the changes after index ${index} are no longer known; read the present state, then watch from its Actorum-Index`;
+  return new HttpError(410, ERROR.abort, text);
+}
+
 /** The node cannot carry out the request at the moment. It was not applied. */
 export function unavailable(text: string, status: 429 | 503 = 503): HttpError {
   return new HttpError(status, ERROR.temporarilyUnavailable, text, RETRY);

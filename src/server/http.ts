@@ -11,23 +11,18 @@ import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { type AccessOptions, checkToken, createRateLimit, originCheck } from './access.ts';
 import { addActorRoutes } from './actor-routes.ts';
-import { addBackupRoutes } from './backup-routes.ts';
-import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
+import type { ActorService } from './actor-service.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
-import { addKeyRoutes } from './key-routes.ts';
 import { createMetrics } from './metrics.ts';
 import { OpenResponses } from './open-responses.ts';
-import { addOperatorRoutes } from './operator-routes.ts';
 import { RequestLog } from './request-log.ts';
-import { addResource, type RouteContext } from './route-context.ts';
-import type { ServedNode } from './served-node.ts';
-import { addTraceRoute } from './trace-route.ts';
+import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 
 /** The HTTP interface of a node, for applications and operators. */
 
 export type HttpOptions = {
-  readonly node: ServedNode;
+  readonly backend: OpenBackend;
   readonly host: string;
   /** 0 for any free port. */
   readonly port: number;
@@ -80,24 +75,18 @@ const LIMITS: Limits = {
 export type HttpServer = {
   /** `http://HOST:PORT` */
   readonly url: string;
+  readonly actors: ActorService;
   /** Stops accepting connections, and finishes all requests that are under way. */
   close(): Promise<void>;
 };
 
 /** @throws Error when the address cannot be used */
 export async function openHttp(options: HttpOptions): Promise<HttpServer> {
-  const { node, host, port, log, tls = null, tokens = null, hosts = [] } = options;
+  const { host, port, log, tls = null, tokens = null, hosts = [] } = options;
   const limits = { ...LIMITS, ...options.limits };
   const timers: Timers & { clearAll(): void } = new NamedTimers();
-  const streams = new ChangeStreams(keySource(node), { ...limits, timers });
-  const actorStreams = new ChangeStreams(actorSource(node), {
-    ...limits,
-    // Older steps are in the histories of the actors.
-    historyBytes: limits.historyBytes / 8,
-    timers,
-    dataOf: ({ value }) => value ?? 'null',
-  });
-  const metrics = createMetrics(node, () => streams.size + actorStreams.size);
+  const backend = options.backend({ ...limits, timers });
+  const metrics = createMetrics(backend.addMetrics);
   const access: AccessOptions = { tokens, hosts, host, certificate: tls?.cert ?? null };
   const checkOrigin = originCheck(access);
   const isWithinRate = createRateLimit(limits.requestsPerSecond);
@@ -112,7 +101,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     checkOrigin(request);
     // Node still parses the requests that it has read from a closed connection.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
-    if (openResponses.count - streams.size - actorStreams.size > limits.openRequests)
+    if (openResponses.count - openResponses.streams > limits.openRequests)
       throw unavailable('too many requests are open', 429);
     if (!isWithinRate(request.ip)) {
       throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
@@ -148,32 +137,28 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   });
   const routes: RouteContext = {
     app,
-    node,
-    streams,
+    actors: backend.actors,
     openResponses,
+    closing: closing.signal,
     authorize: (request, rights) => checkToken(access, request, rights),
   };
-  addKeyRoutes(routes);
-  addActorRoutes(routes, actorStreams);
-  addOperatorRoutes(routes, closing.signal);
-  addBackupRoutes(routes);
-  addTraceRoute(routes, closing.signal);
+  addActorRoutes(routes);
+  backend.addRoutes(routes);
   addResource(routes, '/metrics', {
     GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
   });
 
   const url = await app.listen({ host, port }).catch((error: Error) => {
-    streams.close();
-    actorStreams.close();
+    backend.closeStreams();
     timers.clearAll();
     throw error;
   });
   return {
     url,
+    actors: backend.actors,
     async close() {
       closing.abort();
-      streams.close();
-      actorStreams.close();
+      backend.closeStreams();
       await until(async () => (await countConnections(app)) === 0, limits.drainMs);
       const closed = app.close();
       // A connection may be so new that its request is still on its way.

@@ -4,10 +4,10 @@ import type { Replacement } from '../actors/persistence.ts';
 import { createLogger } from '../host/log.ts';
 import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-routes.ts';
+import type { ActorService } from './actor-service.ts';
 import { HttpError } from './errors.ts';
 import { indexIn, onceOf } from './headers.ts';
 import { checkOptions, type NodeOptions } from './options.ts';
-import type { ServedNode } from './served-node.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/actor-types.ts';
@@ -110,7 +110,7 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
   const serving = await serve(checked, types, { ...log, error: (text) => onError(text) }, false);
   onError = log.error;
   if (serving === null) throw new Error(problems.join('; '));
-  const { node, url, close } = serving;
+  const { node, actors: service, url, close } = serving;
   node.failures.subscribe(log.error);
   await node.ready();
   const { failure } = node;
@@ -121,25 +121,29 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
   return {
     id: node.id,
     url,
-    send: (actor, id, event, given) => call(node, { type: 'send', actor, id, event }, given),
+    send: (actor, id, event, given) => call(service, { type: 'send', actor, id, event }, given),
     create: (actor, id, given = {}) =>
-      call(node, { type: 'create', actor, id, ...('input' in given ? { input: given.input } : {}) }, given),
-    retry: (actor, id, given) => call(node, { type: 'retry', actor, id }, given),
-    pause: (actor, id, given) => call(node, { type: 'pause', actor, id }, given),
-    resume: (actor, id, given) => call(node, { type: 'resume', actor, id }, given),
-    replace: (actor, id, state, given) => call(node, { type: 'replace', actor, id, state }, given),
-    delete: (actor, id, given) => call(node, { type: 'remove', actor, id }, given),
+      call(
+        service,
+        { type: 'create', actor, id, ...('input' in given ? { input: given.input } : {}) },
+        given,
+      ),
+    retry: (actor, id, given) => call(service, { type: 'retry', actor, id }, given),
+    pause: (actor, id, given) => call(service, { type: 'pause', actor, id }, given),
+    resume: (actor, id, given) => call(service, { type: 'resume', actor, id }, given),
+    replace: (actor, id, state, given) => call(service, { type: 'replace', actor, id, state }, given),
+    delete: (actor, id, given) => call(service, { type: 'remove', actor, id }, given),
     stop: close,
   };
 }
 
 async function call(
-  node: ServedNode,
+  service: ActorService,
   given: ActorCall,
   { idempotencyKey, ifIndex }: CallOptions = {},
 ): Promise<SentEvent> {
   try {
-    const { body } = await callActor(node, {
+    const { body } = await callActor(service, {
       ...given,
       ...(idempotencyKey === undefined ? {} : { once: onceOf(idempotencyKey) }),
       ...(ifIndex === undefined ? {} : { ifIndex: indexIn(String(ifIndex), 'ifIndex') ?? 0 }),

@@ -7,31 +7,39 @@ import {
 } from '../../machines/operations.ts';
 import { RESTORING } from '../replica/raft/backup.ts';
 import { scoped } from '../replica/raft/idempotency.ts';
-import { HttpError, malformed, operationFailed, preconditionFailed, unavailable } from './errors.ts';
+import { type Answer, firstPage, type PreparedStream } from './actor-service.ts';
+import { asEvents, type ChangeStreams, type Watched } from './change-streams.ts';
+import {
+  changesGone,
+  type HttpError,
+  malformed,
+  operationFailed,
+  preconditionFailed,
+  unavailable,
+} from './errors.ts';
 import { etag, indexIn, jsonIn, keyIn, queryIn, repetitionIn, versionsIn, wantsEvents } from './headers.ts';
 import { addResource, type RouteContext } from './route-context.ts';
-import type { Answer, ServedNode } from './served-node.ts';
+import type { ServedNode } from './served-node.ts';
 
 /** `/kv`: the keys of the store and their changes. */
 
 const PREFIX = '/kv/';
 const DEFAULT_PAGE = 100;
 const LONGEST_PAGE = 1000;
-/** A page ends earlier when its values have more characters than this. */
-const PAGE_CHARACTERS = 4 * 1024 * 1024;
 /** How long a node may take to apply an index that the client has seen elsewhere. */
 const CATCH_UP_MS = 5_000;
 /** The space of an operation around its key and value. */
 export const ENVELOPE_BYTES = 100;
 
-export function addKeyRoutes(routes: RouteContext): void {
-  const { node } = routes;
+export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: ChangeStreams): void {
+  const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
+    watch(routes, request, reply, (after) => prepareStream(node, streams, watched, after));
 
   addResource(routes, `${PREFIX}*`, {
     GET: (request, reply) => {
       const key = keyIn(request, PREFIX);
       queryIn(request, ['since']);
-      return wantsEvents(request) ? watch(routes, request, reply, { key }) : read(node, key, request, reply);
+      return wantsEvents(request) ? follow(request, reply, { key }) : read(node, key, request, reply);
     },
     PUT: (request, reply) => {
       const key = keyIn(request, PREFIX);
@@ -43,9 +51,7 @@ export function addKeyRoutes(routes: RouteContext): void {
   addResource(routes, '/kv', {
     GET: (request, reply) => {
       const { prefix = '' } = queryIn(request, ['prefix', 'limit', 'after', 'since']);
-      return wantsEvents(request)
-        ? watch(routes, request, reply, { prefix })
-        : list(node, prefix, request, reply);
+      return wantsEvents(request) ? follow(request, reply, { prefix }) : list(node, prefix, request, reply);
     },
   });
 }
@@ -136,35 +142,36 @@ async function list(
     node,
     indexIn(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
   );
-  const { items, next } = pageFrom(node.list(prefix, after, limit + 1), limit, ({ key, value, index }) => [
-    JSON.stringify({ key, value, index }),
-    key,
-  ]);
-  const { revision } = node.status();
-  reply.header('actorum-index', revision).type('application/json');
-  return reply.send(`{"items":[${items.join()}],"next":${JSON.stringify(next)},"index":${revision}}`);
+  function* texts() {
+    for (const { key, value, index } of node.list(prefix, after, limit + 1))
+      yield { key, text: JSON.stringify({ key, value, index }) };
+  }
+  const { items, hasMore } = firstPage(texts(), limit, ({ text }) => text.length);
+  const next = hasMore ? items.at(-1)?.key : null;
+  return reply.send(
+    pageText(
+      reply,
+      items.map(({ text }) => text),
+      next,
+      node.status().revision,
+    ),
+  );
 }
 
 /**
- * The first items of a sequence as JSON, at most `limit` and about `PAGE_CHARACTERS`.
- * @param format gives the JSON of an item, and its position
- * @returns `next`: the position of the last item; null if no other follows
+ * The body of a page.
+ * @param items as JSON
+ * @param more further JSON fields, each after a comma
  */
-export function pageFrom<T, P>(
-  all: Iterable<T>,
-  limit: number,
-  format: (item: T) => readonly [text: string, position: P],
-): { readonly items: readonly string[]; readonly next: P | null } {
-  const items: string[] = [];
-  let [characters, last] = [0, null as P | null];
-  for (const item of all) {
-    if (items.length === limit || characters > PAGE_CHARACTERS) return { items, next: last };
-    const [text, position] = format(item);
-    items.push(text);
-    characters += text.length;
-    last = position;
-  }
-  return { items, next: null };
+export function pageText(
+  reply: FastifyReply,
+  items: readonly string[],
+  next: unknown,
+  index: number,
+  more = '',
+): string {
+  reply.header('actorum-index', index).type('application/json; charset=utf-8');
+  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${index}}`;
 }
 
 /** The page that a client wants: how many items, and after which one. */
@@ -177,24 +184,33 @@ export function pageOf(request: FastifyRequest): { readonly limit: number; reado
   return { limit, after: after || null };
 }
 
-/** Sends the changes of keys as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
-export async function watch(
-  { node, streams, openResponses }: RouteContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  watched: { readonly key: string } | { readonly prefix: string },
-): Promise<FastifyReply> {
-  const { since } = request.query as Query;
-  const resumed = indexIn(request.headers['last-event-id'], 'Last-Event-ID') ?? indexIn(since, 'since');
+/** @see ActorService.watch */
+export async function prepareStream(
+  node: ServedNode,
+  streams: ChangeStreams,
+  watched: Watched,
+  after: number | null,
+): Promise<PreparedStream> {
   // A node that is cut off from the cluster would send nothing, and the client would notice nothing.
   const latest = await latestIndex(node);
-  const index = resumed ?? latest;
+  const index = after ?? latest;
   await catchUp(node, index);
   if (streams.isClosed) throw unavailable('this node is shutting down');
-  if (resumed !== null && !streams.reachesBack(watched, index)) {
-    const text = `the changes after index ${index} are no longer known; read the present state, then watch from its Actorum-Index`;
-    throw new HttpError(410, ERROR.abort, text);
-  }
+  if (after !== null && !streams.reachesBack(watched, index)) throw changesGone(index);
+  return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, watched, index)) };
+}
+
+/** Sends changes as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
+export async function watch(
+  { openResponses }: RouteContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  prepare: (after: number | null) => Promise<PreparedStream>,
+): Promise<FastifyReply> {
+  const { since } = request.query as Query;
+  const { index, open } = await prepare(
+    indexIn(request.headers['last-event-id'], 'Last-Event-ID') ?? indexIn(since, 'since'),
+  );
   reply.hijack();
   const sink = openResponses.stream(reply.raw);
   if (sink === null) return reply;
@@ -206,7 +222,7 @@ export async function watch(
     // Proxies must pass on each event at once.
     'x-accel-buffering': 'no',
   });
-  streams.open(sink, watched, index);
+  open(asEvents(sink));
   return reply;
 }
 

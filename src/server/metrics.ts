@@ -18,13 +18,39 @@ export type Metrics = {
   answered(method: string, route: string, status: number, seconds: number): void;
 };
 
-/** @param streams the number of clients that watch changes */
-export function createMetrics(node: ServedNode, streams: () => number): Metrics {
+/** The metrics of the process and of HTTP. @param addOthers adds those of the store */
+export function createMetrics(addOthers: (registry: Registry) => void): Metrics {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
   // These gauges have the suffix of counters, which promtool refuses. Others have the same values by type.
   for (const what of ['handles', 'requests', 'resources'])
     registry.removeSingleMetric(`nodejs_active_${what}_total`);
+  addOthers(registry);
+  const seconds = new Histogram({
+    name: 'actorum_http_request_duration_seconds',
+    help: 'Time from the headers of a request to the end of its answer',
+    labelNames: ['method', 'route'],
+    buckets: LATENCY_BUCKETS,
+    registers: [registry],
+  });
+  const requests = new Counter({
+    name: 'actorum_http_requests_total',
+    help: 'Answered requests',
+    labelNames: ['method', 'route', 'status'],
+    registers: [registry],
+  });
+  return {
+    text: () => registry.metrics(),
+    contentType: registry.contentType,
+    answered(method, route, code, duration) {
+      seconds.observe({ method, route }, duration);
+      requests.inc({ method, route, status: code });
+    },
+  };
+}
+
+/** @param streams the number of clients that watch changes */
+export function addRaftMetrics(registry: Registry, node: ServedNode, streams: () => number): void {
   addActorMetrics(registry, node);
   const gauge = (name: string, help: string, value: () => number) =>
     new Gauge({
@@ -99,27 +125,6 @@ export function createMetrics(node: ServedNode, streams: () => number): Metrics 
     registers: [registry],
   });
   node.syncs.subscribe((ms) => syncs.observe(ms / 1000));
-  const seconds = new Histogram({
-    name: 'actorum_http_request_duration_seconds',
-    help: 'Time from the headers of a request to the end of its answer',
-    labelNames: ['method', 'route'],
-    buckets: LATENCY_BUCKETS,
-    registers: [registry],
-  });
-  const requests = new Counter({
-    name: 'actorum_http_requests_total',
-    help: 'Answered requests',
-    labelNames: ['method', 'route', 'status'],
-    registers: [registry],
-  });
-  return {
-    text: () => registry.metrics(),
-    contentType: registry.contentType,
-    answered(method, route, code, duration) {
-      seconds.observe({ method, route }, duration);
-      requests.inc({ method, route, status: code });
-    },
-  };
 }
 
 /** Every node counts the stored actors. All else comes from the leader, which runs them. */

@@ -15,8 +15,9 @@ import { FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
 import { ActorMonitor } from './actor-monitor.ts';
+import type { Answer } from './actor-service.ts';
 import { CLIENT, ClusterNode } from './node.ts';
-import type { Answer, Invitation, Measurement, ServedNode } from './served-node.ts';
+import type { Invitation, Measurement, ServedNode } from './served-node.ts';
 import { timed } from './timed-disk.ts';
 
 export type NetworkNodeOptions = {

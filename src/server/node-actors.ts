@@ -1,36 +1,12 @@
 import { filter, map, merge, type Observable } from 'rxjs';
 import { type ActorChange, type ActorRow, summaryOf } from '../../machines/durable/changes.ts';
-import type { Json } from '../../machines/json.ts';
-import type { ActorView, Outcome } from '../../machines/operations.ts';
+import type { Outcome } from '../../machines/operations.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
-import { isActiveIn } from '../actors/migration.ts';
 import type { RaftActors } from '../actors/raft-actors.ts';
 import { answerText, DELETED_VIEW, nameOf } from '../actors/record.ts';
 import type { ActorGroup, ActorTables, StoredActor } from '../replica/raft/actor-tables.ts';
+import { type ActorCount, type ActorFilter, type FoundActor, selects, shown } from './actor-service.ts';
 import type { Change, RecordedChange } from './change-history.ts';
-
-/** Selects actors of a type. All given conditions must hold. */
-export type ActorFilter = {
-  /** An active state, such as `paid` or `shipping.packed`. */
-  readonly state?: string | undefined;
-  readonly status?: string | undefined;
-  /** Empty for actors without a version. */
-  readonly version?: string | undefined;
-  /** They have got their state value at this time or before, in milliseconds since 1970. */
-  readonly beforeMs?: number | undefined;
-};
-
-/** What lists and counts show of a stored actor. `since` is in milliseconds since 1970; null if it is not known. */
-type Summary = {
-  readonly value: Json;
-  readonly status: ActorView['status'];
-  readonly version: string | null;
-  readonly since: number | null;
-};
-
-export type ListedActor = Summary & { readonly id: string; readonly index: number };
-/** `since` is that of the actor which has been in the state longest. */
-export type ActorCount = Summary & { readonly count: number };
 
 /** The committed actors in the state of a node. Nothing here runs the user's code. */
 export class NodeActors {
@@ -87,7 +63,7 @@ export class NodeActors {
     filter: ActorFilter,
     after: string | null,
     limit: number,
-  ): Iterable<{ readonly actor: ListedActor; readonly row: ActorRow; readonly position: string }> {
+  ): Iterable<FoundActor & { readonly row: ActorRow }> {
     const { state, status, version, beforeMs } = filter;
     const groups = () => this.#groups(type, filter);
     const found =
@@ -135,24 +111,13 @@ export class NodeActors {
     return { ...shown(group, this.#tables.oldest([group], null, 1)[0]?.sinceMs ?? 0), count };
   }
 
-  #groups(type: string, { state, status, version }: ActorFilter): readonly ActorGroup[] {
-    return this.#tables
-      .groups(nameOf(type, ''))
-      .filter(
-        (group) =>
-          group.status === (status ?? group.status) &&
-          group.version === (version ?? group.version) &&
-          (state === undefined || isActiveIn(JSON.parse(group.value), state.split('.'))),
-      );
+  #groups(type: string, filter: ActorFilter): readonly ActorGroup[] {
+    return this.#tables.groups(nameOf(type, '')).filter((group) => selects(filter, group));
   }
 }
 
 /** How many actors a count reads at a time. */
 const COUNTED = 2000;
-
-function shown({ value, status, version }: ReturnType<typeof summaryOf>, sinceMs: number): Summary {
-  return { value: JSON.parse(value), status, version: version || null, since: sinceMs || null };
-}
 
 /** A change as a client sees it: the actor after the step, and what it has emitted. */
 function changeOf({ name, row, emitted = '[]' }: ActorChange, index: number): Change {

@@ -20,11 +20,12 @@ import type { RegisterChange } from '../replica/raft/state-machine.ts';
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
+import type { Answer } from './actor-service.ts';
 import type { Change } from './change-history.ts';
 import { ClockSkew } from './clock-skew.ts';
 import { unavailable } from './errors.ts';
 import { NodeActors } from './node-actors.ts';
-import type { Answer, NodeStatus, StoredItem } from './served-node.ts';
+import type { NodeStatus, StoredItem } from './served-node.ts';
 
 /** What a node needs beyond the ports of its replica. */
 export type ClusterPorts = Omit<Ports, 'disk'> &

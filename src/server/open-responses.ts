@@ -14,6 +14,8 @@ export class OpenResponses {
   readonly #unread = new Map<ServerResponse, number>();
   /** Connections with an endless answer. A request behind it would stay open for ever. */
   readonly #streaming = new WeakSet<Socket>();
+  /** How many of the open requests have an endless answer. */
+  streams = 0;
   #latest = { text: '', bytes: Buffer.alloc(0) };
   #freeBytes: number;
 
@@ -56,6 +58,10 @@ export class OpenResponses {
     if ([...(this.#connections.get(socket) ?? [])].at(-1) !== response) socket.destroy();
     if (socket.destroyed) return null;
     this.#streaming.add(socket);
+    this.streams += 1;
+    response.once('close', () => {
+      this.streams -= 1;
+    });
     response.on('drain', () => this.#release(response));
     return {
       get destroyed() {

@@ -15,9 +15,8 @@ import type { ServedNode } from './served-node.ts';
 const REQUEST_BYTES = 1024;
 const READY_MS = 1000;
 
-/** @param closing aborted when the node begins to shut down */
-export function addOperatorRoutes(routes: RouteContext, closing: AbortSignal): void {
-  const { node } = routes;
+export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void {
+  const { closing } = routes;
   /** @throws HttpError 503 if the node has failed */
   const wellNode = () => {
     const { failure, role, leader, term } = node.status();

@@ -1,20 +1,39 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { Registry } from 'prom-client';
 import { ERROR } from '../../machines/operations.ts';
 import type { Rights } from '../host/token.ts';
-import type { ChangeStreams } from './change-streams.ts';
+import type { Timers } from '../runtime/ports.ts';
+import type { ActorService } from './actor-service.ts';
 import { HttpError } from './errors.ts';
 import type { OpenResponses } from './open-responses.ts';
-import type { ServedNode } from './served-node.ts';
 
 /** What the routes of a resource need. */
 export type RouteContext = {
   readonly app: FastifyInstance;
-  readonly node: ServedNode;
-  readonly streams: ChangeStreams;
+  readonly actors: ActorService;
   readonly openResponses: OpenResponses;
+  /** Aborted when the node begins to shut down. */
+  readonly closing: AbortSignal;
   /** @throws HttpError 401 or 403 unless the client has these rights */
   readonly authorize: (request: FastifyRequest, rights: Rights) => void;
 };
+
+/** The part of the HTTP interface that depends on the store. */
+export type Backend = {
+  readonly actors: ActorService;
+  /** Adds all but `/actors` and `/metrics`. */
+  addRoutes(routes: RouteContext): void;
+  addMetrics(registry: Registry): void;
+  /** Ends all streams, and opens no more. */
+  closeStreams(): void;
+};
+
+export type OpenBackend = (streams: {
+  readonly timers: Timers;
+  /** The memory for recent changes. */
+  readonly historyBytes: number;
+  readonly keepAliveMs: number;
+}) => Backend;
 
 type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 

@@ -1,17 +1,15 @@
 import type { Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
+import type { ClientOperation } from '../../machines/operations.ts';
 import type { Membership } from '../../machines/raft/types.ts';
 import type { AttemptOutcome } from '../actors/ports.ts';
 import type { Notice } from '../replica/notices.ts';
 import type { FrozenItems } from '../replica/raft/state-items.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Addresses, PeerState } from '../transport/peer-transport.ts';
+import type { Answer } from './actor-service.ts';
 import type { Change } from './change-history.ts';
 import type { NodeActors } from './node-actors.ts';
-
-/** The outcome of an operation, and the index of the log at which it was applied or read; null without one. */
-export type Answer = { readonly outcome: ClientOutcome; readonly index: number | null };
 
 /** A key of the store. Keys of the HTTP interface are strings; other clients may use any JSON. */
 export type StoredItem = {

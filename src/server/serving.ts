@@ -14,10 +14,12 @@ import type { Addresses, PeerTransport, TransportOptions } from '../transport/pe
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
+import type { ActorService } from './actor-service.ts';
 import { openHttp } from './http.ts';
 import { fetchInvitation, joinCluster, NoAnswer } from './joining.ts';
 import { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
+import { raftBackend } from './raft-backend.ts';
 import type { Invitation } from './served-node.ts';
 
 /** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
@@ -28,6 +30,7 @@ const LISTENING_MS = 1000;
 /** A node with its HTTP server. */
 export type Serving = {
   readonly node: NetworkNode;
+  readonly actors: ActorService;
   /** The address of the HTTP interface. */
   readonly url: string;
   /** Hands the leadership over, finishes the open requests, and stops. */
@@ -122,15 +125,20 @@ export async function serve(
     await stop();
     return null;
   }
-  const httpServer = await openHttp({ node: running, ...http, log, tls, tokens, limits }).catch(
-    async (error: Error) => {
-      await stop();
-      throw new UsageError(
-        `${nameOf('http')} ${http.host}:${http.port}: ${error.message}`,
-        'choose another address',
-      );
-    },
-  );
+  const httpServer = await openHttp({
+    backend: raftBackend(running),
+    ...http,
+    log,
+    tls,
+    tokens,
+    limits,
+  }).catch(async (error: Error) => {
+    await stop();
+    throw new UsageError(
+      `${nameOf('http')} ${http.host}:${http.port}: ${error.message}`,
+      'choose another address',
+    );
+  });
   if (joinUrl !== null && !isMember(running)) {
     const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal: stopping.signal };
     joinCluster(joinUrl, httpTransport({ url: joinUrl, ...access }), joining).then(
@@ -146,6 +154,7 @@ export async function serve(
   }
   return {
     node: running,
+    actors: httpServer.actors,
     url: httpServer.url,
     async close() {
       // First the leadership, so that the next leader serves what still arrives here.

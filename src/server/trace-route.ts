@@ -4,13 +4,14 @@ import { packageVersion } from '../host/package.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../trace/format.ts';
 import { Tracer } from '../trace/tracer.ts';
 import { addResource, type RouteContext } from './route-context.ts';
+import type { ServedNode } from './served-node.ts';
 
 /** If more bytes than this wait for a reader, further records are dropped, and counted. */
 const UNREAD_LIMIT_BYTES = 4 * 1024 * 1024;
 
 /** `/trace`: everything that this node does from now on, as docs/trace.md describes it. `actorum inspect` reads it. */
-export function addTraceRoute(routes: RouteContext, closing: AbortSignal): void {
-  const { node } = routes;
+export function addTraceRoute(routes: RouteContext, node: ServedNode): void {
+  const { closing } = routes;
   addResource(
     routes,
     '/trace',

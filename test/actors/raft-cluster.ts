@@ -1,8 +1,8 @@
 import type { AnyStateMachine } from 'xstate';
 import type { ClientOperation, Once } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
+import type { Answer } from '../../src/server/actor-service.ts';
 import { ClusterNode } from '../../src/server/node.ts';
-import type { Answer } from '../../src/server/served-node.ts';
 import { simulatedCore } from '../../src/testing/simulator/actor-run.ts';
 import { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { Schedule } from '../../src/testing/simulator/schedule.ts';

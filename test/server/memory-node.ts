@@ -4,8 +4,9 @@ import type { ClientOperation, ClientOutcome } from '../../machines/operations.t
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { nameOfKey } from '../../src/replica/raft/key-registers.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
+import type { Answer } from '../../src/server/actor-service.ts';
 import type { Change } from '../../src/server/change-history.ts';
-import type { Answer, NodeStatus, ServedNode, StoredItem } from '../../src/server/served-node.ts';
+import type { NodeStatus, ServedNode, StoredItem } from '../../src/server/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import type { PeerState } from '../../src/transport/peer-transport.ts';
 

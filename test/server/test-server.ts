@@ -1,5 +1,6 @@
 import { createLogger } from '../../src/host/log.ts';
 import { type HttpOptions, type HttpServer, openHttp } from '../../src/server/http.ts';
+import { raftBackend } from '../../src/server/raft-backend.ts';
 import { MemoryNode } from './memory-node.ts';
 
 /** The HTTP interface of a node in memory, and what it has logged. */
@@ -10,7 +11,7 @@ export async function startServer(options: Partial<HttpOptions> = {}): Promise<T
   const logged: string[] = [];
   const log = createLogger('info', (line) => logged.push(line));
   const server = await openHttp({
-    node,
+    backend: raftBackend(node),
     host: '127.0.0.1',
     port: 0,
     log,

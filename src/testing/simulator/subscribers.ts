@@ -1,6 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
 import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
-import { actorSource, ChangeStreams, type EventSink } from '../../server/change-streams.ts';
+import { actorSource, asEvents, ChangeStreams, type EventSink } from '../../server/change-streams.ts';
 import { ClusterNode } from '../../server/node.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Watched } from '../scenario/checker.ts';
@@ -113,7 +113,7 @@ export class Subscribers {
     }
     this.connections += 1;
     one.connection = new Connection();
-    streams.open(one.connection, one, one.through);
+    streams.open(asEvents(one.connection), one, one.through);
   }
 
   #close({ key, after, through, snapshots, connection }: Subscriber): void {

@@ -1,0 +1,133 @@
+import type { ActorRow, ActorSummary } from '../../machines/durable/changes.ts';
+import type { Json } from '../../machines/json.ts';
+import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
+import type { ActorTypes } from '../actors/actor-types.ts';
+import { isActiveIn } from '../actors/migration.ts';
+import type { HistoryEntry } from '../replica/raft/actor-tables.ts';
+
+/**
+ * The actors of a cluster, as the HTTP interface sees them. The Raft store and PostgreSQL both implement it.
+ *
+ * A read takes `seen`: with null it is linearizable, and otherwise at least as new as that index. All methods but
+ * `request` and `read` reject with an `HttpError` when the store cannot answer.
+ */
+export type ActorService = {
+  readonly types: ActorTypes;
+  /** Carries out a change at the owner of the actor. Resolves with its outcome or an error, and never rejects. */
+  request(op: ActorOperation, bytes: number): Promise<Answer>;
+  /** Resolves with `look_ok` or an error. A watch of this actor can begin at the index of the answer. */
+  read(type: string, id: string, seen: number | null): Promise<Answer>;
+  /** The steps after an index, oldest first; null if the actor does not exist. `isTruncated`: earlier ones are gone. */
+  history(
+    type: string,
+    id: string,
+    page: { readonly after: number; readonly limit: number },
+    seen: number | null,
+  ): Promise<(Page<HistoryEntry> & { readonly isTruncated: boolean }) | null>;
+  /**
+   * Actors of a type, by the UTF-8 bytes of their ids. With `beforeMs`, the oldest come first.
+   * @param page `after` is the `position` of the last actor of the previous page
+   */
+  list(type: string, filter: ActorFilter, page: ListOptions, seen: number | null): Promise<Page<FoundActor>>;
+  /** The number of actors for each state value, status and version. */
+  counts(
+    type: string,
+    filter: ActorFilter,
+    seen: number | null,
+  ): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }>;
+  /**
+   * Prepares a stream of the steps of one actor. Each comes as the JSON of its answer.
+   * @param after the index after which it begins; null for now
+   * @throws HttpError 410 when the steps after that index are no longer known
+   */
+  watch(type: string, id: string, after: number | null): Promise<PreparedStream>;
+};
+
+/** The outcome of an operation, and the index at which it was applied or read; null without one. */
+export type Answer = { readonly outcome: ClientOutcome; readonly index: number | null };
+
+/** Items, whether others follow, and the index at which they were read. */
+export type Page<T> = { readonly items: readonly T[]; readonly hasMore: boolean; readonly index: number };
+
+/** A page ends early when its items have more characters than this. */
+export const PAGE_CHARACTERS = 4 * 1024 * 1024;
+
+export type ListOptions = {
+  readonly after: string | null;
+  readonly limit: number;
+  /** Each actor comes with its `row`. */
+  readonly withRows: boolean;
+};
+
+/** A stream that begins after `index`. Nothing is held until `open`. */
+export type PreparedStream = { readonly index: number; open(sink: ChangeSink): void };
+
+/** Takes the changes of a stream. After a call that returns false, the stream waits for `drain`. */
+export type ChangeSink = {
+  change(index: number, data: string): boolean;
+  /** The client has all changes up to this index, and can resume from it. */
+  progress(index: number): boolean;
+  /** The stream stops at `close`. */
+  on(event: 'drain' | 'close', listener: () => void): unknown;
+  /** The stream ends, and the client should resume it. `destroy` does not wait until the client has read all. */
+  end(): unknown;
+  destroy(): unknown;
+};
+
+/** Selects actors of a type. All given conditions must hold. */
+export type ActorFilter = {
+  /** An active state, such as `paid` or `shipping.packed`. */
+  readonly state?: string | undefined;
+  readonly status?: string | undefined;
+  /** Empty for actors without a version. */
+  readonly version?: string | undefined;
+  /** They have got their state value at this time or before, in milliseconds since 1970. */
+  readonly beforeMs?: number | undefined;
+};
+
+/** What lists and counts show of a stored actor. `since` is in milliseconds since 1970; null if it is not known. */
+type Summary = {
+  readonly value: Json;
+  readonly status: ActorView['status'];
+  readonly version: string | null;
+  readonly since: number | null;
+};
+
+export type ListedActor = Summary & { readonly id: string; readonly index: number };
+export type FoundActor = {
+  readonly actor: ListedActor;
+  readonly position: string;
+  /** Null unless it was asked for. */
+  readonly row: ActorRow | null;
+};
+/** `since` is that of the actor which has been in the state longest. */
+export type ActorCount = Summary & { readonly count: number };
+
+export function shown({ value, status, version }: ActorSummary, sinceMs: number): Summary {
+  return { value: JSON.parse(value), status, version: version || null, since: sinceMs || null };
+}
+
+/** Whether the actors with this summary match a filter, apart from its `beforeMs`. */
+export function selects({ state, status, version }: ActorFilter, summary: ActorSummary): boolean {
+  return (
+    summary.status === (status ?? summary.status) &&
+    summary.version === (version ?? summary.version) &&
+    (state === undefined || isActiveIn(JSON.parse(summary.value), state.split('.')))
+  );
+}
+
+/** The first items of a sequence: at most `limit`, and about `PAGE_CHARACTERS`. */
+export function firstPage<T>(
+  all: Iterable<T>,
+  limit: number,
+  lengthOf: (item: T) => number,
+): Omit<Page<T>, 'index'> {
+  const items: T[] = [];
+  let characters = 0;
+  for (const item of all) {
+    if (items.length === limit || characters > PAGE_CHARACTERS) return { items, hasMore: true };
+    items.push(item);
+    characters += lengthOf(item);
+  }
+  return { items, hasMore: false };
+}

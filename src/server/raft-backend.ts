@@ -1,0 +1,84 @@
+import { nameOf } from '../actors/record.ts';
+import { eventsHeard } from '../host/clock.ts';
+import { type ActorService, firstPage } from './actor-service.ts';
+import { addBackupRoutes } from './backup-routes.ts';
+import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
+import { addKeyRoutes, catchUp, ENVELOPE_BYTES, latestIndex, prepareStream } from './key-routes.ts';
+import { addRaftMetrics } from './metrics.ts';
+import { addOperatorRoutes } from './operator-routes.ts';
+import type { OpenBackend } from './route-context.ts';
+import type { ServedNode } from './served-node.ts';
+import { addTraceRoute } from './trace-route.ts';
+
+/** A node of the Raft store, behind the HTTP interface. */
+export function raftBackend(node: ServedNode): OpenBackend {
+  return (options) => {
+    const streams = new ChangeStreams(keySource(node), options);
+    const actorStreams = new ChangeStreams(actorSource(node), {
+      ...options,
+      // Older steps are in the histories of the actors.
+      historyBytes: options.historyBytes / 8,
+      dataOf: ({ value }) => value ?? 'null',
+    });
+    return {
+      actors: serviceOf(node, actorStreams),
+      addRoutes(routes) {
+        addKeyRoutes(routes, node, streams);
+        addOperatorRoutes(routes, node);
+        addBackupRoutes(routes, node);
+        addTraceRoute(routes, node);
+      },
+      addMetrics: (registry) => addRaftMetrics(registry, node, () => streams.size + actorStreams.size),
+      closeStreams() {
+        streams.close();
+        actorStreams.close();
+      },
+    };
+  };
+}
+
+function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
+  const { actors } = node;
+  /** Waits until this node has all that the client has seen, or by default all that is committed. */
+  const reach = async (seen: number | null) => catchUp(node, seen ?? (await latestIndex(node)));
+  const revision = () => node.status().revision;
+  return {
+    types: actors.types,
+    request: (op, bytes) => node.request(op, bytes),
+    async read(actor, id, seen) {
+      if (seen !== null) await catchUp(node, seen);
+      // Only the owner runs migrations.
+      const outcome = seen === null ? null : actors.readActor(actor, id);
+      if (outcome !== null) return { outcome, index: revision() };
+      return node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES);
+    },
+    async history(type, id, { after, limit }, seen) {
+      await reach(seen);
+      const found = actors.history(type, id, after);
+      if (found === null) return null;
+      const page = firstPage(
+        found.steps(),
+        limit,
+        ({ step }) => step[0].length + step[1].length + step[2].length,
+      );
+      return { ...page, isTruncated: found.isTruncated, index: revision() };
+    },
+    async list(type, filter, { after, limit, withRows }, seen) {
+      await reach(seen);
+      const all = actors.list(type, filter, after, limit + 1);
+      const page = firstPage(all, limit, ({ row }) => (withRows ? row[0].length + row[1].length : 0));
+      const items = withRows ? page.items : page.items.map((item) => ({ ...item, row: null }));
+      return { ...page, items, index: revision() };
+    },
+    async counts(type, filter, seen) {
+      await reach(seen);
+      const { beforeMs } = filter;
+      const groups =
+        beforeMs === undefined
+          ? actors.counts(type, filter)
+          : await actors.countOlder(type, { ...filter, beforeMs }, eventsHeard);
+      return { groups, index: revision() };
+    },
+    watch: (type, id, after) => prepareStream(node, streams, { key: nameOf(type, id) }, after),
+  };
+}
