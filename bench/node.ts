@@ -153,7 +153,7 @@ async function measureStart(
       clients: createMixedWorkload(subject.nodes, START_CLIENTS, seed),
       concurrency: START_CLIENTS,
       forMs: 1000,
-      perSecond: startRate,
+      ...(startRate > 0 && { perSecond: startRate }),
     };
     const seconds = await subject.measureEach(load, startSeconds, 0);
     return seconds.map((figures, second) =>

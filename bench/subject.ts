@@ -44,7 +44,7 @@ export type Load = {
   readonly clients: Clients;
   readonly concurrency: number;
   readonly forMs: number;
-  /** How many operations begin each second, at most (default 0: as many as the clients can do). */
+  /** How many operations begin each second, at most (default: as many as the clients can do). */
   readonly perSecond?: number;
 };
 
@@ -178,7 +178,7 @@ export class Subject {
    * @param warmUpMs how long the clients are at work before the first time
    */
   async measureEach(load: Load, times: number, warmUpMs: number): Promise<Figures[]> {
-    const { clients, concurrency, forMs, perSecond = 0 } = load;
+    const { clients, concurrency, forMs, perSecond = Number.POSITIVE_INFINITY } = load;
     const meter = new Meter();
     const runner = this.#runner(clients, meter);
     const pace = new Pace(perSecond, new Prng(this.#seed), monotonicMs);
