@@ -1092,7 +1092,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: '    this.#restores += 1;\n    this.#endOwnership();',
     replace: '',
     test: 'test/replica/raft/backup.test.ts',
-    title: 'a restore survives a restart of all nodes',
+    title: 'the leader that has applied a restore starts its timers',
   },
   {
     name: 'an aborted restore leaves its later items',

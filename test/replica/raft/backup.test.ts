@@ -7,7 +7,7 @@ import { RaftCluster } from '../../actors/raft-cluster.ts';
 
 const machine = createMachine({
   initial: 'a',
-  states: { a: { on: { GO: 'b' } }, b: { after: { 60000: 'c' } }, c: {} },
+  states: { a: { on: { GO: 'b' } }, b: { after: { 10000: 'c' } }, c: {} },
 });
 
 async function started(): Promise<RaftCluster> {
@@ -52,7 +52,17 @@ it('a restore survives a restart of all nodes and repeated parts, shows nothing 
   for (const _ of [1, 2])
     expect(await ask(cluster, { action: 'end', parts: 2, floor: 1e6 })).toEqual({ type: 'restore_ok' });
   expect(contents(cluster)).toEqual([records, records, records]);
-  await cluster.run(70_000);
+  await cluster.run(11_000);
+  expect(cluster.stored('x')).toMatchObject([{ value: 'c' }, { value: 'c' }, { value: 'c' }]);
+});
+
+it('the leader that has applied a restore starts its timers, without an election or a request', async () => {
+  const [source, cluster] = [await started(), await started()];
+  await source.send('x', 'GO');
+  await ask(cluster, { action: 'load', part: 0, records: contents(source)[0] as BackupRecord[] });
+  await ask(cluster, { action: 'end', parts: 1, floor: 1e6 });
+  expect(cluster.stored('x')).toMatchObject([{ value: 'b' }, { value: 'b' }, { value: 'b' }]);
+  await cluster.run(11_000);
   expect(cluster.stored('x')).toMatchObject([{ value: 'c' }, { value: 'c' }, { value: 'c' }]);
 });
 
