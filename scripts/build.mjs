@@ -2,7 +2,7 @@
 // See docs/decisions/0002-dependencies.md.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import * as esbuild from 'esbuild';
 import { buildPages } from './pages.mjs';
 
@@ -61,12 +61,12 @@ for (const { types, default: file } of Object.values(exports)) {
     modules[basename(file, '.js')] = types.replace(/^.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts');
 }
 
-/** The executable does not contain what it loads with `import()`. That is a package, or it becomes a module. */
+/** The executable does not contain what it loads with `import()`, except the node. That is a package, or it becomes a module. */
 const onDemand = {
   name: 'on-demand',
   setup: ({ onResolve }) =>
     onResolve({ filter: /./ }, ({ kind, path, resolveDir }) => {
-      if (kind !== 'dynamic-import') return undefined;
+      if (kind !== 'dynamic-import' || path === './node.ts') return undefined;
       if (!path.startsWith('.')) return { path, external: true };
       const source = join(resolveDir, path);
       const name = relative('src', source)
@@ -89,6 +89,42 @@ const latePino = {
       resolveDir: '.',
     }));
   },
+};
+
+/** The files of rxjs, by the names that its index exports. */
+const RXJS_FILES = new Map(
+  [
+    ...readFileSync('node_modules/rxjs/dist/esm/index.js', 'utf8').matchAll(
+      /^export \{(.*)\} from '\.(.*)'/gm,
+    ),
+  ].flatMap(([, names, file]) => names.match(/\w+/g).map((name) => [name, `rxjs${file}`])),
+);
+
+/**
+ * The index of rxjs loads 220 files, which takes Node 0.2 s. So the modules import only the files that they use.
+ * The client keeps the index, because it also runs in browsers, where an import map names it.
+ */
+const partsOfRxjs = {
+  name: 'parts-of-rxjs',
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /\.ts$/ }, ({ path }) => {
+      if (dirname(relative('src', path)) === 'client') return undefined;
+      const contents = readFileSync(path, 'utf8').replace(
+        /^import \{([^}]*)\} from 'rxjs';/m,
+        (whole, list) => {
+          const names = list
+            .split(',')
+            .map((name) => name.trim())
+            .filter((name) => !/^(type |$)/.test(name));
+          const imports = names.map(
+            (name) => `import { ${name} } from '${RXJS_FILES.get(name.split(' ')[0]) ?? 'rxjs'}';`,
+          );
+          // The line breaks stay, so that source maps name the right lines.
+          return imports.join(' ') + whole.replace(/./g, '');
+        },
+      );
+      return { contents, loader: 'ts' };
+    }),
 };
 
 // Log entries survive many collections of young objects. With a larger young generation, a node under load
@@ -129,7 +165,13 @@ await build({
 chmodSync('dist/actorum.js', 0o755);
 
 // The libraries and the other commands import the packages of the user's project, and share their own code.
-await build({ ...common, entryPoints: modules, packages: 'external', splitting: true });
+await build({
+  ...common,
+  entryPoints: modules,
+  packages: 'external',
+  splitting: true,
+  plugins: [partsOfRxjs],
+});
 
 // The inspector in browsers. It loads the page only when it is shown.
 await build({

@@ -1,7 +1,6 @@
 import { packageVersion, partOfPackage } from '../host/package.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
 import { command, helpList } from './command.ts';
-import { nodeCommand } from './node.ts';
 
 type Entry = {
   readonly summary: string;
@@ -10,6 +9,9 @@ type Entry = {
   /** It loads modules of the user, or has connections. Their timers must not keep the process alive. */
   readonly exits?: true;
 };
+
+/** The executable contains this module, but the other commands do not run its code. */
+const nodeCommand = async (args: readonly string[]) => (await import('./node.ts')).nodeCommand(args);
 
 /** All commands, under the headings of the help. command.ts shows how to write one. */
 const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } } = {

@@ -32,7 +32,8 @@ export async function loadModule(path: string): Promise<Readonly<Record<string, 
     tsconfigPaths: true,
     jsx: { runtime: 'automatic' },
     interopDefault: false,
-    fsCache: false,
+    // A cached module loads without Babel, 0.3 s sooner. jiti's default may be /tmp, where other users can write.
+    fsCache: existsSync('node_modules') && resolve('node_modules/.cache/jiti'),
   });
   // A module may also start actors or timers, which fail later without a browser. Its exports are complete by then.
   const ignore = (error: unknown) =>

@@ -196,6 +196,8 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
     forceCloseConnections: 'idle',
     // Requests on open connections are still served while the node closes.
     return503OnClosing: false,
+    // The routes have no JSON schemas. Fastify would load its compilers for them, which takes 60 ms.
+    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: refuseConnection,
     frameworkErrors: (error: FastifyError, _request: FastifyRequest, reply: FastifyReply) => {
       send(reply, malformed(error.message));
@@ -210,6 +212,10 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
   return app;
+}
+
+function noSchemas(): never {
+  throw new Error('a route has a JSON schema; check its request with valibot instead');
 }
 
 function send(reply: FastifyReply, error: HttpError): void {
