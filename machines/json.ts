@@ -61,3 +61,14 @@ export function excerpt(value: unknown, length = 300): string {
   const text = JSON.stringify(value) ?? 'nothing';
   return text.length <= length ? text : `${text.slice(0, length - 3)}...`;
 }
+
+/**
+ * Stands before and after each field `$types`, which names the dates and maps in the JSON of an actor or an event. It is
+ * white space to a parser, and `JSON.stringify` never writes it.
+ */
+export const TYPES_MARK = '\t';
+
+/** JSON without its fields `$types`. */
+export function withoutTypes(text: string): string {
+  return text.includes(TYPES_MARK) ? text.replace(/\t[^\t]*\t/g, '') : text;
+}

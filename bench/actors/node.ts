@@ -6,7 +6,7 @@ import { readServeOptions } from '../../src/cli/serve.ts';
 import { monotonicMs } from '../../src/host/clock.ts';
 import { tuneHeapForActors } from '../../src/host/heap.ts';
 import { createLogger } from '../../src/host/log.ts';
-import { callActor } from '../../src/server/actor-routes.ts';
+import { callActor } from '../../src/server/actor-calls.ts';
 import type { ServeOptions } from '../../src/server/options.ts';
 import { type Serving, serve } from '../../src/server/serving.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
@@ -23,7 +23,10 @@ async function perform(op: ClientOperation): Promise<void> {
 
 /** As `send` of `actorum/node` does it. */
 async function send(actor: string, id: string, event: JsonEvent): Promise<void> {
-  await callActor(actors, { type: 'send', actor, id, event });
+  await callActor(
+    { actors: actors, ask: null, isRich: false, headers: null },
+    { type: 'send', actor, id, event },
+  );
 }
 
 const OPERATIONS: { readonly [kind in Phase['kind']]: (number: number) => Promise<void> } = {

@@ -1,5 +1,5 @@
 import type { VectorPairs } from '../conflict-store/operations.ts';
-import type { Json } from '../json.ts';
+import { type Json, withoutTypes } from '../json.ts';
 import type { ClientOutcome, RywOutcome } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
 import type { ClientAnswer, ClientRequest, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
@@ -97,9 +97,13 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'call_ok':
       return { ...outcome.body };
     case 'send_ok':
-      return { type: outcome.type, ...JSON.parse(outcome.view), emitted: JSON.parse(outcome.emitted) };
+      return {
+        type: outcome.type,
+        ...JSON.parse(withoutTypes(outcome.view)),
+        emitted: JSON.parse(withoutTypes(outcome.emitted)),
+      };
     case 'look_ok':
-      return { type: outcome.type, ...JSON.parse(outcome.view ?? '{}'), takes: outcome.takes };
+      return { type: outcome.type, ...JSON.parse(withoutTypes(outcome.view ?? '{}')), takes: outcome.takes };
     case 'delete_ok':
     case 'forget_ok':
     case 'restore_ok':

@@ -1,10 +1,12 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
+import { checkXStateVersion } from '../runtime/introspection/machines.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { UsageError } from '../util/usage.ts';
 import { type Chain, chainOf, isLater, type Migrate } from './migration.ts';
 import { type ChildRecord, detailsOf, nameOf, partsOf } from './record.ts';
+import { type Schemas, schemasOf } from './schemas.ts';
 import { checkSources, type Source, type SourceOptions } from './sources.ts';
 import { Codec, type StoredClass } from './values.ts';
 import { INVOKED_IN_PLACE, invokedLogic, machineOf, nodesOf, spawnedLogics } from './xstate-internals.ts';
@@ -29,6 +31,16 @@ export type DurableMeta = {
   readonly sources?: { readonly [name: string]: SourceOptions };
 };
 
+/** These fields stay in the cluster: `getMeta()` of a client lacks them. */
+export const CLUSTER_META: readonly string[] = [
+  'creation',
+  'migrate',
+  'history',
+  'retention',
+  'classes',
+  'sources',
+] satisfies (keyof DurableMeta)[];
+
 /** A machine of the user as a type of durable actors. */
 export type ActorType = {
   readonly name: string;
@@ -43,6 +55,8 @@ export type ActorType = {
   readonly historySteps: number | null;
   /** How long finished actors stay; null for ever. */
   readonly retentionMs: number | null;
+  /** What the events and inputs of clients must fit; null if nothing is checked. */
+  readonly schemas: Schemas | null;
 };
 
 /** How an invocation ends. */
@@ -68,7 +82,7 @@ export type StandIns = {
   isolate<T>(nowMs: number, seed: () => string, run: () => T): T;
 };
 
-type Named = { readonly name: string; readonly machine: AnyStateMachine };
+type Named = { readonly name: string; readonly machine: AnyStateMachine; readonly authorize?: unknown };
 
 /** A deletion removes a whole history in one turn. */
 const MAX_HISTORY = 100_000;
@@ -82,6 +96,8 @@ export class ActorTypes {
   readonly codec = new Codec();
   /** Null in production. */
   readonly standIns: StandIns | null;
+  /** The export `authorize` of the machines' modules, for the HTTP interface. It travels with the code that it guards. */
+  readonly authorize: unknown;
   readonly #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
@@ -91,6 +107,8 @@ export class ActorTypes {
    */
   constructor(machines: readonly Named[], standIns: StandIns | null = null) {
     this.standIns = standIns;
+    this.authorize = machines[0]?.authorize;
+    for (const { name, machine } of machines) checkXStateVersion(machine, name);
     for (const name of new Set(machines.map((one) => one.name))) {
       const versions = machines.flatMap((one) => (one.name === name ? [one.machine] : []));
       const type = typeOf(name, versions);
@@ -214,6 +232,7 @@ function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
     machine,
     historySteps: history ?? null,
     retentionMs,
+    schemas: schemasOf(name, machine),
     version: machine.version ?? '',
     chain: chainOf(versions),
     isExplicit: creation === 'explicit',

@@ -1,8 +1,8 @@
 import type { ActorChange, ActorRow, StoredStep } from '../../machines/durable/changes.ts';
+import { richText } from '../client/values.ts';
 import type { ActorTypes } from './actor-types.ts';
 import { invocationsOf, partsOf } from './record.ts';
 import type { Cause, Edit, StepResult } from './step.ts';
-import { plainText } from './values.ts';
 import { REJECTED, RESOLVED } from './xstate-internals.ts';
 
 /** The history of an actor: its latest steps, each committed together with the step. docs/http.md describes an item. */
@@ -49,7 +49,7 @@ function eventText(
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = eventOf(types, cause, before, event) ?? shown;
-    const text = plainText(shown);
+    const text = richText(shown);
     if (text.length <= MAX_EVENT_LENGTH) return text;
   } catch {
     // The event has a value that JSON cannot show.

@@ -1,6 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
+import { richText } from '../client/values.ts';
 import type { LiveActor, LiveTimer } from './live-actor.ts';
 import { isActiveIn, migrated, reboundInvokes, reboundTimers } from './migration.ts';
 import {
@@ -13,7 +14,7 @@ import {
   viewOf,
   viewText,
 } from './record.ts';
-import { isJson, plainText, type Refs, refusing, Unstorable } from './values.ts';
+import { isJson, type Refs, refusing, Unstorable } from './values.ts';
 import type { Actor, Snapshot } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
 
@@ -89,8 +90,10 @@ export function save(live: LiveActor): ActorRow {
     spawned: live.spawned || undefined,
     data: text,
   };
-  const textOf = isPlain ? JSON.stringify : plainText;
-  const row = rowOf(viewText(value, status, textOf(context), textOf(output ?? null)), details as Details);
+  const view = isPlain
+    ? viewText(value, status, JSON.stringify(context), JSON.stringify(output ?? null))
+    : richText({ value, status, context: context ?? null, output: output ?? null });
+  const row = rowOf(view, details as Details);
   if (row[0].length + row[1].length <= MAX_ROW_LENGTH) return row;
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
 }

@@ -1,7 +1,8 @@
 import { type ActorRow, headOf } from '../../machines/durable/changes.ts';
 import type { Resting } from '../../machines/durable/durable-actor.machine.ts';
-import type { Json } from '../../machines/json.ts';
+import { type Json, withoutTypes } from '../../machines/json.ts';
 import type { ActorView } from '../../machines/operations.ts';
+import { type Types, withTypes } from '../client/values.ts';
 
 /**
  * The format of a stored actor. A change that earlier builds cannot read needs a new `FORMAT` in
@@ -108,7 +109,7 @@ export type Data = {
 };
 
 export function viewOf(row: ActorRow): ActorView {
-  return JSON.parse(row[0]) as ActorView;
+  return JSON.parse(withoutTypes(row[0])) as ActorView;
 }
 
 export function detailsOf(row: ActorRow): Details {
@@ -141,14 +142,18 @@ export function answerText(index: number, view: string, field: string, value: st
 
 /** The view with the status `error`, and the reason as its output. */
 export function failedView(view: string, reason: string): string {
-  const { value, context } = JSON.parse(view) as ActorView;
-  return viewText(value, 'error', JSON.stringify(context), JSON.stringify(reason));
+  return withStatus(view, 'error', reason);
+}
+
+function withStatus(view: string, status: string, output: string | null): string {
+  const { value, context, $types = [] } = JSON.parse(view) as ActorView & { readonly $types?: Types };
+  const types = $types.filter(([, field]) => field === 'context');
+  return withTypes(viewText(value, status, JSON.stringify(context), JSON.stringify(output)), types);
 }
 
 /** The row with the status `paused`. */
 export function pausedRow(row: ActorRow): ActorRow {
-  const { value, context } = viewOf(row);
-  return rowOf(viewText(value, 'paused', JSON.stringify(context)), { ...detailsOf(row), isPaused: true });
+  return rowOf(withStatus(row[0], 'paused', null), { ...detailsOf(row), isPaused: true });
 }
 
 /**

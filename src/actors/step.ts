@@ -7,6 +7,7 @@ import {
   type Resting,
 } from '../../machines/durable/durable-actor.machine.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
+import { richText } from '../client/values.ts';
 import { bytesOfJson } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { createStepper } from '../runtime/step.ts';
@@ -25,7 +26,7 @@ import {
   rowOf,
   viewOf,
 } from './record.ts';
-import { plainText, reasonOf, Unstorable } from './values.ts';
+import { reasonOf, Unstorable } from './values.ts';
 import { isRunning, nodesOf, REJECTED, RESOLVED } from './xstate-internals.ts';
 
 /**
@@ -220,7 +221,7 @@ function runMachine(
       ended: { type: 'step.taken', isFinal: restingStateOf(row) === 'done' },
       row,
       event,
-      emitted: emitted.length === 0 ? '[]' : plainText(emitted),
+      emitted: emitted.length === 0 ? '[]' : `[${emitted.map(richText)}]`,
       sent: messagesOf(instances, context),
       forCallbacks: instances.flatMap((live) => live.forCallbacks),
       live: stored?.[3] ? instances.at(-1) : undefined,

@@ -1,8 +1,11 @@
 import { DevalueError, parse, stringify } from 'devalue';
 import type { Json } from '../../machines/json.ts';
+import { plainText } from '../client/values.ts';
 import { UsageError } from '../util/usage.ts';
 
 /** How the values of users' machines are stored: as JSON if that keeps them exactly, and with devalue otherwise. */
+
+export { plainText };
 
 type Class = abstract new (...args: never[]) => object;
 type Fields = { [name: string]: unknown };
@@ -231,30 +234,6 @@ export function isJson(value: unknown, seen: Set<object> = new Set()): value is 
   if (!isPlain(value) || Object.getOwnPropertySymbols(value).length > 0) return false;
   for (const name of names) if (!isJson((value as Fields)[name], seen)) return false;
   return true;
-}
-
-/**
- * A value as clients get it in plain JSON. Maps and sets become lists, large integers strings, errors their fields without
- * the stack, and an object within itself null. The rest follows `JSON.stringify`.
- */
-export function plainText(value: unknown): string {
-  /** The objects from the root to the current one: each as it was given, and as it is written. */
-  const path: (readonly [given: object, written: object])[] = [];
-  const text = JSON.stringify(value, function (this: unknown, _name, given: unknown) {
-    if (typeof given === 'bigint' || given instanceof RegExp) return String(given);
-    if (typeof given !== 'object' || given === null) return given;
-    while (path.length > 0 && path.at(-1)?.[1] !== this) path.pop();
-    if (path.some(([outer]) => outer === given)) return null;
-    const written =
-      given instanceof Map || given instanceof Set
-        ? [...given]
-        : given instanceof Error
-          ? { ...given, name: given.name, message: given.message }
-          : given;
-    path.push([given, written]);
-    return written;
-  });
-  return text ?? 'null';
 }
 
 /** The message of whatever was thrown. */

@@ -1,7 +1,7 @@
 import ms from 'ms';
-import type { ActorSnapshot, ExplainedSnapshot, HistoryStep, OpenInvocation } from '../client/actor.ts';
 import type { ActorCount, BulkResult, ListedActor } from '../client/actor-list.ts';
 import { RequestFailed } from '../client/request-failed.ts';
+import type { ActorSnapshot, ExplainedSnapshot, HistoryStep, OpenInvocation } from '../client/snapshots.ts';
 import { utcText, wallMs } from '../host/clock.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { counted, formatNumber, innerFrames, shortened } from '../util/format.ts';

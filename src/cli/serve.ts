@@ -49,6 +49,12 @@ const SERVE = command(
     '--token-file <file>',
     'tokens for clients, one a line, each followed by read, write or admin. Without TLS, other nodes must have one of the admin tokens, too',
   )
+  .option(
+    '--allow-origin <origin>',
+    'let pages of this origin use the node, such as http://localhost:5173; may be repeated (docs/access.md)',
+    repeated,
+  )
+  .option('--allow-host <name>', 'answer to this name, such as that of a proxy; may be repeated', repeated)
   .option('--insecure', 'allow other machines without TLS')
   .option(
     '--rate-limit <n>',
@@ -124,6 +130,8 @@ function fromEnvironment(environment: NodeJS.ProcessEnv): string[] {
   });
 }
 
+const REPEATED = ['actors', 'allow-origin', 'allow-host'];
+
 /** @throws UsageError when the file cannot be read or is no object */
 function fromFile(file: string): string[] {
   let content: unknown;
@@ -139,7 +147,7 @@ function fromFile(file: string): string[] {
     throw new UsageError(`--config ${file} contains no object`, 'write options such as {"id": "n1"}');
   }
   return Object.entries(content).flatMap(([name, value]) => {
-    if (name === 'actors' && Array.isArray(value)) return value.flatMap((file) => argument(name, file));
+    if (REPEATED.includes(name) && Array.isArray(value)) return value.flatMap((one) => argument(name, one));
     const isMembers = name === 'cluster' && typeof value === 'object' && value !== null;
     const text = isMembers
       ? Object.entries(value)
@@ -207,7 +215,7 @@ Try:${actors}
 
 Ctrl-C stops it.
 `);
-  if (tokens === null) {
+  if (tokens === null && node.actors.types.authorize === undefined) {
     const who = isOpen ? 'Everybody who reaches this address' : 'Every user of this machine';
     process.stdout.write(`\n${who} can read and write: --token-file restricts that.\n`);
   }

@@ -1,9 +1,12 @@
 import type { AnyStateMachine } from 'xstate';
-import { type ActorSnapshot, type ActorState, type ExplainedSnapshot, exactJson } from './actor.ts';
-import type { Connection, Request } from './connection.ts';
+import type { ActorState } from './actor.ts';
+import type { Connection } from './connection.ts';
 import { List } from './list.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
+import type { Request } from './request.ts';
+import type { ActorSnapshot, ExplainedSnapshot } from './snapshots.ts';
+import { bodyOf } from './values.ts';
 
 /** Selects actors as they are stored. All given conditions must hold. */
 export type ActorFilter = {
@@ -87,7 +90,12 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
   /** Counts all that match the filter, from an index. `after` and `limit` do not apply. */
   async count(): Promise<ActorCount<M>> {
     const { key, path } = this.#target;
-    const request = { type: 'count', key, path: path + textOf({ ...this.#filter, count: 'true' }) };
+    const request = {
+      type: 'count',
+      key,
+      path: path + textOf({ ...this.#filter, count: 'true' }),
+      isPage: true,
+    };
     const { body } = await read(this.#connection, request, this.#options);
     const { count, groups } = body as unknown as ActorCount<M>;
     return { count, groups };
@@ -124,7 +132,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     { all, onProgress, ...call }: BulkOptions,
   ): Promise<BulkResult> {
     const { key, path } = this.#target;
-    const body = exactJson({ ...state, action }, 'state');
+    const content = bodyOf({ ...state, action }, 'state');
     const { limit = Number.POSITIVE_INFINITY } = this.#options;
     const refused: BulkResult['refused'][number][] = [];
     let changed = 0;
@@ -132,7 +140,14 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     while (after !== null && changed + refused.length < limit) {
       const size = String(Math.min(BULK_PAGE, limit - changed - refused.length));
       const query = textOf({ ...this.#filter, all: all ? 'true' : undefined, after, limit: size });
-      const request = { type: action, key, method: 'POST', path: path + query, body } as const;
+      const request = {
+        type: action,
+        key,
+        method: 'POST',
+        path: path + query,
+        isPage: true,
+        ...content,
+      } as const;
       const reply = await perform(this.#connection, request, { ...this.#options, ...call });
       const page = reply.body as unknown as BulkResult & { readonly next: string | null };
       changed += page.changed;

@@ -1,21 +1,19 @@
-import { concatMap, map, type Observable, startWith, takeUntil } from 'rxjs';
-import type {
-  AnyStateMachine,
-  ContextFrom,
-  EmittedFrom,
-  EventFrom,
-  InputFrom,
-  OutputFrom,
-  SnapshotFrom,
-  StateValueFrom,
-} from 'xstate';
+import { catchError, concatMap, map, type Observable, of, startWith, takeUntil, tap } from 'rxjs';
+import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
 import { abortable, aborts } from './abort.ts';
-import type { Connection, Request } from './connection.ts';
+import { type Followed, followActor } from './actor-streams.ts';
+import type { Connection } from './connection.ts';
 import { List } from './list.ts';
+import { LONGEST_DEADLINE_MS } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { pagesOf, partOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
+import { ClusterActorRef } from './ref.ts';
+import type { Request } from './request.ts';
+import { RequestFailed } from './request-failed.ts';
+import { ActorSnapshot, ExplainedSnapshot, HistoryStep } from './snapshots.ts';
 import { follow } from './stream.ts';
-import { type Demand, Watch } from './watch.ts';
+import { bodyOf, RICH_JSON } from './values.ts';
+import { AT_ONCE, type Demand, Watch } from './watch.ts';
 
 export type SendOptions = CallOptions & {
   /** Sends only if the actor had no event since this snapshot. Otherwise the operation fails with status 412. */
@@ -34,126 +32,16 @@ export type HistoryOptions = ReadOptions & {
   readonly limit?: number | undefined;
 };
 
-/** A snapshot as nodes send it. */
-type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'context' | 'status' | 'index'> & {
-  readonly output?: unknown;
-  readonly emitted?: readonly never[];
+export type RefOptions<M extends AnyStateMachine = AnyStateMachine> = CallOptions & {
+  /** The input, if the actor has to be created. Without one, the machine gets `{ id }`. */
+  readonly input?: InputFrom<M>;
+  /** Whether an actor that does not exist is created. Default: yes, unless its type wants explicit creation and `input` is missing. */
+  readonly create?: boolean | undefined;
 };
 
-/** The state of an actor after an event. It has the names that snapshots of XState have. */
-export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
-  readonly value: SnapshotFrom<M>['value'];
-  readonly context: ContextFrom<M>;
-  readonly status: 'active' | 'paused' | 'done' | 'error' | 'stopped';
-  /** The output of the machine, when it is done. */
-  readonly output: OutputFrom<M> | undefined;
-  /** What has failed, when the status is `error`. */
-  readonly error: string | undefined;
-  /** What the actor has emitted with this event. */
-  readonly emitted: readonly EmittedFrom<M>[];
-  /** The index of the actor's latest event. Later events have higher ones. */
-  readonly index: number;
-
-  constructor({ value, context, status, output, emitted = [], index }: SentSnapshot) {
-    this.value = value;
-    this.context = context as ContextFrom<M>;
-    this.status = status;
-    this.output = status === 'done' ? ((output ?? undefined) as OutputFrom<M> | undefined) : undefined;
-    this.error = status === 'error' ? String(output) : undefined;
-    this.emitted = emitted;
-    this.index = index;
-  }
-
-  /** Whether the actor is in a state, such as `'paid'` or `{ shipping: 'packed' }`. */
-  matches(state: StateValueFrom<M>): boolean {
-    return isWithin(state, this.value);
-  }
-}
-
-/** A delayed event that has not fired yet. */
-export type PendingTimer = {
-  /** The type of the event; null if it is not known. */
-  readonly event: string | null;
-  /** In milliseconds since 1970. */
-  readonly due: number;
-  /** The id of the child machine that has set it. */
-  readonly child?: string;
+type Target = Pick<Request, 'key' | 'path'> & {
+  readonly actor: { readonly type: string; readonly id: string };
 };
-
-/** A promise, a callback or an observable that has not ended. Times are in milliseconds since 1970. */
-export type OpenInvocation = {
-  readonly id: string;
-  readonly src: string;
-  readonly kind: 'promise' | 'observable' | 'callback' | 'custom';
-  /** Its idempotency key. */
-  readonly key: string;
-  readonly since: number;
-  readonly ageMs: number;
-  /** How often it was started. */
-  readonly attempts: number;
-  /** It waits for a slot, or for the end of its back-off. */
-  readonly waiting: boolean;
-  /** The message of the latest attempt that has failed and is retried. */
-  readonly error: string | null;
-  readonly retryAt: number | null;
-};
-
-/** A snapshot with all that explains why the actor is in its state. */
-export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
-  /** The types of events that its state takes. A guard may still refuse some. */
-  readonly takes: readonly EventFrom<M>['type'][];
-  /** The `version` of its machine; null without one. */
-  readonly version: string | null;
-  /** When it got its state value, in milliseconds since 1970; null if that is not known. */
-  readonly since: number | null;
-  readonly timers: readonly PendingTimer[];
-  readonly invocations: readonly OpenInvocation[];
-  /** The stack of `error`, if your code has thrown it. */
-  readonly stack: string | undefined;
-
-  constructor(
-    sent: SentSnapshot &
-      Pick<ExplainedSnapshot<M>, 'takes' | 'version' | 'since' | 'timers' | 'invocations'> & {
-        readonly error: { readonly stack: string | null } | null;
-      },
-  ) {
-    super(sent);
-    this.takes = sent.takes;
-    this.version = sent.version;
-    this.since = sent.since;
-    this.timers = sent.timers;
-    this.invocations = sent.invocations;
-    this.stack = sent.error?.stack ?? undefined;
-  }
-}
-
-/** A step in the history of an actor: its cause, and the snapshot after it. */
-export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
-  /** In milliseconds since 1970. */
-  readonly time: number;
-  readonly cause:
-    | ('create' | 'send' | 'message' | 'timer' | 'invocation')
-    | ('retry' | 'pause' | 'resume' | 'replace' | 'recover' | 'suspend');
-  /** The sender of a `message`, as `type/id`. */
-  readonly from: string | undefined;
-  readonly event:
-    | EventFrom<M>
-    | { readonly type: `xstate.${string}` | `actorum.${string}`; readonly [field: string]: unknown };
-  /** The history no longer has the step before this one. */
-  readonly followsGap: boolean;
-
-  constructor(
-    sent: SentSnapshot & Pick<HistoryStep<M>, 'time' | 'cause' | 'from' | 'event'>,
-    followsGap: boolean,
-  ) {
-    super(sent);
-    this.time = sent.time;
-    this.cause = sent.cause;
-    this.from = sent.from;
-    this.event = sent.event;
-    this.followsGap = followsGap;
-  }
-}
 
 /**
  * An actor of the cluster, as `createActor` of XState gives you one of your program. It is also an RxJS observable and an
@@ -162,12 +50,14 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
 export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends Watch<ActorSnapshot<M>> {
   readonly id: string;
   readonly #connection: Connection;
-  readonly #target: Pick<Request, 'key' | 'path'>;
-  /** Settled when no earlier event is on its way. */
-  #sent: Promise<unknown> = Promise.resolve();
+  readonly #target: Target;
+  readonly #signal: AbortSignal | undefined;
+  /** Resolves when all earlier events have their outcome; null if they have. */
+  #sent: Promise<unknown> | null = null;
 
   constructor(connection: Connection, type: string, id: string, options: WatchOptions) {
-    const target = { key: `${type}/${id}`, path: `/actors/${partOf('type', type)}/${partOf('id', id)}` };
+    const path = `/actors/${partOf('type', type)}/${partOf('id', id)}`;
+    const target = { key: `${type}/${id}`, path, actor: { type, id } };
     super((demand) =>
       snapshotsOf<M>(connection, target, options.since, demand).pipe(
         takeUntil(aborts(options.signal, connection.closed)),
@@ -176,6 +66,49 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     this.id = id;
     this.#connection = connection;
     this.#target = target;
+    this.#signal = options.signal;
+  }
+
+  /**
+   * The actor as an actor ref of XState. The ref follows the actor until that is done or deleted, or until `stop()`.
+   *
+   * @example
+   * const ref = await cluster.actor<typeof order>('order', 'o-17').ref();
+   * const isPaid = useSelector(ref, (snapshot) => snapshot.matches('paid'));
+   * @throws RequestFailed with status 404 if the actor does not exist and is not created
+   */
+  async ref({ input, create, ...call }: RefOptions<M> = {}): Promise<ClusterActorRef<M>> {
+    const [connection, target] = [this.#connection, this.#target];
+    const look = () => readActor<M>(connection, target, { ...call, consistency: 'linearizable' });
+    let found = await look();
+    if (found.snapshot === undefined && (create ?? (input !== undefined || !found.isExplicit))) {
+      let failure: unknown;
+      await this.create({ ...call, ...(input !== undefined && { input }) }).catch((error) => {
+        // Another client may have been faster.
+        if (error?.status !== 409) throw error;
+        failure = error;
+      });
+      found = await look();
+      if (found.snapshot === undefined && failure !== undefined) throw failure;
+    }
+    const { snapshot, index } = found;
+    if (snapshot === undefined) {
+      const details = { type: 'ref', key: target.key, status: 404, node: undefined, attempts: 1 };
+      const reason = 'the actor does not exist; ref({ input }) creates it';
+      throw new RequestFailed({ ...details, applied: false }, reason);
+    }
+    return new ClusterActorRef<M>(
+      {
+        id: this.id,
+        name: target.key,
+        send: (event, options) => this.send(event as never, options),
+        changes: (onConnection) =>
+          skippingGaps<M>(connection, target, { since: index, onConnection }, snapshot.index).pipe(
+            takeUntil(aborts(this.#signal, connection.closed)),
+          ),
+      },
+      snapshot,
+    );
   }
 
   /**
@@ -185,12 +118,10 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @returns the snapshot after the event, with what the actor has emitted
    * @throws RequestFailed with status 409 if the actor does not take the event in its state. The error has the state as
    *   `value`, and the types of events that it takes as `takes`.
-   * @throws TypeError if the event has a value that JSON would change, such as a date or a map
+   * @throws TypeError if the event has a value that cannot be sent, such as a function
    */
   async send(event: EventFrom<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
-    return new ActorSnapshot<M>(
-      await this.#change({ type: 'send', method: 'POST', body: exactJson(event, 'event') }, options),
-    );
+    return await this.#change('send', 'POST', bodyOf(event, 'event'), options);
   }
 
   /**
@@ -198,8 +129,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if the actor exists
    */
   async create(options: CallOptions & { readonly input?: InputFrom<M> } = {}): Promise<ActorSnapshot<M>> {
-    const body = options.input === undefined ? '{}' : `{"input":${exactJson(options.input, 'input')}}`;
-    return new ActorSnapshot<M>(await this.#change({ type: 'create', method: 'PUT', body }, options));
+    return await this.#change('create', 'PUT', bodyOf({ input: options.input }, ''), options);
   }
 
   /**
@@ -207,7 +137,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if it is not suspended
    */
   async retry(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
-    return await this.#repair('retry', '{}', options);
+    return await this.#repair('retry', {}, options);
   }
 
   /**
@@ -215,7 +145,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if it is done or suspended
    */
   async pause(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
-    return await this.#repair('pause', '{}', options);
+    return await this.#repair('pause', {}, options);
   }
 
   /**
@@ -223,7 +153,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if it is done
    */
   async resume(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
-    return await this.#repair('resume', '{}', options);
+    return await this.#repair('resume', {}, options);
   }
 
   /**
@@ -235,12 +165,11 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if the machine has no such state
    */
   async replace(state: ActorState<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
-    return await this.#repair('replace', exactJson(state, 'state'), options);
+    return await this.#repair('replace', state, options);
   }
 
-  async #repair(type: string, body: string, options: SendOptions): Promise<ActorSnapshot<M>> {
-    const path = `${this.#target.path}/${type}`;
-    return new ActorSnapshot<M>(await this.#change({ type, method: 'POST', path, body }, options));
+  #repair(type: string, state: object, options: SendOptions): Promise<ActorSnapshot<M>> {
+    return this.#change(type, 'POST', bodyOf(state, 'state'), options, `/${type}`);
   }
 
   /**
@@ -262,27 +191,35 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
 
   /** Deletes the actor, if it exists. Its timers and invocations end, its history goes, and its id is free again. */
   async delete(options: SendOptions = {}): Promise<void> {
-    await this.#change({ type: 'delete', method: 'DELETE' }, options);
+    await this.#change('delete', 'DELETE', {}, options);
   }
 
   /** Sends a change after the earlier ones of this object have ended. */
   async #change(
-    given: Pick<Request, 'type' | 'method'> & Partial<Pick<Request, 'path' | 'body'>>,
+    type: string,
+    method: Request['method'],
+    content: Pick<Request, 'body' | 'headers'>,
     options: SendOptions,
-  ): Promise<SentSnapshot> {
+    suffix = '',
+  ): Promise<ActorSnapshot<M>> {
     const { ifUnchanged } = options;
-    const headers = ifUnchanged === undefined ? {} : { 'If-Match': `"${ifUnchanged.index}"` };
-    const request = { ...this.#target, ...given, headers } as Request;
+    const { key, path } = this.#target;
+    const condition = ifUnchanged && {
+      headers: { ...content.headers, 'if-match': `"${ifUnchanged.index}"` },
+    };
+    const request = { type, key, method, path: path + suffix, ...content, ...condition };
     const turn = this.#sent;
     let end = () => {};
     const ended = new Promise<void>((resolve) => {
       end = resolve;
     });
-    this.#sent = turn.then(() => ended);
+    const sent = turn?.then(() => ended) ?? ended;
+    this.#sent = sent;
     try {
       // Only this line waits for the answer, so that the stack of an error leads to the caller.
-      const { body } = await perform(this.#connection, request, { ...options, turn });
-      return body as never;
+      const { body } = await perform(this.#connection, request, options, turn);
+      if (this.#sent === sent) this.#sent = null;
+      return new ActorSnapshot<M>(body as never);
     } finally {
       end();
     }
@@ -312,75 +249,90 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 }
 
-/** The snapshot of an actor, and the index at which it was read. */
+/** The snapshot of an actor, the index at which it was read, and whether a missing one needs explicit creation. */
 async function readActor<M extends AnyStateMachine>(
   connection: Connection,
-  target: Pick<Request, 'key' | 'path'>,
+  { key, path }: Target,
   options: ReadOptions,
-): Promise<{ readonly snapshot: ExplainedSnapshot<M> | undefined; readonly index: number }> {
-  const { status, body, index } = await read(connection, { ...target, type: 'getSnapshot' }, options);
-  return { snapshot: status === 404 ? undefined : new ExplainedSnapshot<M>(body as never), index };
+): Promise<{ snapshot: ExplainedSnapshot<M> | undefined; index: number; isExplicit: boolean }> {
+  const { status, body, index } = await read(connection, { key, path, type: 'getSnapshot' }, options);
+  return {
+    snapshot: status === 404 ? undefined : new ExplainedSnapshot<M>(body as never),
+    index,
+    isExplicit: (body as { readonly creation?: string } | null)?.creation === 'explicit',
+  };
+}
+
+type Cursor = Pick<Followed, 'since' | 'onConnection'>;
+
+/** The snapshots after an index. A loop sets the pace of its connection, so it cannot share one. */
+function changesOf<M extends AnyStateMachine>(
+  connection: Connection,
+  { key, path, actor }: Target,
+  cursor: Cursor,
+  demand: Demand,
+): Observable<ActorSnapshot<M>> {
+  const headers = { accept: `text/event-stream, ${RICH_JSON}` };
+  const request = { key, path, headers, type: 'subscribe', method: 'GET' } as const;
+  const sent: Observable<unknown> =
+    demand === AT_ONCE
+      ? followActor(connection, { ...actor, ...cursor })
+      : follow(connection, request, cursor.since, demand).pipe(map(({ data }) => JSON.parse(data)));
+  return sent.pipe(
+    map((snapshot) => new ActorSnapshot<M>(snapshot as never)),
+    tap(({ index }) => connection.saw(index)),
+  );
 }
 
 function snapshotsOf<M extends AnyStateMachine>(
   connection: Connection,
-  target: Pick<Request, 'key' | 'path'>,
+  target: Target,
   since: number | undefined,
   demand: Demand,
 ): Observable<ActorSnapshot<M>> {
-  const request = { ...target, type: 'subscribe', method: 'GET' } as const;
-  const changesAfter = (after: number) =>
-    follow(connection, request, after, demand).pipe(
-      map(({ index, data }) => {
-        connection.saw(index);
-        return new ActorSnapshot<M>(JSON.parse(data));
-      }),
-    );
-  if (since !== undefined) return changesAfter(since);
+  if (since !== undefined) return changesOf(connection, target, { since }, demand);
   return abortable((signal) =>
     readActor<M>(connection, target, { signal, consistency: 'linearizable' }),
   ).pipe(
-    concatMap(({ snapshot, index }) =>
-      snapshot === undefined ? changesAfter(index) : changesAfter(index).pipe(startWith(snapshot)),
-    ),
+    concatMap(({ snapshot, index }) => {
+      const changes = changesOf<M>(connection, target, { since: index }, demand);
+      return snapshot === undefined ? changes : changes.pipe(startWith(snapshot));
+    }),
   );
 }
 
-/** Whether a state value has all states of another one. */
-function isWithin(part: unknown, whole: unknown): boolean {
-  if (whole === null) return false;
-  if (typeof part === 'string') {
-    return typeof whole === 'string' ? part === whole : Object.hasOwn(whole as object, part);
-  }
-  if (typeof whole === 'string') return false;
-  return Object.entries(part as object).every(([name, inner]) => {
-    return Object.hasOwn(whole as object, name) && isWithin(inner, (whole as Record<string, unknown>)[name]);
-  });
-}
-
-/** @throws TypeError for a value that the machine would get as something else */
-export function exactJson(value: unknown, name: string): string {
-  const paths = new Map<unknown, string>();
-  return JSON.stringify(value, function (this: { readonly [key: string]: unknown }, key, written: unknown) {
-    const given = this[key];
-    const path = paths.has(this) ? `${paths.get(this)}.${key}` : name;
-    const kind = Object.prototype.toString.call(given).slice('[object '.length, -1);
-    const isExact =
-      kind === 'Number'
-        ? Number.isFinite(given)
-        : kind === 'Undefined'
-          ? !Array.isArray(this)
-          : ['Object', 'Array', 'String', 'Boolean', 'Null'].includes(kind) && given === written;
-    if (!isExact) {
-      const what =
-        kind === 'Number' || kind === 'Undefined'
-          ? String(given)
-          : `a ${(given as object).constructor?.name}`;
-      throw new TypeError(
-        `${path} is ${what}, which JSON would change; send a string, a number, a list or a plain object`,
+/**
+ * The snapshots after an index. If the cluster no longer has the next one, they go on from the present one.
+ * @param shown the index of the snapshot that the subscriber has
+ */
+function skippingGaps<M extends AnyStateMachine>(
+  connection: Connection,
+  target: Target,
+  cursor: Cursor,
+  shown: number,
+): Observable<ActorSnapshot<M>> {
+  let last = shown;
+  const present = abortable((signal) =>
+    readActor<M>(connection, target, {
+      signal,
+      consistency: 'linearizable',
+      deadlineMs: LONGEST_DEADLINE_MS,
+    }),
+  );
+  return changesOf<M>(connection, target, cursor, AT_ONCE).pipe(
+    tap(({ index }) => (last = index)),
+    catchError((error) => {
+      if (error?.status !== 410) throw error;
+      return present.pipe(
+        concatMap(({ snapshot, index }) => {
+          if (snapshot === undefined)
+            return of(
+              new ActorSnapshot<M>({ value: null, context: null, status: 'stopped', index } as never),
+            );
+          const later = skippingGaps<M>(connection, target, { ...cursor, since: index }, snapshot.index);
+          return snapshot.index === last ? later : later.pipe(startWith(snapshot));
+        }),
       );
-    }
-    if (typeof given === 'object') paths.set(given, path);
-    return written;
-  });
+    }),
+  );
 }

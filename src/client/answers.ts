@@ -1,11 +1,11 @@
 import type { Json } from '../../machines/json.ts';
-import type { Request } from './connection.ts';
+import type { Request } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
 
 /** What the answers of a node mean, and the errors without an answer. */
 
 /** The header of the session: a read shows the state at this index or later. */
-export const INDEX = 'Actorum-Index';
+export const INDEX = 'actorum-index';
 
 /** A request that was carried out. */
 export type Reply = {
@@ -17,8 +17,19 @@ export type Reply = {
   readonly written: number;
 };
 
-/** The status and the headers of an answer. */
-type Head = Pick<Response, 'status' | 'headers'>;
+/** A complete answer: of an HTTP request, or of one call of a batch. */
+export type Answer = {
+  readonly status: number;
+  /** @param name in lower case */
+  header(name: string): string | null;
+  /** Undefined if `text` is not JSON. */
+  readonly body: Json | undefined;
+  readonly text: string;
+};
+
+export function answerOf({ status, headers }: Response, text: string): Answer {
+  return { status, header: (name) => headers.get(name), body: parse(text), text };
+}
 
 /** An attempt that failed. */
 export type Failure = {
@@ -27,11 +38,9 @@ export type Failure = {
   readonly applied: false | 'unknown';
   /** Whether another attempt may succeed. */
   readonly isTransient: boolean;
-  /** The node did not answer in time. */
-  readonly isLate?: boolean;
   /** How long the node asks the client to wait. */
   readonly pauseMs?: number;
-  /** The state of an actor that does not take an event. */
+  /** Why an actor does not take an event. */
   readonly refusal?: Refusal;
 };
 
@@ -42,38 +51,34 @@ const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503
  * Interprets a complete answer.
  * @param seen the highest index that the session had seen when the request was sent
  */
-export function classify(
-  request: Request,
-  { status, headers }: Head,
-  text: string,
-  seen: number,
-): Reply | Failure {
-  const body = parse(text);
+export function classify(request: Request, answer: Answer, seen: number): Reply | Failure {
+  const { status, header, body, text } = answer;
   const isRead = request.method === 'GET';
   const unusable = (reason: string): Failure => {
     return { reason, status, applied: isRead ? false : 'unknown', isTransient: true };
   };
-  const isMissingKey = status === 404 && isRead && headers.has(INDEX);
-  if (status >= 300 && !isMissingKey) return refusal(request, { status, headers }, text);
+  const isMissingKey = status === 404 && isRead && header(INDEX) !== null;
+  if (status >= 300 && !isMissingKey) return refusal(request, answer);
   if (body === undefined) return unusable(`the answer is not JSON: ${inBrief(text)}`);
-  const index = isRead ? Number(headers.get(INDEX) ?? indexIn(body)) : indexIn(body);
+  const index = isRead ? Number(header(INDEX) ?? indexIn(body)) : indexIn(body);
   if (!Number.isSafeInteger(index) || index < 0) {
     return unusable(`the answer has no index, so it is not from a node of Actorum: ${inBrief(text)}`);
   }
-  if (isRead && index < seen) {
+  // A store may count the indexes of each actor apart.
+  if (isRead && index < seen && request.path.startsWith('/kv')) {
     const why = 'the node belongs to another cluster, or was restored from a backup';
     return unusable(`the answer is of index ${index}, but this client has seen index ${seen}: ${why}`);
   }
   // A proxy that compresses answers puts W/ before the tag.
-  const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(headers.get('ETag') ?? '') ?? [];
+  const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(header('etag') ?? '') ?? [];
   return { status, body, index, written: Number(written) };
 }
 
 /** Interprets an answer with an error status, from a node or from a proxy before it. */
-export function refusal(request: Request, { status, headers }: Head, body: string): Failure {
-  const { text, applied, value, takes } = (parse(body) ?? {}) as { readonly [name: string]: Json };
+export function refusal(request: Request, { status, header, body }: Answer): Failure {
+  const { text, applied, value, takes, issues } = (body ?? {}) as { readonly [name: string]: Json };
   const isCertain = request.method === 'GET' || applied === false || status < 500;
-  const seconds = status === 429 ? Number(headers.get('Retry-After')) : 0;
+  const seconds = status === 429 ? Number(header('retry-after')) : 0;
   return {
     reason: `${status}${typeof text === 'string' ? ` ${text.replace(/\.$/, '')}` : ''}`,
     status,
@@ -81,6 +86,7 @@ export function refusal(request: Request, { status, headers }: Head, body: strin
     isTransient: TRANSIENT_STATUSES.has(status),
     ...(seconds > 0 ? { pauseMs: 1000 * seconds } : {}),
     ...(Array.isArray(takes) ? { refusal: { value, takes: takes as string[] } } : {}),
+    ...(Array.isArray(issues) ? { refusal: { issues: issues as never } } : {}),
   };
 }
 

@@ -188,5 +188,5 @@ export class Cluster {
 /** The condition as a header. */
 function match(entry: WriteOptions['ifUnchanged']): Record<string, string> {
   if (entry === undefined) return {};
-  return entry.value === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${entry.index}"` };
+  return entry.value === undefined ? { 'if-none-match': '*' } : { 'if-match': `"${entry.index}"` };
 }

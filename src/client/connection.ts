@@ -1,31 +1,29 @@
-import type { ClusterNode } from './nodes.ts';
-import { Nodes } from './nodes.ts';
+import { Batches } from './batches.ts';
+import { type ClusterNode, Nodes } from './nodes.ts';
 import type { Settings } from './options.ts';
-import { randomBits } from './platform.ts';
+import { after, nowMs, randomBits } from './platform.ts';
+import type { Request } from './request.ts';
+import { RICH_JSON } from './values.ts';
 
-/** A request that any node of the cluster can answer. */
-export type Request = {
-  /** The name of the operation, for errors: `put`, `get` … */
-  readonly type: string;
-  readonly key: string;
-  readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
-  /** The path with its query, such as `/kv/x`. */
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
-};
+/** The client asks the nodes for their roles at most so often. */
+const SEARCH_MS = 2000;
 
 /** What all requests of a client share: the nodes, the session, and the end. */
 export class Connection {
   readonly urls: readonly string[];
   readonly options: Settings;
   readonly nodes: Nodes;
+  readonly batches = new Batches((node, request, signal) => this.send(node, request, signal));
+  /** Called when the client is closed. A set costs less for each call than a listener of `closed`. */
+  readonly onClose = new Set<() => void>();
   readonly #closing = new AbortController();
   readonly #id = Array.from({ length: 4 }, () => randomBits().toString(36)).join('');
   #lastWrite = 0;
-  /** The numbers of the writes without an outcome, in ascending order. */
+  #oldestWrite = 1;
+  /** The numbers of the writes without an outcome. */
   readonly #openWrites = new Set<number>();
   #index: number;
+  #nextSearchMs = 0;
 
   constructor(urls: readonly string[], options: Settings) {
     this.urls = urls;
@@ -51,40 +49,72 @@ export class Connection {
 
   close(): void {
     this.#closing.abort();
+    for (const end of [...this.onClose]) end();
   }
 
   /**
-   * Runs a write with a name by which the cluster recognises its repetitions. The cluster may forget all writes before
-   * the oldest open one.
+   * Gives a write a name by which the cluster recognises its repetitions. The cluster may forget all writes before the
+   * oldest open one, so call `end` when the write has its outcome.
    */
-  async named<T>(write: Request, run: (named: Request) => Promise<T>): Promise<T> {
+  named(write: Request): { readonly request: Request; end(): void } {
     this.#lastWrite += 1;
     const number = this.#lastWrite;
     this.#openWrites.add(number);
-    const [oldest] = this.#openWrites;
-    const names = { 'Idempotency-Key': `${this.#id}-${number}`, 'Idempotency-Floor': String(oldest) };
-    try {
-      return await run({ ...write, headers: { ...write.headers, ...names } });
-    } finally {
-      this.#openWrites.delete(number);
-    }
+    while (!this.#openWrites.has(this.#oldestWrite)) this.#oldestWrite += 1;
+    const headers = {
+      ...write.headers,
+      'idempotency-key': `${this.#id}-${number}`,
+      'idempotency-floor': String(this.#oldestWrite),
+    };
+    return { request: { ...write, headers }, end: () => void this.#openWrites.delete(number) };
   }
 
   /** Sends a request to one node, once. */
-  send(node: ClusterNode, { method, path, headers, body }: Request, signal: AbortSignal): Promise<Response> {
-    const { token, fetch } = this.options;
-    // Browsers could answer from their cache. The types of Node do not know this option.
+  async send(node: ClusterNode, request: Request, signal: AbortSignal): Promise<Response> {
+    const { method, path, headers, body } = request;
+    const { token: given, fetch, credentials } = this.options;
+    const token = typeof given === 'function' ? await given() : given;
     const init = {
       method,
       headers: {
-        ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
-        ...(body === undefined ? {} : { 'Content-Type': 'application/json' }),
+        ...this.options.headers,
+        accept: RICH_JSON,
+        ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+        ...(body === undefined ? {} : { 'content-type': 'application/json' }),
         ...headers,
       },
       ...(body === undefined ? {} : { body }),
+      ...(credentials === undefined ? {} : { credentials }),
+      // Browsers could answer from their cache. The types of Node do not know this option.
       cache: 'no-store',
       signal,
     };
-    return fetch(node.url + path, init);
+    const response = await fetch(node.url + path, init);
+    // Reads by session should spread over the nodes.
+    if (response.headers.has('actorum-forwarded') && this.options.consistency === 'linearizable')
+      this.#findLeader(node);
+    return response;
+  }
+
+  /** Asks the other nodes for their roles, and goes on with the leader. No call waits for that. */
+  #findLeader(follower: ClusterNode): void {
+    if (nowMs() < this.#nextSearchMs) return;
+    this.#nextSearchMs = nowMs() + SEARCH_MS;
+    for (const node of this.nodes.all) {
+      if (node === follower) continue;
+      const controller = new AbortController();
+      const abort = () => controller.abort();
+      const cancel = after(this.options.timeoutMs, abort);
+      this.onClose.add(abort);
+      this.send(node, { type: 'health', key: '', method: 'GET', path: '/health' }, controller.signal)
+        .then((response) => response.json() as Promise<{ readonly role?: string }>)
+        .then(({ role }) => role === 'leader' && this.nodes.prefer(node))
+        // The client stays with a node that answers.
+        .catch(() => {})
+        .finally(() => {
+          cancel();
+          this.onClose.delete(abort);
+        });
+    }
   }
 }

@@ -6,17 +6,7 @@
  * await cluster.put('greeting', 'hello');
  * console.log((await cluster.get('greeting')).value);
  */
-export type {
-  ActorSnapshot,
-  ActorState,
-  ClusterActor,
-  ExplainedSnapshot,
-  HistoryOptions,
-  HistoryStep,
-  OpenInvocation,
-  PendingTimer,
-  SendOptions,
-} from './actor.ts';
+export type { ActorState, ClusterActor, HistoryOptions, RefOptions, SendOptions } from './actor.ts';
 export type {
   ActorCount,
   ActorFilter,
@@ -32,5 +22,13 @@ export type { List } from './list.ts';
 export type { ConnectOptions, Consistency } from './options.ts';
 export type { CallOptions } from './perform.ts';
 export type { Entry, ListOptions, ReadOptions, WatchOptions } from './reads.ts';
-export { RequestFailed } from './request-failed.ts';
+export type { ClusterActorRef, ConnectionState, RefSnapshot, RefusedEvent } from './ref.ts';
+export { type Issue, RequestFailed } from './request-failed.ts';
+export type {
+  ActorSnapshot,
+  ExplainedSnapshot,
+  HistoryStep,
+  OpenInvocation,
+  PendingTimer,
+} from './snapshots.ts';
 export type { Watch } from './watch.ts';

@@ -12,32 +12,32 @@ const LONGEST_PAUSE_MS = 1000;
  * failed recently.
  */
 export class Nodes {
-  readonly #nodes: readonly ClusterNode[];
+  readonly all: readonly ClusterNode[];
   #current: ClusterNode;
 
   /** Starts with a random node, so that many clients with the same list share the load. */
   constructor(urls: readonly string[]) {
     const first = randomBits() % urls.length;
-    this.#nodes = [...urls.slice(first), ...urls.slice(0, first)].map((url) => {
+    this.all = [...urls.slice(first), ...urls.slice(0, first)].map((url) => {
       return { url, failures: 0, failedAtMs: 0, readyAtMs: 0 };
     });
-    this.#current = this.#nodes[0] as ClusterNode;
+    this.#current = this.all[0] as ClusterNode;
   }
 
   /** Emits the node for the next request, as soon as one may be asked. */
   next(): Observable<ClusterNode> {
     return defer(() => {
-      const node = this.#choose();
+      const node = this.choose(nowMs());
       const waitMs = Math.ceil(node.readyAtMs - nowMs());
       return waitMs > 0 ? timer(waitMs).pipe(concatMap(() => this.next())) : of(node);
     });
   }
 
   /** The current node, while it answers. If all have failed, it is the one that may be asked first. */
-  #choose(): ClusterNode {
-    const now = nowMs();
-    const place = this.#nodes.indexOf(this.#current);
-    const inOrder = [...this.#nodes.slice(place), ...this.#nodes.slice(0, place)];
+  choose(now: number): ClusterNode {
+    if (this.#current.readyAtMs <= now) return this.#current;
+    const place = this.all.indexOf(this.#current);
+    const inOrder = [...this.all.slice(place), ...this.all.slice(0, place)];
     const readyAt = (node: ClusterNode) => Math.max(now, node.readyAtMs);
     this.#current = inOrder.reduce((best, node) => (readyAt(node) < readyAt(best) ? node : best));
     return this.#current;
@@ -56,6 +56,11 @@ export class Nodes {
     node.failedAtMs = now;
     // Clients that failed at the same moment come back at different ones.
     node.readyAtMs = now + Math.max(leastMs, longest * (0.5 + (randomBits() % 1000) / 2000));
+  }
+
+  /** Sends further requests to this node. */
+  prefer(node: ClusterNode): void {
+    this.#current = node;
   }
 
   answered(node: ClusterNode): void {

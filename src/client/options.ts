@@ -8,8 +8,14 @@ import { inBrief } from './request-failed.ts';
 export type Consistency = 'linearizable' | 'session';
 
 export type ConnectOptions = {
-  /** The token of this client, if the nodes were started with `--token-file`. */
-  readonly token?: string | undefined;
+  /** The bearer token of this client, for `--token-file` or an `authorize` hook. A function is called for each request. */
+  readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined;
+  /** Further headers of each request. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** `include` lets a browser send its cookies to nodes of another origin. */
+  readonly credentials?: 'include' | 'same-origin' | 'omit' | undefined;
+  /** Whether concurrent calls share HTTP requests; true by default. */
+  readonly batch?: boolean | undefined;
   /** Which state reads show; `linearizable` by default. */
   readonly consistency?: Consistency | undefined;
   /**
@@ -27,8 +33,8 @@ export type ConnectOptions = {
 
 /** Options with their defaults. */
 export type Settings = {
-  readonly [name in keyof Omit<ConnectOptions, 'token'>]-?: NonNullable<ConnectOptions[name]>;
-} & { readonly token: string | undefined };
+  readonly [name in keyof Omit<ConnectOptions, 'token' | 'credentials'>]-?: NonNullable<ConnectOptions[name]>;
+} & Pick<ConnectOptions, 'token' | 'credentials'>;
 
 /** @throws RangeError that names the option, its value and what is allowed */
 export function settingsOf(options: ConnectOptions): Settings {
@@ -41,6 +47,9 @@ export function settingsOf(options: ConnectOptions): Settings {
   if (!Number.isSafeInteger(index)) throw new RangeError(`option "index" is ${index}: it is a whole number`);
   return {
     token,
+    credentials: options.credentials,
+    headers: Object.fromEntries(new Headers(options.headers)),
+    batch: options.batch ?? true,
     consistency,
     deadlineMs: checkDeadline(deadlineMs),
     timeoutMs: inRange('timeoutMs', timeoutMs, 1, LONGEST_DEADLINE_MS),
@@ -51,7 +60,7 @@ export function settingsOf(options: ConnectOptions): Settings {
 }
 
 /** The cluster recognises repeated writes for an hour. */
-const LONGEST_DEADLINE_MS = 30 * 60_000;
+export const LONGEST_DEADLINE_MS = 30 * 60_000;
 
 /** @throws RangeError */
 export function checkDeadline(deadlineMs: number): number {

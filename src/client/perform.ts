@@ -1,24 +1,10 @@
-import {
-  catchError,
-  concatMap,
-  first,
-  from,
-  lastValueFrom,
-  merge,
-  type Observable,
-  of,
-  repeat,
-  takeUntil,
-  tap,
-  timeout,
-  timer,
-} from 'rxjs';
-import { abortable, aborts } from './abort.ts';
+import { aborts } from './abort.ts';
 import { classify, type Failure, type Reply, unanswered } from './answers.ts';
-import type { Connection, Request } from './connection.ts';
-import type { ClusterNode } from './nodes.ts';
+import type { Exchanged } from './batches.ts';
+import type { Connection } from './connection.ts';
 import { checkDeadline } from './options.ts';
-import { nowMs } from './platform.ts';
+import { after, nowMs } from './platform.ts';
+import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 
 export type CallOptions = {
@@ -28,94 +14,138 @@ export type CallOptions = {
   readonly deadlineMs?: number | undefined;
 };
 
-/** The request waits until this is settled. The waiting time counts for its deadline. */
-type Turn = { readonly turn?: Promise<unknown> };
+/** The timeout of an attempt doubles up to this. Nodes wait no longer for a request to arrive. */
+const LONGEST_TIMEOUT_MS = 30_000;
+
+/** The time of one operation. It ends at the deadline, with the signal, or with the client. */
+class Lifetime {
+  isOver: boolean;
+  readonly #endMs: number;
+  readonly #connection: Connection;
+  readonly #subscription: { unsubscribe(): void } | undefined;
+  #giveUp: (() => void) | null = null;
+
+  constructor(connection: Connection, deadlineMs: number, signal: AbortSignal | undefined) {
+    this.isOver = connection.closed.aborted;
+    this.#endMs = nowMs() + deadlineMs;
+    this.#connection = connection;
+    connection.onClose.add(this.#end);
+    this.#subscription = signal && aborts(signal).subscribe(this.#end);
+  }
+
+  readonly #end = (): void => {
+    this.isOver = true;
+    this.#giveUp?.();
+  };
+
+  /**
+   * Waits for a result, at most for `ms` and while the operation lasts. Resolves with undefined without one.
+   * @param start may return a function that cancels its work
+   */
+  wait<T>(
+    ms: number,
+    start?: (done: (result: T) => void) => (() => void) | undefined,
+  ): Promise<T | undefined> {
+    return new Promise((resolve) => {
+      if (this.isOver) return resolve(undefined);
+      const giveUp = () => {
+        cancel?.();
+        done(undefined);
+      };
+      const done = (result: T | undefined) => {
+        stopTimer();
+        if (this.#giveUp === giveUp) this.#giveUp = null;
+        resolve(result);
+      };
+      const leftMs = Math.ceil(this.#endMs - nowMs());
+      const stopTimer = leftMs <= ms ? after(Math.max(0, leftMs), this.#end) : after(ms, giveUp);
+      this.#giveUp = giveUp;
+      const cancel = start?.(done);
+    });
+  }
+
+  close(): void {
+    this.#connection.onClose.delete(this.#end);
+    this.#subscription?.unsubscribe();
+  }
+}
 
 /**
  * Sends a request to one node after another until it succeeds. Repeating is safe: reads change nothing, and the cluster
- * recognises the repetitions of a write by their `Idempotency-Key`.
+ * recognises the repetitions of a write by their `Idempotency-Key`. Every call runs through here, so it uses no operators
+ * of RxJS: they cost more than the rest of a call in a batch.
+ *
+ * @param turn the request waits for this, which never rejects. The waiting time counts for its deadline
  * @throws RequestFailed when the request is refused or aborted, or when its deadline passes
  */
-export function perform(connection: Connection, request: Request, call: CallOptions & Turn): Promise<Reply> {
-  if (request.method === 'GET') return retry(connection, request, call);
-  return connection.named(request, (named) => retry(connection, named, call));
-}
-
-async function retry(connection: Connection, request: Request, call: CallOptions & Turn): Promise<Reply> {
-  const { nodes, options, closed } = connection;
+export async function perform(
+  connection: Connection,
+  given: Request,
+  call: CallOptions,
+  turn: Promise<unknown> | null = null,
+): Promise<Reply> {
+  const { nodes, options, closed, batches } = connection;
   const deadlineMs = checkDeadline(call.deadlineMs ?? options.deadlineMs);
+  const named = given.method === 'GET' ? null : connection.named(given);
+  const request = named?.request ?? given;
+  const life = new Lifetime(connection, deadlineMs, call.signal);
   let { timeoutMs } = options;
-  let hasTurn = false;
-  let attempts = 0;
-  let mayBeApplied = false;
-  /** The node whose answer is awaited. */
-  let asked: ClusterNode | undefined;
+  let [attempts, mayBeApplied] = [0, false];
   let last: { readonly node: string; readonly failure: Failure } | undefined;
-
-  const attempt = (node: ClusterNode) => {
-    const startedAtMs = nowMs();
-    attempts += 1;
-    asked = node;
-    return ask(connection, node, request, timeoutMs).pipe(
-      tap((result) => {
-        asked = undefined;
-        if (isFinal(result)) nodes.answered(node);
-        if ('index' in result) return connection.saw(result.index);
-        // The cluster decides these when it applies the request. So they hold for all earlier attempts, too.
-        const isDecided = result.status === 412 || result.refusal !== undefined;
-        mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
-        last = { node: node.url, failure: result };
-        if (result.isTransient) nodes.failed(node, startedAtMs, result.pauseMs);
-        // The request may be large, or the connection slow.
-        if (result.isLate) timeoutMs *= 2;
-      }),
-    );
-  };
-  const turn: Observable<unknown> =
-    call.turn === undefined ? of(null) : from(Promise.allSettled([call.turn]));
-  const results = turn.pipe(
-    tap(() => (hasTurn = true)),
-    concatMap(() => nodes.next().pipe(concatMap(attempt), repeat())),
-    first(isFinal),
-    takeUntil(merge(aborts(call.signal, closed), timer(deadlineMs))),
-  );
-  const result = await lastValueFrom(results, { defaultValue: undefined });
-  if (result !== undefined && 'index' in result) return result;
-
-  // The error is made here and not in an operator, so that its stack leads to the caller.
-  if (asked !== undefined) {
-    mayBeApplied ||= request.method !== 'GET';
-    // The reason of an earlier failure says more than that the last attempt was aborted.
-    last ??= { node: asked.url, failure: silence(request, 'no answer') };
+  let why = 'the one before it has no answer yet';
+  try {
+    if (turn !== null) await life.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
+    while (!life.isOver && last?.failure.isTransient !== false) {
+      why = 'all nodes have failed recently';
+      const startedAtMs = nowMs();
+      const node = nodes.choose(startedAtMs);
+      if (node.readyAtMs > startedAtMs) {
+        await life.wait(Math.ceil(node.readyAtMs - startedAtMs));
+        continue;
+      }
+      attempts += 1;
+      const seen = connection.index;
+      // A repetition goes alone, in case that another call of its batch was the slow one.
+      const mayShare = attempts === 1 && options.batch && !request.isPage;
+      const answer = await life.wait<Exchanged>(timeoutMs, (done) =>
+        batches.exchange(node, request, mayShare, done),
+      );
+      if (answer === undefined && life.isOver) {
+        mayBeApplied ||= request.method !== 'GET';
+        // The reason of an earlier failure says more than that the last attempt was aborted.
+        last ??= { node: node.url, failure: silence(request, 'no answer') };
+        break;
+      }
+      const result =
+        answer === undefined
+          ? silence(request, `no answer within ${timeoutMs} ms`)
+          : 'error' in answer
+            ? unanswered(request, answer.error)
+            : classify(request, answer, seen);
+      if ('index' in result || !result.isTransient) nodes.answered(node);
+      else nodes.failed(node, startedAtMs, result.pauseMs);
+      if ('index' in result) {
+        connection.saw(result.index);
+        return result;
+      }
+      // The cluster decides these when it applies the request. So they hold for all earlier attempts, too.
+      const isDecided = result.status === 412 || result.refusal?.takes !== undefined;
+      mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
+      last = { node: node.url, failure: result };
+      // The request may be large, or the connection slow.
+      if (answer === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
+    }
+  } finally {
+    life.close();
+    named?.end();
   }
-  const why = hasTurn ? 'all nodes have failed recently' : 'the one before it has no answer yet';
   const expired = `no success within ${deadlineMs} ms: ${last?.failure.reason ?? why}`;
   const ended = closed.aborted ? 'the client was closed' : call.signal?.aborted ? 'it was aborted' : expired;
   const { status, refusal } = last?.failure ?? {};
   throw new RequestFailed(
     { ...request, applied: mayBeApplied ? 'unknown' : false, status, node: last?.node, attempts, refusal },
-    result?.reason ?? ended,
+    last?.failure.isTransient === false ? last.failure.reason : ended,
     call.signal?.aborted ? { cause: call.signal.reason } : undefined,
-  );
-}
-
-const isFinal = (result: Reply | Failure) => 'index' in result || !result.isTransient;
-
-/** Sends a request to one node, once. */
-function ask(
-  connection: Connection,
-  node: ClusterNode,
-  request: Request,
-  timeoutMs: number,
-): Observable<Reply | Failure> {
-  const seen = connection.index;
-  const late = () => of({ ...silence(request, `no answer within ${timeoutMs} ms`), isLate: true });
-  return abortable(async (signal) => {
-    const response = await connection.send(node, request, signal);
-    return classify(request, response, await response.text(), seen);
-  }).pipe(
-    catchError((error) => of(unanswered(request, error))),
-    timeout({ first: timeoutMs, with: late }),
   );
 }
 

@@ -1,9 +1,10 @@
 import { concat, defer, filter, firstValueFrom, map, type Observable } from 'rxjs';
 import { abortable } from './abort.ts';
 import { INDEX, type Reply } from './answers.ts';
-import type { Connection, Request } from './connection.ts';
+import type { Connection } from './connection.ts';
 import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
+import type { Request } from './request.ts';
 import { inBrief } from './request-failed.ts';
 import { follow } from './stream.ts';
 import type { Demand } from './watch.ts';
@@ -44,7 +45,7 @@ export type Target = string | { readonly prefix: string };
 /** Reads a path from the log index that the consistency demands. */
 export function read(
   connection: Connection,
-  request: Pick<Request, 'type' | 'key' | 'path'>,
+  request: Pick<Request, 'type' | 'key' | 'path' | 'isPage'>,
   options: ReadOptions,
 ): Promise<Reply> {
   const { consistency = connection.options.consistency } = options;
@@ -90,7 +91,7 @@ export async function* pagesOf<Item>(
   while (left > 0) {
     const size = left === Number.POSITIVE_INFINITY ? undefined : String(Math.min(left, LONGEST_PAGE));
     const path = request.path + textOf({ ...query, after, limit: size });
-    const { body } = await read(connection, { ...request, path }, { ...options, consistency });
+    const { body } = await read(connection, { ...request, path, isPage: true }, { ...options, consistency });
     const page = body as unknown as Page<Item>;
     yield page;
     if (page.next === null) return;

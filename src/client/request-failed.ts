@@ -1,5 +1,8 @@
-/** An event that an actor does not take: its state, and the types of events that this state takes. */
-export type Refusal = { readonly value: unknown; readonly takes: readonly string[] };
+/** Why an actor does not take an event. */
+export type Refusal = Partial<Pick<RequestFailed, 'value' | 'takes' | 'issues'>>;
+
+/** What a schema has found wrong with an event or an input, and where. */
+export type Issue = { readonly path: readonly (string | number)[]; readonly message: string };
 
 /** The details of a failed operation. */
 export type FailureDetails = Pick<
@@ -29,6 +32,8 @@ export class RequestFailed extends Error {
   readonly value: unknown;
   /** When an actor does not take an event: the types of events that it takes in its state. */
   readonly takes: readonly string[] | undefined;
+  /** When an event or an input does not fit its schema (status 400): what is wrong. */
+  readonly issues: readonly Issue[] | undefined;
 
   /** @param reason why the last attempt failed */
   constructor(details: FailureDetails, reason: string, options?: { readonly cause?: unknown }) {
@@ -49,6 +54,7 @@ export class RequestFailed extends Error {
     this.attempts = attempts;
     this.value = details.refusal?.value;
     this.takes = details.refusal?.takes;
+    this.issues = details.refusal?.issues;
   }
 }
 

@@ -11,10 +11,11 @@ import {
   timeout,
 } from 'rxjs';
 import { abortable } from './abort.ts';
-import { type Failure, refusal, unanswered } from './answers.ts';
-import type { Connection, Request } from './connection.ts';
+import { answerOf, type Failure, refusal, unanswered } from './answers.ts';
+import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { nowMs } from './platform.ts';
+import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import type { Demand } from './watch.ts';
 
@@ -23,6 +24,8 @@ export type StreamEvent = { readonly index: number; readonly data: string };
 
 /** Nodes send something every 15 seconds. After a longer silence the connection is broken. */
 const SILENCE_MS = 45_000;
+/** A node has this time to authorize and open the streams of many actors. */
+const OPENING_MS = 10_000;
 
 /**
  * Follows a stream of events. When it breaks, it continues after the last event at any node that answers, for as long as
@@ -47,16 +50,15 @@ export function follow(
     const attempt = (node: ClusterNode) => {
       const [startedAtMs, before] = [nowMs(), index];
       attempts += 1;
-      return blocksFrom(connection, node, request, index, demand).pipe(
-        map(fieldsOf),
+      const headers = { accept: 'text/event-stream', ...request.headers, 'last-event-id': String(index) };
+      return eventsFrom(connection, node, { ...request, headers }, demand).pipe(
         mergeMap(({ id, data }) => {
           // Events without data show how far the stream is. Libraries for server-sent events hide them.
           if (id !== undefined) index = Number(id);
           return data === undefined ? [] : [{ index, data }];
         }),
         catchError((error) => {
-          const { reason, status, isTransient } =
-            error instanceof Refused ? error.failure : unanswered(request, error);
+          const { reason, status, isTransient } = failureOf(request, error);
           if (index > before) {
             nodes.answered(node);
             without.clear();
@@ -83,25 +85,32 @@ class Refused {
   }
 }
 
-/** The texts of the events of one connection. It never completes: its end is an error, too. */
-function blocksFrom(
+/** Interprets an error of `eventsFrom`. */
+export function failureOf(request: Request, error: unknown): Failure {
+  return error instanceof Refused ? error.failure : unanswered(request, error);
+}
+
+/** The fields of the events of one connection. It never completes: its end is an error, too. */
+export function eventsFrom(
   connection: Connection,
   node: ClusterNode,
   request: Request,
-  after: number,
   demand: Demand,
-): Observable<string> {
-  const headers = { ...request.headers, Accept: 'text/event-stream', 'Last-Event-ID': String(after) };
+): Observable<ReturnType<typeof fieldsOf>> {
   const open = async (signal: AbortSignal) => {
-    const response = await connection.send(node, { ...request, headers }, signal);
+    const response = await connection.send(node, request, signal);
     if (response.status === 200 && response.body !== null) return response.body.getReader();
-    throw new Refused(refusal(request, response, await response.text()));
+    throw new Refused(refusal(request, answerOf(response, await response.text())));
   };
   const decoder = new TextDecoder();
   let rest = '';
   return abortable((signal) =>
     from(open(signal)).pipe(
-      timeout(connection.options.timeoutMs),
+      timeout(
+        request.method === 'GET'
+          ? connection.options.timeoutMs
+          : Math.max(connection.options.timeoutMs, OPENING_MS),
+      ),
       // The consumer may take its time with each event. That is no silence of the node.
       concatMap((reader) =>
         demand.pipe(
@@ -115,6 +124,7 @@ function blocksFrom(
         rest = blocks.pop() ?? '';
         return blocks;
       }),
+      map(fieldsOf),
     ),
   );
 }

@@ -6,24 +6,38 @@ import {
   materialize,
   Observable,
   type ObservableNotification,
+  type Observer,
   of,
   Subject,
+  type Subscription,
   takeUntil,
 } from 'rxjs';
 
 /** Emits once, as soon as the consumer wants more values. A source waits for it before it reads from the network. */
 export type Demand = Observable<unknown>;
 
+/** The demand of a subscriber, which takes each value as it comes. */
+export const AT_ONCE: Demand = of(null);
+
 /**
  * A sequence of values over time. It is an RxJS observable and also an async iterable. Each subscription and each loop
- * has a stream of its own, which begins with the first `subscribe` or `next` and ends with `unsubscribe` or `break`.
+ * begins with the first `subscribe` or `next` and ends with `unsubscribe` or `break`.
  */
 export class Watch<T> extends Observable<T> implements AsyncIterable<T> {
   readonly #start: (demand: Demand) => Observable<T>;
 
   constructor(start: (demand: Demand) => Observable<T>) {
-    super((subscriber) => start(of(null)).subscribe(subscriber));
+    super((subscriber) => start(AT_ONCE).subscribe(subscriber));
     this.#start = start;
+  }
+
+  override subscribe(
+    ...given: [observer?: Partial<Observer<T>> | ((value: T) => void) | null, ...unknown[]]
+  ): Subscription {
+    const subscription = super.subscribe(...(given as []));
+    // XState's hooks call `unsubscribe` without its object.
+    subscription.unsubscribe = subscription.unsubscribe.bind(subscription);
+    return subscription;
   }
 
   /** The loop sets the pace: the next value is read from the network when the loop asks for it. */

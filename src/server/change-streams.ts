@@ -266,14 +266,15 @@ class ChangeStream {
 
   /** Sends changes from the history until there are no more, or the client must read first. */
   #catchUp(): void {
-    if (this.#index < this.#history.floor) {
-      const past = this.#past(this.#index);
-      if (past === null) return void this.#response.destroy();
+    // The past of one key costs less than a walk through the changes of all keys, for each of a client's many actors.
+    const past = this.#index < this.#history.latest ? this.#past(this.#index) : null;
+    if (past === null && this.#index < this.#history.floor) return void this.#response.destroy();
+    if (past !== null) {
       for (const change of past) {
         this.#send(change);
         if (this.#isBehind) return;
       }
-      this.#index = Math.max(this.#index, this.#history.floor);
+      this.#index = Math.max(this.#index, this.#history.latest);
     }
     for (const change of this.#history.after(this.#index)) {
       if (this.#isWatched(change.key)) this.#send(change);

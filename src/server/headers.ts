@@ -112,6 +112,14 @@ export function onceOf(name: unknown, floor: number | null = null): Once {
   return { series: `${series}-`, number: Number(number), floor };
 }
 
+/**
+ * The idempotency key of a client that is not trusted with all keys and actors. A numbered key otherwise has one record
+ * for all of them, and a client that guesses the name of another one could disturb its requests.
+ */
+export function ownedBy(target: string, once: Once): Once {
+  return once.number === 0 && once.floor === 0 ? once : { ...once, series: `${target}\n${once.series}` };
+}
+
 /** The indexes in a list of ETags; `*` for any version. A proxy that compresses answers marks ETags with `W/`. */
 export function versionsIn(header: string | undefined, name: string): readonly number[] | '*' | null {
   if (header === undefined) return null;
@@ -129,6 +137,7 @@ export function etag(index: number): string {
 }
 
 /** Whether the client asks for a stream of server-sent events. */
-export function wantsEvents({ method, headers }: FastifyRequest): boolean {
+export function wantsEvents({ method, headers, url }: FastifyRequest): boolean {
+  if (method === 'POST') return url === '/actors';
   return method === 'GET' && /\btext\/event-stream\b/i.test(headers.accept ?? '');
 }

@@ -1,3 +1,4 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import Fastify, {
   type FastifyError,
@@ -6,12 +7,16 @@ import Fastify, {
   type FastifyRequest,
 } from 'fastify';
 import { ERROR } from '../../machines/operations.ts';
+import { RICH_JSON } from '../client/values.ts';
 import { monotonicMs, NamedTimers, pause } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
-import { type AccessOptions, checkToken, createRateLimit, originCheck } from './access.ts';
+import { type AccessOptions, checkToken, createRateLimit, originCheck, rightsOf } from './access.ts';
+import { snapshotOf } from './actor-calls.ts';
 import { addActorRoutes } from './actor-routes.ts';
 import type { ActorService } from './actor-service.ts';
+import { type Authorize, askerOf } from './authorization.ts';
+import { addBatchRoute } from './batch-route.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
 import { createMetrics } from './metrics.ts';
@@ -33,6 +38,10 @@ export type HttpOptions = {
   readonly tokens?: AccessOptions['tokens'];
   /** Names under which clients reach this node. IP addresses and names without a dot are always accepted. */
   readonly hosts?: readonly string[];
+  /** The origins of other pages that may use this node. */
+  readonly origins?: readonly string[];
+  /** Takes the place of the hook that the modules of the actors export. */
+  readonly authorize?: Authorize | undefined;
   readonly limits?: Partial<Limits>;
 };
 
@@ -76,18 +85,24 @@ export type HttpServer = {
   /** `http://HOST:PORT` */
   readonly url: string;
   readonly actors: ActorService;
+  /** Answers a request that another server has received. Its URL must begin with the path of a route. */
+  handle(request: IncomingMessage, response: ServerResponse): void;
+  /** All routes, with the placeholders of the router. */
+  readonly routes: readonly { readonly method: string; readonly url: string }[];
   /** Stops accepting connections, and finishes all requests that are under way. */
   close(): Promise<void>;
 };
 
 /** @throws Error when the address cannot be used */
 export async function openHttp(options: HttpOptions): Promise<HttpServer> {
-  const { host, port, log, tls = null, tokens = null, hosts = [] } = options;
+  const { host, port, log, tls = null, tokens = null, hosts = [], origins = [] } = options;
   const limits = { ...LIMITS, ...options.limits };
   const timers: Timers & { clearAll(): void } = new NamedTimers();
   const backend = options.backend({ ...limits, timers });
   const metrics = createMetrics(backend.addMetrics);
-  const access: AccessOptions = { tokens, hosts, host, certificate: tls?.cert ?? null };
+  const hookOf = () => options.authorize ?? (backend.actors.types.authorize as Authorize | undefined);
+  const hasHook = () => hookOf() !== undefined;
+  const access: AccessOptions = { tokens, hosts, origins, hasHook, host, certificate: tls?.cert ?? null };
   const checkOrigin = originCheck(access);
   const isWithinRate = createRateLimit(limits.requestsPerSecond);
   const requestLog = new RequestLog(log);
@@ -96,16 +111,21 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const app = createApp(limits, tls);
   app.server.maxConnections = limits.connections;
   const openResponses = new OpenResponses(app.server, limits.unreadBytes);
-  app.addHook('onRequest', (request, reply, done) => {
-    reply.headers(HEADERS);
-    checkOrigin(request);
-    // Node still parses the requests that it has read from a closed connection.
-    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
+  const admit = (request: FastifyRequest) => {
     if (openResponses.count - openResponses.streams > limits.openRequests)
       throw unavailable('too many requests are open', 429);
-    if (!isWithinRate(request.ip)) {
+    if (limits.requestsPerSecond !== Number.POSITIVE_INFINITY && !isWithinRate(request.ip))
       throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
-    }
+  };
+  const failureOf = failureLogger(requestLog);
+  app.addHook('onRequest', (request, reply, done) => {
+    reply.headers(HEADERS);
+    if (checkOrigin(request, reply)) return;
+    // Node still parses the requests that it has read from a closed connection.
+    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
+    admit(request);
+    if (request.headers.accept === RICH_JSON && backend.forwards?.())
+      reply.header('actorum-forwarded', 'true');
     done();
   });
   app.addHook('onSend', (_request, reply, payload, done) => {
@@ -118,21 +138,14 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     // A stream is open for as long as the client wants.
     if (!wantsEvents(request) || status !== 200) {
       metrics.answered(request.method, request.routeOptions.url ?? 'unknown', status, ms / 1000);
-      if (status < 500 && ms > limits.slowMs) requestLog.add(request, reply, status, 'this is slow');
+      if (status < 500 && ms > limits.slowMs && !isWait(request))
+        requestLog.add(request, reply, status, 'this is slow');
     }
     done();
   });
-  app.setErrorHandler<FastifyError>((error, request, reply) => {
-    const failure =
-      error instanceof HttpError ? error : frameworkError(error, request.routeOptions.bodyLimit);
-    const reason = failure.status === 500 ? (error.stack ?? error.message) : failure.message;
-    // Load balancers ask again and again. The log has the changes of the leader.
-    const isProbe = request.url === '/ready' || request.url === '/health';
-    if (failure.status >= 500 && !isProbe) requestLog.add(request, reply, failure.status, reason);
-    send(reply, failure);
-  });
+  app.setErrorHandler((error, request, reply) => send(reply, failureOf(error, request, reply)));
   app.setNotFoundHandler(({ url }) => {
-    const text = `there is no ${url.slice(0, 100)}; try /kv/KEY, /kv?prefix=, /members, /health, /ready or /metrics`;
+    const text = `there is no ${url.slice(0, 100)}; try /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
     throw new HttpError(404, ERROR.notSupported, text);
   });
   const routes: RouteContext = {
@@ -140,12 +153,16 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     actors: backend.actors,
     openResponses,
     closing: closing.signal,
-    authorize: (request, rights) => checkToken(access, request, rights),
+    clientRoutes: new Map(),
+    ...checksOf(access, hookOf, backend.actors),
   };
-  addActorRoutes(routes);
-  backend.addRoutes(routes);
-  addResource(routes, '/metrics', {
-    GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
+  const all = addRoutes(routes, () => {
+    addActorRoutes(routes);
+    backend.addRoutes(routes);
+    addBatchRoute(routes, { admit, failureOf, answered: metrics.answered });
+    addResource(routes, '/metrics', {
+      GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
+    });
   });
 
   const url = await app.listen({ host, port }).catch((error: Error) => {
@@ -156,20 +173,93 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   return {
     url,
     actors: backend.actors,
+    routes: all,
+    handle: (request, response) => handOver(app, request, response),
     async close() {
       closing.abort();
       backend.closeStreams();
-      await until(async () => (await countConnections(app)) === 0, limits.drainMs);
-      const closed = app.close();
-      // A connection may be so new that its request is still on its way.
-      await until(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
-      // Then only connections without a request are left, and clients that do not read their answer.
-      await until(() => openResponses.count === 0, limits.requestMs);
-      app.server.closeAllConnections();
-      await closed;
+      await drain(app, openResponses, limits);
       timers.clearAll();
     },
   };
+}
+
+/** Closes the server, after the requests that are under way. */
+async function drain(app: FastifyInstance, openResponses: OpenResponses, limits: Limits): Promise<void> {
+  await until(async () => (await countConnections(app)) === 0, limits.drainMs);
+  const closed = app.close();
+  // A connection may be so new that its request is still on its way.
+  await until(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
+  // Then only connections without a request are left, and clients that do not read their answer.
+  await until(() => openResponses.count === 0, limits.requestMs);
+  app.server.closeAllConnections();
+  await closed;
+}
+
+function checksOf(
+  access: AccessOptions,
+  hookOf: () => Authorize | undefined,
+  actors: ActorService,
+): Pick<RouteContext, 'authorize' | 'authorizeClient' | 'askerOf'> {
+  return {
+    authorize: (request, rights) => checkToken(access, request, rights),
+    authorizeClient: (request, rights) => checkToken(access, request, rights, access.hasHook()),
+    askerOf({ raw: request }) {
+      const hook = hookOf();
+      if (hook === undefined) return null;
+      const token = rightsOf(access, request);
+      return token === 'admin'
+        ? null
+        : askerOf(hook, { request, token }, (type, id) => snapshotOf(actors, type, id));
+    },
+  };
+}
+
+/** Adds routes, and the OpenAPI document about them. Returns them all. */
+function addRoutes(routes: RouteContext, add: () => void): HttpServer['routes'] {
+  const all: HttpServer['routes'][number][] = [];
+  routes.app.addHook('onRoute', ({ method, url }) => {
+    // A list of methods belongs to the answer 405.
+    if (typeof method === 'string' && method !== 'HEAD') all.push({ method, url });
+  });
+  add();
+  addResource(routes, '/openapi.json', {
+    GET: async () => (await import('./openapi.ts')).documentOf(all, routes.actors.types),
+  });
+  return all;
+}
+
+/** Returns a function that gives the answer to an error, and logs the faults of the node. */
+function failureLogger(requestLog: RequestLog) {
+  return (error: unknown, request: FastifyRequest, reply: FastifyReply): HttpError => {
+    const failure =
+      error instanceof HttpError
+        ? error
+        : frameworkError(error as FastifyError, request.routeOptions.bodyLimit);
+    const reason = failure.status === 500 ? ((error as Error).stack ?? String(error)) : failure.message;
+    // Load balancers ask again and again. The log has the changes of the leader.
+    const isProbe = request.url === '/ready' || request.url === '/health';
+    if (failure.status >= 500 && !isProbe) requestLog.add(request, reply, failure.status, reason);
+    return failure;
+  };
+}
+
+/** Whether a request waits for an actor, and so may take its time. */
+function isWait({ url, routeOptions }: FastifyRequest): boolean {
+  return routeOptions.url === '/actors/:type/*' && /[?&](?:wait|state|tag|status)=/.test(url);
+}
+
+/** Lets the routes answer a request of another server. */
+function handOver({ server }: FastifyInstance, request: IncomingMessage, response: ServerResponse): void {
+  // Fastify would wait in vain for a body that a middleware has read.
+  const isRead = request.readableEnded && request.method !== 'GET' && request.method !== 'HEAD';
+  if (server.listening && !isRead) return void server.emit('request', request, response);
+  const { status, headers, body } = server.listening
+    ? malformed(
+        'the server has read the body already; mount the node before body parsers such as express.json()',
+      )
+    : unavailable('this node has stopped');
+  response.writeHead(status, { ...headers, 'content-type': 'application/json' }).end(JSON.stringify(body));
 }
 
 const POLL_MS = 10;

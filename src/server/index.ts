@@ -1,19 +1,25 @@
-import type { ActorView, JsonEvent } from '../../machines/operations.ts';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
 import { ActorTypes } from '../actors/actor-types.ts';
 import type { Replacement } from '../actors/persistence.ts';
+import type { Issue } from '../actors/schemas.ts';
+import { ActorSnapshot } from '../client/snapshots.ts';
 import { createLogger } from '../host/log.ts';
 import { isUsageError } from '../util/usage.ts';
-import { type ActorCall, callActor } from './actor-routes.ts';
+import { type ActorCall, callActor } from './actor-calls.ts';
 import type { ActorService } from './actor-service.ts';
 import { HttpError } from './errors.ts';
 import { indexIn, onceOf } from './headers.ts';
+import type { HttpServer } from './http.ts';
 import { checkOptions, type NodeOptions } from './options.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/actor-types.ts';
+export type { Schemas } from '../actors/schemas.ts';
 export type { SourceOptions } from '../actors/sources.ts';
 export type { StoredClass } from '../actors/values.ts';
-export type { NodeOptions };
+export type { AccessRequest, Authorize, Limited, Verdict } from './authorization.ts';
+export type { ActorSnapshot, NodeOptions };
 
 /**
  * A node of a cluster inside your own program (`actorum/node`).
@@ -23,12 +29,12 @@ export type { NodeOptions };
  * await node.send('order', 'o-17', { type: 'PAY', amount: 5 });
  */
 
-/** An actor after a step, as plain JSON. HTTP answers with the same. */
-export type SentEvent = ActorView & {
-  /** The index of the step. Later steps of the actor have higher ones. */
-  readonly index: number;
-  readonly emitted: readonly JsonEvent[];
-};
+type Machines = NonNullable<NodeOptions['actors']>;
+/** The machine of a type; of several versions, any. */
+type MachineOf<A extends Machines, T extends keyof A> = Extract<
+  A[T] extends readonly (infer M)[] ? M : A[T],
+  AnyStateMachine
+>;
 
 export type CallOptions = {
   /** A call that is repeated with the same key within an hour is applied once, and answered alike. */
@@ -48,6 +54,8 @@ export class ActorCallFailed extends Error {
   /** When an actor does not take an event: its state, and the types of events that it takes. */
   readonly value?: unknown;
   readonly takes?: readonly string[];
+  /** When an event or an input does not fit its schema: what is wrong. */
+  readonly issues?: readonly Issue[];
 
   constructor(error: Pick<HttpError, 'message' | 'status' | 'code' | 'applied' | 'details'>) {
     super(error.message);
@@ -58,30 +66,59 @@ export class ActorCallFailed extends Error {
   }
 }
 
-/** Each call goes to whichever node owns the actor, and rejects with `ActorCallFailed`. */
-export type EmbeddedNode = {
+/** Each call goes to whichever node owns the actor, and rejects with `ActorCallFailed`. Schemas apply; `authorize` does not. */
+export type EmbeddedNode<A extends Machines = Machines> = {
   readonly id: string;
   /** The address of the HTTP interface, for `connect` of `actorum/client`. */
   readonly url: string;
   /** Sends an event to an actor. It may hold dates, maps and all other values that a context can. */
-  send<Event extends { readonly type: string }>(
-    type: string,
+  send<T extends keyof A & string>(
+    type: T,
     id: string,
-    event: Event,
+    event: EventFromLogic<MachineOf<A, T>>,
     options?: CallOptions,
-  ): Promise<SentEvent>;
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Creates an actor with this input, or with `{ id }`. Fails with status 409 if it exists. */
-  create(type: string, id: string, options?: CallOptions & { readonly input?: unknown }): Promise<SentEvent>;
+  create<T extends keyof A & string>(
+    type: T,
+    id: string,
+    options?: CallOptions & { readonly input?: InputFrom<MachineOf<A, T>> },
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Lets a suspended actor go on. */
-  retry(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  retry<T extends keyof A & string>(
+    type: T,
+    id: string,
+    options?: CallOptions,
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Stops an actor: it refuses events, and its timers, invocations and messages wait. */
-  pause(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  pause<T extends keyof A & string>(
+    type: T,
+    id: string,
+    options?: CallOptions,
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Lets a paused actor go on. */
-  resume(type: string, id: string, options?: CallOptions): Promise<SentEvent>;
+  resume<T extends keyof A & string>(
+    type: T,
+    id: string,
+    options?: CallOptions,
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Gives an actor another state value, another context, or both. No action runs. */
-  replace(type: string, id: string, state: Replacement, options?: CallOptions): Promise<SentEvent>;
+  replace<T extends keyof A & string>(
+    type: T,
+    id: string,
+    state: Replacement,
+    options?: CallOptions,
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Deletes an actor, and ends its timers and invocations. */
-  delete(type: string, id: string, options?: CallOptions): Promise<{ readonly index: number }>;
+  delete(type: keyof A & string, id: string, options?: CallOptions): Promise<{ readonly index: number }>;
+  /**
+   * The HTTP interface as a listener for your own server. It passes requests outside of `prefix` to `next`, or answers 404.
+   *
+   * @example
+   * createServer(node.handler('/api')).listen(3000);
+   * app.use('/api', node.handler()); // Express removes the prefix itself
+   */
+  handler(prefix?: string): (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
   /** Hands the leadership over, finishes the open requests, and stops. */
   stop(): Promise<void>;
 };
@@ -90,9 +127,11 @@ export type EmbeddedNode = {
  * Starts a node, and resolves when it can serve requests.
  * @throws Error when an option, an address or the data directory cannot be used; the message says what to do
  */
-export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
+export async function startNode<A extends Machines = Machines>(
+  options: Omit<NodeOptions, 'actors'> & { readonly actors?: A | undefined } = {},
+): Promise<EmbeddedNode<A>> {
   try {
-    return await start(options);
+    return (await start(options)) as never;
   } catch (error) {
     throw isUsageError(error) ? new Error(`${error.message}; ${error.hint}`) : error;
   }
@@ -110,7 +149,7 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
   const serving = await serve(checked, types, { ...log, error: (text) => onError(text) }, false);
   onError = log.error;
   if (serving === null) throw new Error(problems.join('; '));
-  const { node, actors: service, url, close } = serving;
+  const { node, actors: service, url, handle, close } = serving;
   node.failures.subscribe(log.error);
   await node.ready();
   const { failure } = node;
@@ -132,8 +171,23 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
     pause: (actor, id, given) => call(service, { type: 'pause', actor, id }, given),
     resume: (actor, id, given) => call(service, { type: 'resume', actor, id }, given),
     replace: (actor, id, state, given) => call(service, { type: 'replace', actor, id, state }, given),
-    delete: (actor, id, given) => call(service, { type: 'remove', actor, id }, given),
+    delete: (actor, id, given) =>
+      call(service, { type: 'remove', actor, id }, given).then(({ index }) => ({ index })),
+    handler: (prefix = '') => mounted(handle, prefix),
     stop: close,
+  };
+}
+
+function mounted(handle: HttpServer['handle'], given: string): ReturnType<EmbeddedNode['handler']> {
+  if (typeof given !== 'string' || !/^(?:\/[^?#]*)?$/.test(given))
+    throw new TypeError(
+      'the prefix must be a path such as "/api"; pass the result of handler() to your server',
+    );
+  const prefix = given.replace(/\/+$/, '');
+  return (request, response, next = () => void response.writeHead(404).end()) => {
+    if (!request.url?.startsWith(`${prefix}/`)) return next();
+    request.url = request.url.slice(prefix.length);
+    handle(request, response);
   };
 }
 
@@ -141,14 +195,17 @@ async function call(
   service: ActorService,
   given: ActorCall,
   { idempotencyKey, ifIndex }: CallOptions = {},
-): Promise<SentEvent> {
+): Promise<ActorSnapshot> {
   try {
-    const { body } = await callActor(service, {
-      ...given,
-      ...(idempotencyKey === undefined ? {} : { once: onceOf(idempotencyKey) }),
-      ...(ifIndex === undefined ? {} : { ifIndex: indexIn(String(ifIndex), 'ifIndex') ?? 0 }),
-    });
-    return JSON.parse(body);
+    const { body } = await callActor(
+      { actors: service, ask: null, isRich: true, headers: null },
+      {
+        ...given,
+        ...(idempotencyKey === undefined ? {} : { once: onceOf(idempotencyKey) }),
+        ...(ifIndex === undefined ? {} : { ifIndex: indexIn(String(ifIndex), 'ifIndex') ?? 0 }),
+      },
+    );
+    return new ActorSnapshot(JSON.parse(body));
   } catch (error) {
     throw error instanceof HttpError ? new ActorCallFailed(error) : error;
   }

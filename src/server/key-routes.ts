@@ -8,7 +8,7 @@ import {
 import { RESTORING } from '../replica/raft/backup.ts';
 import { scoped } from '../replica/raft/idempotency.ts';
 import { type Answer, firstPage, type PreparedStream } from './actor-service.ts';
-import { asEvents, type ChangeStreams, type Watched } from './change-streams.ts';
+import { asEvents, type ChangeStreams, type EventSink, type Watched } from './change-streams.ts';
 import {
   changesGone,
   type HttpError,
@@ -17,8 +17,19 @@ import {
   preconditionFailed,
   unavailable,
 } from './errors.ts';
-import { etag, indexIn, jsonIn, keyIn, queryIn, repetitionIn, versionsIn, wantsEvents } from './headers.ts';
-import { addResource, type RouteContext } from './route-context.ts';
+import {
+  etag,
+  indexIn,
+  jsonIn,
+  keyIn,
+  ownedBy,
+  queryIn,
+  repetitionIn,
+  versionsIn,
+  wantsEvents,
+} from './headers.ts';
+import { addClientResource, type RouteContext } from './route-context.ts';
+import { QUERIES } from './route-schemas.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** `/kv`: the keys of the store and their changes. */
@@ -35,23 +46,40 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ch
   const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
     watch(routes, request, reply, (after) => prepareStream(node, streams, watched, after));
 
-  addResource(routes, `${PREFIX}*`, {
+  /** Runs a function as soon as the hook, if there is one, has allowed the request. */
+  const allowed = <T>(
+    request: FastifyRequest,
+    action: `kv.${'read' | 'write' | 'list'}`,
+    key: string,
+    run: (isChecked: boolean) => Promise<T>,
+  ) =>
+    routes
+      .askerOf(request)?.({ action, key })
+      .then(() => run(true)) ?? run(false);
+  const write = (op: WriteOperation | DeleteOperation, request: FastifyRequest, reply: FastifyReply) =>
+    allowed(request, 'kv.write', op.key as string, (isChecked) =>
+      change(node, op, request, reply, isChecked),
+    );
+
+  addClientResource(routes, `${PREFIX}*`, {
     GET: (request, reply) => {
       const key = keyIn(request, PREFIX);
-      queryIn(request, ['since']);
-      return wantsEvents(request) ? follow(request, reply, { key }) : read(node, key, request, reply);
+      queryIn(request, QUERIES.key);
+      return allowed(request, 'kv.read', key, () =>
+        wantsEvents(request) ? follow(request, reply, { key }) : read(node, key, request, reply),
+      );
     },
-    PUT: (request, reply) => {
-      const key = keyIn(request, PREFIX);
-      return change(node, { type: 'write', key, value: jsonIn(request) }, request, reply);
-    },
-    DELETE: (request, reply) => change(node, { type: 'delete', key: keyIn(request, PREFIX) }, request, reply),
+    PUT: (request, reply) =>
+      write({ type: 'write', key: keyIn(request, PREFIX), value: jsonIn(request) }, request, reply),
+    DELETE: (request, reply) => write({ type: 'delete', key: keyIn(request, PREFIX) }, request, reply),
   });
 
-  addResource(routes, '/kv', {
+  addClientResource(routes, '/kv', {
     GET: (request, reply) => {
-      const { prefix = '' } = queryIn(request, ['prefix', 'limit', 'after', 'since']);
-      return wantsEvents(request) ? follow(request, reply, { prefix }) : list(node, prefix, request, reply);
+      const { prefix = '' } = queryIn(request, QUERIES.keys);
+      return allowed(request, 'kv.list', prefix, () =>
+        wantsEvents(request) ? follow(request, reply, { prefix }) : list(node, prefix, request, reply),
+      );
     },
   });
 }
@@ -87,12 +115,13 @@ async function read(
   return reply.type('application/json').send(JSON.stringify(value));
 }
 
-/** Carries out a write or a deletion. */
+/** Carries out a write or a deletion. @param isChecked a hook limits what this client may do */
 async function change(
   node: ServedNode,
   op: WriteOperation | DeleteOperation,
   request: FastifyRequest,
   reply: FastifyReply,
+  isChecked: boolean,
 ): Promise<{ readonly index: number }> {
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);
@@ -102,7 +131,9 @@ async function change(
     {
       ...op,
       ...(ifIndex === null ? {} : { ifIndex }),
-      ...(once === null ? {} : { once: scoped(once, PREFIX + op.key) }),
+      ...(once === null
+        ? {}
+        : { once: scoped(isChecked ? ownedBy(PREFIX + op.key, once) : once, PREFIX + op.key) }),
     },
     length + ENVELOPE_BYTES,
   );
@@ -202,7 +233,7 @@ export async function prepareStream(
 
 /** Sends changes as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
 export async function watch(
-  { openResponses }: RouteContext,
+  routes: RouteContext,
   request: FastifyRequest,
   reply: FastifyReply,
   prepare: (after: number | null) => Promise<PreparedStream>,
@@ -211,19 +242,29 @@ export async function watch(
   const { index, open } = await prepare(
     indexIn(request.headers['last-event-id'], 'Last-Event-ID') ?? indexIn(since, 'since'),
   );
+  const sink = beginEvents(routes, reply, { 'actorum-index': index });
+  if (sink !== null) open(asEvents(sink));
+  return reply;
+}
+
+/** Sends the headers of a stream of server-sent events. Returns null if the connection is closed. */
+export function beginEvents(
+  { openResponses }: RouteContext,
+  reply: FastifyReply,
+  headers = {},
+): EventSink | null {
   reply.hijack();
   const sink = openResponses.stream(reply.raw);
-  if (sink === null) return reply;
+  if (sink === null) return null;
   reply.raw.writeHead(200, {
     'content-type': 'text/event-stream; charset=utf-8',
-    'cache-control': 'no-store',
+    // Compression in a proxy or a middleware would hold events back.
+    'cache-control': 'no-store, no-transform',
     connection: 'close',
-    'actorum-index': index,
-    // Proxies must pass on each event at once.
     'x-accel-buffering': 'no',
+    ...headers,
   });
-  open(asEvents(sink));
-  return reply;
+  return sink;
 }
 
 /** The index that the cluster has reached now, confirmed by a majority. */

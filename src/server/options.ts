@@ -10,6 +10,7 @@ import { readClientTokens } from '../host/token.ts';
 import { NATS_RULE, readNatsAddress } from '../transport/nats-address.ts';
 import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
+import type { Authorize } from './authorization.ts';
 
 /** The options of `startNode`. `actorum serve` has the same ones: `--data-dir` is `dataDir`. */
 export type NodeOptions = {
@@ -40,6 +41,12 @@ export type NodeOptions = {
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string } | undefined;
   /** A file with tokens for clients, one a line, each followed by read, write or admin. */
   readonly tokenFile?: string | undefined;
+  /** Origins of pages that may use this node, such as `https://app.example.com`; `*` for all, without cookies. */
+  readonly allowOrigin?: string | readonly string[] | undefined;
+  /** Names under which clients reach this node, such as that of a proxy. IP addresses and `localhost` always work. */
+  readonly allowHost?: string | readonly string[] | undefined;
+  /** Decides each request of the HTTP interface (docs/access.md). For `actorum serve`, a module of `--actors` exports it. */
+  readonly authorize?: Authorize | undefined;
   /** Allow other machines without TLS. */
   readonly insecure?: boolean | undefined;
   /** Requests a second that one address may send; no limit by default. */
@@ -81,6 +88,16 @@ const wholeNumber = (max: number) =>
     `a whole number from 1 to ${max}`,
   );
 
+const some = (one: ReturnType<typeof text>) =>
+  v.optional(
+    v.pipe(
+      v.unknown(),
+      v.transform((given) => [given].flat()),
+      v.array(one),
+    ),
+    [],
+  );
+
 const FIELDS = {
   id: v.optional(
     text('1 to 64 letters, digits, dots, dashes and underscores', (id) => /^[\w.-]{1,64}$/.test(id)),
@@ -108,6 +125,11 @@ const FIELDS = {
   clusterName: v.optional(text('a name'), DEFAULTS.clusterName),
   tls: v.optional(v.object({ cert: pemFile, key: pemFile, ca: pemFile }, 'the files cert, key and ca')),
   tokenFile: v.optional(file),
+  allowOrigin: some(text('an origin without a path, such as https://app.example.com, or *', isOrigin)),
+  allowHost: some(
+    text('a name without a scheme, such as app.example.com', (name) => /^[\w.-]+(?::\d+)?$/.test(name)),
+  ),
+  authorize: v.optional(v.custom<Authorize>((given) => typeof given === 'function', 'a function')),
   insecure: v.optional(v.boolean('true or false'), false),
   rateLimit: v.optional(
     v.message(v.pipe(v.number(), v.minValue(1)), 'a number of at least 1'),
@@ -195,6 +217,7 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     clusterName: given.clusterName,
     tls,
     tokens,
+    access: accessOf(given),
     /** Other nodes must know one of these; null if they need none. */
     secrets,
     isOpen,
@@ -214,12 +237,28 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
   };
 }
 
+/** Who may reach the node, as `openHttp` takes it. */
+function accessOf({ allowHost, allowOrigin, authorize }: Fields) {
+  return {
+    hosts: allowHost.map((name) => name.replace(/:\d+$/, '')),
+    // Browsers write origins in lower case, and without a default port. Apps have schemes such as `capacitor:`.
+    origins: allowOrigin.map((origin) =>
+      /^http/i.test(origin) ? new URL(origin).origin : origin.replace(/\/$/, ''),
+    ),
+    authorize,
+  };
+}
+
+function isOrigin(given: string): boolean {
+  return given === '*' || (/^[a-z][\w+.-]*:\/\/[^/*?#@]+\/?$/i.test(given) && URL.canParse(given));
+}
+
 /** Checks each field alone, and adds the defaults. */
 function fieldsOf(options: NodeOptions, nameOf: NameOf): Fields {
   const result = v.safeParse(SCHEMA, options, { abortEarly: true });
   if (!result.success) {
     const [issue] = result.issues;
-    const path = v.getDotPath(issue) as keyof NodeOptions | null;
+    const path = (v.getDotPath(issue)?.replace(/\.\d+$/, '') ?? null) as keyof NodeOptions | null;
     const shown = issue.input === undefined ? 'missing' : issue.received;
     throw new UsageError(
       `${path === null ? 'the argument' : nameOf(path)} is ${shown}`,

@@ -29,6 +29,7 @@ export function raftBackend(node: ServedNode): OpenBackend {
         addTraceRoute(routes, node);
       },
       addMetrics: (registry) => addRaftMetrics(registry, node, () => streams.size + actorStreams.size),
+      forwards: () => node.status().role !== 'leader',
       closeStreams() {
         streams.close();
         actorStreams.close();

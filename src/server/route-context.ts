@@ -1,9 +1,10 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify';
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../machines/operations.ts';
 import type { Rights } from '../host/token.ts';
 import type { Timers } from '../runtime/ports.ts';
 import type { ActorService } from './actor-service.ts';
+import type { Ask, Question } from './authorization.ts';
 import { HttpError } from './errors.ts';
 import type { OpenResponses } from './open-responses.ts';
 
@@ -16,6 +17,12 @@ export type RouteContext = {
   readonly closing: AbortSignal;
   /** @throws HttpError 401 or 403 unless the client has these rights */
   readonly authorize: (request: FastifyRequest, rights: Rights) => void;
+  /** The same, but a client without a token passes if a hook decides on it. */
+  readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
+  /** Asks the application's hook for this client. Null without a hook, and for an administrator. */
+  readonly askerOf: (request: FastifyRequest) => Ask | null;
+  /** The handlers of `addClientResource`, by their URLs. */
+  readonly clientRoutes: Map<string, Handlers>;
 };
 
 /** The part of the HTTP interface that depends on the store. */
@@ -24,6 +31,8 @@ export type Backend = {
   /** Adds all but `/actors` and `/metrics`. */
   addRoutes(routes: RouteContext): void;
   addMetrics(registry: Registry): void;
+  /** Whether this node passes changes on to another one, which a client could ask directly. */
+  forwards?(): boolean;
   /** Ends all streams, and opens no more. */
   closeStreams(): void;
 };
@@ -35,22 +44,65 @@ export type OpenBackend = (streams: {
   readonly keepAliveMs: number;
 }) => Backend;
 
-type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
+export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 
 /** Returns the body of the answer, or sends the answer itself and returns the reply. */
-type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
+export type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
+
+type Handlers = { readonly [method in Method]?: Handler };
+type NeededRights = { readonly [method in Method]?: Rights | null };
+
+/** What the hook is asked about a resource of operators; `operate` for all others. */
+const ACTIONS: {
+  readonly [url: string]: Extract<Question['action'], 'types' | 'metrics' | 'backup' | 'trace'>;
+} = {
+  '/metrics': 'metrics',
+  '/backup': 'backup',
+  '/trace': 'trace',
+  '/openapi.json': 'types',
+};
 
 /**
- * Adds a resource with its methods. All other methods get 405 and the list of these.
+ * Adds a resource with its methods. All other methods get 405 and the list of these. The hook of the application decides
+ * on each request as a whole, so no resource can forget it.
  * @param rights what a client must be allowed; null for everybody. By default, `read` for GET and `write` for others
  * @param bodyLimit in bytes, in place of the node's
  */
 export function addResource(
-  { app, authorize }: RouteContext,
+  routes: RouteContext,
   url: string,
-  handlers: { readonly [method in Method]?: Handler },
-  rights?: { readonly [method in Method]?: Rights | null },
+  handlers: Handlers,
+  rights?: NeededRights,
   bodyLimit?: number,
+): void {
+  add(routes, url, handlers, rights, bodyLimit, (needed) => async (request) => {
+    routes.authorize(request, needed);
+    await routes.askerOf(request)?.({ action: ACTIONS[url] ?? 'operate' });
+  });
+}
+
+/** Adds a resource of keys or actors. Its handlers must ask the hook about each one themselves. @see addResource */
+export function addClientResource(
+  routes: RouteContext,
+  url: string,
+  handlers: Handlers,
+  rights?: NeededRights,
+  bodyLimit?: number,
+): void {
+  routes.clientRoutes.set(url, handlers);
+  add(routes, url, handlers, rights, bodyLimit, (needed) => (request, _reply, done) => {
+    routes.authorizeClient(request, needed);
+    done();
+  });
+}
+
+function add(
+  { app }: RouteContext,
+  url: string,
+  handlers: Handlers,
+  rights: NeededRights | undefined,
+  bodyLimit: number | undefined,
+  check: (needed: Rights) => onRequestHookHandler,
 ): void {
   const methods = Object.keys(handlers) as Method[];
   for (const method of methods) {
@@ -60,14 +112,7 @@ export function addResource(
       url,
       handler: handlers[method] as Handler,
       ...(bodyLimit === undefined ? {} : { bodyLimit }),
-      ...(needed === null
-        ? {}
-        : {
-            onRequest: (request, _reply, done) => {
-              authorize(request, needed);
-              done();
-            },
-          }),
+      ...(needed === null ? {} : { onRequest: check(needed) }),
     });
   }
   const taken: readonly string[] = methods.includes('GET') ? [...methods, 'HEAD'] : methods;

@@ -15,7 +15,7 @@ import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
 import type { ActorService } from './actor-service.ts';
-import { openHttp } from './http.ts';
+import { type HttpServer, openHttp } from './http.ts';
 import { fetchInvitation, joinCluster, NoAnswer } from './joining.ts';
 import { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
@@ -28,7 +28,7 @@ const FILE = 'addresses.json';
 const LISTENING_MS = 1000;
 
 /** A node with its HTTP server. */
-export type Serving = {
+export type Serving = Pick<HttpServer, 'handle' | 'routes'> & {
   readonly node: NetworkNode;
   readonly actors: ActorService;
   /** The address of the HTTP interface. */
@@ -131,6 +131,7 @@ export async function serve(
     log,
     tls,
     tokens,
+    ...options.access,
     limits,
   }).catch(async (error: Error) => {
     await stop();
@@ -153,9 +154,8 @@ export async function serve(
     );
   }
   return {
+    ...httpServer,
     node: running,
-    actors: httpServer.actors,
-    url: httpServer.url,
     async close() {
       // First the leadership, so that the next leader serves what still arrives here.
       await new Promise<void>((resolve) => running.handOver(resolve));

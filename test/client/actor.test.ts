@@ -158,12 +158,12 @@ test('the machine gives an actor its types', () => {
 });
 
 test.each([
-  [new Date(0), 'event.note.0 is a Date'],
-  [new Map([['a', 1]]), 'event.note.0 is a Map'],
-  [Number.NaN, 'event.note.0 is NaN'],
-  [undefined, 'event.note.0 is undefined'],
-  [5n, 'event.note.0 is a BigInt'],
-])('an event that JSON would change is not sent: %s', async (value, text) => {
+  [() => {}, 'event.note.0 is a Function'],
+  [Symbol('a'), 'event.note.0 is a Symbol'],
+  [Promise.resolve(), 'event.note.0 is a Promise'],
+  [new Map([['a', new Float32Array(1)]]), 'event.note.0.0.1 is a Float32Array'],
+  [{ toJSON: () => 1 }, 'event.note.0 is an object with toJSON'],
+])('an event that would arrive as something else is not sent: %s', async (value, text) => {
   const actor = cluster.actor('order', 'exact');
   await expect(actor.send({ type: 'PAY', amount: 5, unset: undefined, note: [value] })).rejects.toThrow(text);
   await expect(actor.create({ input: { note: [value] } })).rejects.toThrow(text.replace('event', 'input'));

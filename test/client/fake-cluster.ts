@@ -40,7 +40,8 @@ export class FakeCluster {
     const { method = 'GET', signal } = init;
     const asked = { node, method, path: pathname + search, headers: new Headers(init.headers) };
     this.asked.push(asked);
-    const answer = () => this.#answer(asked, typeof init.body === 'string' ? init.body : '');
+    const body = typeof init.body === 'string' ? init.body : '';
+    const answer = () => (pathname === '/batch' ? this.#batch(node, body) : this.#answer(asked, body));
     await delay(1);
     switch (this.faultOf(asked)) {
       case 'refused':
@@ -50,7 +51,7 @@ export class FakeCluster {
       case 'lost':
         return silence(signal);
       case 'late':
-        void delay(2000).then(answer);
+        void delay(2000).then(() => void answer());
         return silence(signal);
       case 'cut':
         answer();
@@ -88,6 +89,19 @@ export class FakeCluster {
   cut(): void {
     for (const { body } of this.streams) body.error(new TypeError('terminated'));
     this.streams.clear();
+  }
+
+  async #batch(node: string, text: string): Promise<Response> {
+    const calls: (Asked & { readonly body?: string })[] = JSON.parse(text);
+    const answers = calls.map(async (call) => {
+      const answer = this.#answer({ ...call, node, headers: new Headers(call.headers) }, call.body ?? '');
+      return {
+        status: answer.status,
+        headers: Object.fromEntries(answer.headers),
+        body: await answer.json(),
+      };
+    });
+    return Response.json(await Promise.all(answers));
   }
 
   #answer({ node, method, path, headers }: Asked, body: string): Response {

@@ -66,7 +66,10 @@ it('takes inputs and events that are no JSON, and shares idempotency keys with H
   expect((await node.create('a b/c', 'x', { input: new Date(0) })).context).toEqual({ year: 1970 });
   const first = await node.send('a b/c', 'x', { type: 'ADD' }, { idempotencyKey: 'k' });
   const init = { method: 'POST', body: '{"type": "ADD"}', headers: { 'idempotency-key': 'k' } };
-  expect(await (await fetch(`${node.url}/actors/a%20b%2Fc/x`, init)).json()).toEqual(first);
+  expect(await (await fetch(`${node.url}/actors/a%20b%2Fc/x`, init)).json()).toMatchObject({
+    index: first.index,
+    context: first.context,
+  });
   await expect(node.send('a b/c', 'x', { type: 'ADD', done() {} })).rejects.toMatchObject({
     status: 400,
     message: expect.stringContaining('event.done cannot be stored'),

@@ -1,4 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
+import { UsageError } from '../../util/usage.ts';
 
 /** A machine that a module exports, and its id; for one without an id, the name of the export. */
 export type Exported = { readonly name: string; readonly machine: AnyStateMachine };
@@ -22,10 +23,28 @@ export function machinesIn(exports: Readonly<Record<string, unknown>>, file: str
   });
   const found = new Map<AnyStateMachine, string>();
   for (const { name, value } of [...values, ...inner]) {
+    checkXStateVersion(value, name);
     const machine = machineOf(value);
     if (machine !== null && !found.has(machine)) found.set(machine, isNamed(machine) ? machine.id : name);
   }
   return [...found].map(([machine, name]) => ({ name, machine }));
+}
+
+/**
+ * @param name what the error calls the value
+ * @throws UsageError when a value is or runs a machine of another major version of XState
+ */
+export function checkXStateVersion(value: unknown, name: string): void {
+  if (typeof value !== 'object' || value === null) return;
+  const machine = 'logic' in value ? value.logic : value;
+  const has = (...fields: string[]) => fields.every((field) => field in Object(machine));
+  if (has('implementations')) return;
+  const version = has('root', 'idMap', 'sources') ? 6 : has('__xstatenode', 'withConfig') ? 4 : null;
+  if (version === null) return;
+  throw new UsageError(
+    `"${name}" is a machine of XState ${version}, and Actorum supports XState 5 (5.31 or later)`,
+    'install that with "npm install xstate@5"',
+  );
 }
 
 /** Whether the config of a machine has an id. */

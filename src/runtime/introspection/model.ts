@@ -1,6 +1,7 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { type Declarations, NOTHING_DECLARED } from './declarations.ts';
 import { actionText, baseName, eventText, guardText, invokedText } from './labels.ts';
+import { checkXStateVersion } from './machines.ts';
 
 /** A chart as plain data, from which all drawings and pages are generated. */
 
@@ -102,6 +103,7 @@ export type TransitionModel = {
 };
 
 export function modelOf({ machine, ...about }: Subject): ChartModel {
+  checkXStateVersion(machine, about.name ?? machine.id);
   const root = stateOf(machine.root);
   const name = about.name ?? machine.id;
   return {

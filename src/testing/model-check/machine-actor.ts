@@ -7,6 +7,7 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import { createScope } from '../../runtime/accelerate/scope.ts';
+import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { isSame } from './digest.ts';
 import type { Outcome, Sent } from './model.ts';
@@ -73,6 +74,7 @@ export class MachineActor {
     names: readonly string[],
   ) {
     this.#name = name;
+    for (const one of [actor, (actor as ActorOptions | undefined)?.machine]) checkXStateVersion(one, name);
     this.#options = isMachine(actor) ? { machine: actor } : (actor as ActorOptions);
     if (!isMachine(this.#options?.machine)) {
       throw new UsageError(

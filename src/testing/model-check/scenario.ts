@@ -78,7 +78,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
         ? 'events of clients (maxEvents)'
         : `guessed events, out of ${[CREATE, ...copy.events.map(({ event }) => event)]
             .slice(copy.events.length === 0 ? 0 : 1)
-            .map(plainText)
+            .map((one) => plainText(one))
             .join(', ')}`
     }`,
     builtIn: [guess === null ? 'no actor fails' : 'every state can be stored'],

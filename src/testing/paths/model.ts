@@ -8,6 +8,7 @@ import {
   type SnapshotFrom,
   transition,
 } from 'xstate';
+import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { createStepper, type Step, type Stepper } from '../../runtime/step.ts';
 import { isPure } from './without-effects.ts';
 
@@ -100,6 +101,7 @@ export function driverOf<M extends AnyStateMachine>(machine: M): Driver<M> {
 
 /** Steps a chart as described at `driverOf`. */
 export function stepperOf<M extends AnyStateMachine>(machine: M): Pick<Stepper<M>, 'start' | 'step'> {
+  checkXStateVersion(machine, machine.id);
   const stepper = isPure(machine) ? createStepper(machine) : pureSteps(machine);
   return {
     start(input) {

@@ -1,4 +1,4 @@
-import { excerpt, type Json, sameJson } from '../../../machines/json.ts';
+import { excerpt, type Json, sameJson, withoutTypes } from '../../../machines/json.ts';
 import { viewOf } from '../../actors/record.ts';
 import type { StepLogEntry, StepLogPage } from '../../actors/step-log.ts';
 import { REPEATED_STATE_LENGTH } from '../../replica/raft/idempotency.ts';
@@ -155,7 +155,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
     allowed =
       own === undefined
         ? ['refused']
-        : shown.map(({ row }) => ({ ...viewOf(row), emitted: JSON.parse(own.emitted) }));
+        : shown.map(({ row }) => ({ ...viewOf(row), emitted: JSON.parse(withoutTypes(own.emitted)) }));
   }
   if (allowed.some((one) => sameJson(one, completion.value ?? null))) return;
   throw new Finding(
@@ -173,7 +173,11 @@ function checkWatch(replay: Replay, { key, completion }: Operation, known: numbe
   const wanted = replay
     .versionsOf(actor)
     .filter(({ index }) => index > after && index <= through)
-    .map(({ index, row, emitted }) => ({ index, ...viewOf(row), emitted: JSON.parse(emitted) }));
+    .map(({ index, row, emitted }) => ({
+      index,
+      ...viewOf(row),
+      emitted: JSON.parse(withoutTypes(emitted)),
+    }));
   for (let place = 0; place < Math.max(got.length, wanted.length); place += 1) {
     if (sameJson(got[place] ?? null, wanted[place] ?? null)) continue;
     throw new Finding(

@@ -13,11 +13,34 @@ import { Scenario, type ScenarioOptions } from './scenario.ts';
 
 type Exports = Readonly<Record<string, unknown>>;
 
-/** The machines that these modules export. @throws UsageError when one has none, or cannot be loaded */
-export async function loadMachines(files: readonly string[]): Promise<readonly Exported[]> {
+/**
+ * The machines that these modules export, each with the `authorize` hook that one of the modules may export.
+ * @throws UsageError when a module has neither, or cannot be loaded
+ */
+export async function loadMachines(
+  files: readonly string[],
+): Promise<readonly (Exported & { readonly authorize?: unknown })[]> {
   const all: Exported[] = [];
-  for (const file of files) all.push(...machinesOf(await loadWatching(file), file));
-  return all;
+  const hooks = new Map<unknown, string>();
+  for (const file of files) {
+    const exported = await loadWatching(file);
+    // A hook that is overlooked would leave the node open. CommonJS has its exports in `default`.
+    const hook = exported.authorize ?? (exported.default as Exports | null | undefined)?.authorize;
+    const isHook = hook !== undefined && machinesIn({ hook }, file).length === 0;
+    if (isHook && typeof hook !== 'function')
+      throw new UsageError(`the export "authorize" of ${file} is no function`, 'see docs/access.md');
+    if (isHook) hooks.set(hook, file);
+    if (!isHook || machinesIn(exported, file).length > 0) all.push(...machinesOf(exported, file));
+  }
+  if (hooks.size > 1)
+    throw new UsageError(
+      `${inWords([...hooks.values()], 'and')} each export "authorize"`,
+      'keep one hook for all types',
+    );
+  const [authorize] = hooks.keys();
+  if (authorize === undefined) return all;
+  if (all.length === 0) throw new UsageError(`${files[0]} exports no machine`, 'export a machine of XState');
+  return all.map((one) => ({ ...one, authorize }));
 }
 
 let isVirtual = false;

@@ -60,6 +60,7 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/host/': 'it uses the operating system',
       'src/server/backup-routes.ts': 'it sets the idle timeout of a socket',
       'src/actors/values.ts': 'it stores dates',
+      'src/client/values.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/testing/processes/': 'it runs real processes in real time',
       'src/testing/paths/coverage.ts': 'it has a clock that stands still',

@@ -92,7 +92,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'independent-client',
-    comment: 'the client is a library for other programs: it needs only rxjs, xstate and the type Json',
+    comment: 'the client is a library for other programs: it needs only rxjs, xstate and machines/json.ts',
     from: { path: '^src/client/' },
     to: { pathNot: ['^src/client/', '^machines/json\\.ts$', packages('rxjs', 'xstate')] },
   },

@@ -1,0 +1,74 @@
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import { UsageError } from '../util/usage.ts';
+
+/**
+ * The `schemas` of a machine's `setup`: any Standard Schema, such as those of zod and valibot. Nodes check what clients send
+ * with them. XState 5 ignores the field, and XState 6 has it in this form. See docs/access.md.
+ *
+ * @example
+ * setup({ schemas: { events: { PAY: z.object({ amount: z.number().positive() }), SHIP: z.object({}) } } satisfies Schemas })
+ */
+export type Schemas = {
+  readonly input?: StandardSchemaV1;
+  /** One schema for all events, or one for each type that clients may send. The latter need not mention `type`. */
+  readonly events?: StandardSchemaV1 | { readonly [type: string]: StandardSchemaV1 };
+};
+
+export type Issue = { readonly path: readonly (string | number)[]; readonly message: string };
+
+/** The value that the machine gets, or what is wrong with the given one. */
+export type Validated =
+  | { readonly value: unknown; readonly issues?: undefined }
+  | { readonly issues: readonly Issue[] };
+
+export function isSchema(value: unknown): value is StandardSchemaV1 {
+  return typeof (value as StandardSchemaV1 | undefined)?.['~standard']?.validate === 'function';
+}
+
+/**
+ * Null for a machine without a Standard Schema. Stately's editor writes JSON Schemas into the same field.
+ * @throws UsageError when only some are Standard Schemas, so that a part would go unchecked
+ */
+export function schemasOf(name: string, machine: AnyStateMachine): Schemas | null {
+  const { input, events } = (machine.schemas ?? {}) as Schemas;
+  const ofEvents = isSchema(events)
+    ? [['events', events] as const]
+    : Object.entries(events ?? {}).map(([type, schema]) => [`events.${type}`, schema] as const);
+  const all = input === undefined ? ofEvents : [['input', input] as const, ...ofEvents];
+  if (!all.some(([, schema]) => isSchema(schema))) return null;
+  const [wrong] = all.find(([, schema]) => !isSchema(schema)) ?? [];
+  if (wrong === undefined) return { ...(input && { input }), ...(events && { events }) };
+  throw new UsageError(
+    `schemas.${wrong} of ${name} is no Standard Schema`,
+    'write it with zod, valibot or the like',
+  );
+}
+
+export async function validated(schema: StandardSchemaV1, value: unknown): Promise<Validated> {
+  const result = await schema['~standard'].validate(value);
+  if (result.issues === undefined) return result;
+  const issues = result.issues.map(({ message, path = [] }) => {
+    const keys = Array.from(path, (part) => (typeof part === 'object' ? part.key : part));
+    return { path: keys.map((key) => (typeof key === 'number' ? key : String(key))), message };
+  });
+  return { issues };
+}
+
+export async function validatedEvent(
+  events: NonNullable<Schemas['events']>,
+  event: AnyEventObject,
+): Promise<Validated> {
+  if (isSchema(events)) return validated(events, event);
+  const { type, ...fields } = event;
+  const schema = Object.hasOwn(events, type) ? events[type] : undefined;
+  if (schema === undefined) {
+    const message = `it is ${JSON.stringify(type.slice(0, 100))}; clients may send ${Object.keys(events).join(', ')}`;
+    return { issues: [{ path: ['type'], message }] };
+  }
+  // A strict schema without `type` would refuse the field, and one with `type` needs it.
+  let result = await validated(schema, fields);
+  if (result.issues?.some(({ path }) => path[0] === 'type')) result = await validated(schema, event);
+  if (result.issues !== undefined) return result;
+  return { value: Object.assign({ type }, result.value, { type }) };
+}

@@ -1,0 +1,163 @@
+import { catchError, concatMap, defer, EMPTY, Observable, repeat, type Subscription, tap } from 'rxjs';
+import type { Json } from '../../machines/json.ts';
+import { refusal } from './answers.ts';
+import type { Connection } from './connection.ts';
+import { type ClusterNode, Nodes } from './nodes.ts';
+import { after, nowMs } from './platform.ts';
+import type { Request } from './request.ts';
+import { RequestFailed } from './request-failed.ts';
+import { eventsFrom, failureOf } from './stream.ts';
+import { RICH_JSON } from './values.ts';
+import { AT_ONCE } from './watch.ts';
+
+/** An actor that a client follows. Each has its own cursor, because a store may count the indexes of each actor apart. */
+export type Followed = {
+  readonly type: string;
+  readonly id: string;
+  /** The index after which its snapshots begin. */
+  readonly since: number;
+  /** Called when the connection is made, and when it is lost. */
+  readonly onConnection?: ((isConnected: boolean) => void) | undefined;
+};
+
+type Watcher = Pick<Followed, 'type' | 'id' | 'onConnection'> & {
+  since: number;
+  /** How many nodes in a row no longer had its snapshots. */
+  misses: number;
+  next(snapshot: Json): void;
+  error(error: RequestFailed): void;
+};
+
+/** An event of `POST /actors`: a snapshot or a refusal for the actor at this place of the request. */
+type Line = { readonly actor: number } & (
+  | { readonly snapshot: { readonly index: number } }
+  | { readonly status: number; readonly error: Json }
+);
+
+/** Nodes take so many actors in one request. Further ones get another connection. */
+const MAX_ACTORS = 1000;
+/** The request is made again when no actor has joined for `QUIET_MS`, and at the latest `LONGEST_MS` after one has. */
+const QUIET_MS = 15;
+const LONGEST_MS = 200;
+
+const streamsOf = new WeakMap<Connection, SharedStream[]>();
+
+/**
+ * The snapshots of an actor, as nodes send them. All actors of a client share one connection. When it breaks, each goes on
+ * after its last snapshot at any node. They fail with `RequestFailed`; with status 410 when no node has the next one.
+ */
+export function followActor(connection: Connection, actor: Followed): Observable<Json> {
+  return new Observable((subscriber) => {
+    const streams = streamsOf.get(connection) ?? [];
+    streamsOf.set(connection, streams);
+    if (!streams.some(({ hasRoom }) => hasRoom)) streams.push(new SharedStream(connection));
+    return streams
+      .find(({ hasRoom }) => hasRoom)
+      ?.add({
+        ...actor,
+        misses: 0,
+        next: (snapshot) => subscriber.next(snapshot),
+        error: (error) => subscriber.error(error),
+      });
+  });
+}
+
+/** One request for the snapshots of many actors. Nodes keep no state about it, so a new actor needs a new request. */
+class SharedStream {
+  readonly #connection: Connection;
+  readonly #nodes: Nodes;
+  readonly #watchers = new Set<Watcher>();
+  #subscription: Subscription | undefined;
+  /** The number of actors in the open request. */
+  #asked = 0;
+  #renewal: { readonly latestMs: number; cancel(): void } | null = null;
+
+  constructor(connection: Connection) {
+    this.#connection = connection;
+    // Streams are long. So each chooses its own node, and they spread over the cluster.
+    this.#nodes = new Nodes(connection.urls);
+  }
+
+  get hasRoom(): boolean {
+    return this.#watchers.size < MAX_ACTORS;
+  }
+
+  /** @returns a function that removes the watcher */
+  add(watcher: Watcher): () => void {
+    this.#watchers.add(watcher);
+    this.#renewSoon();
+    return () => {
+      this.#watchers.delete(watcher);
+      if (this.#watchers.size === 0) this.#close();
+      else if (this.#watchers.size * 2 < this.#asked) this.#renewSoon();
+    };
+  }
+
+  #close(): void {
+    this.#renewal?.cancel();
+    this.#renewal = null;
+    this.#subscription?.unsubscribe();
+  }
+
+  #renewSoon(): void {
+    const latestMs = this.#renewal?.latestMs ?? nowMs() + LONGEST_MS;
+    if (latestMs - nowMs() < QUIET_MS) return;
+    this.#renewal?.cancel();
+    const cancel = after(QUIET_MS, () => {
+      this.#close();
+      const attempts = concatMap((node: ClusterNode) => defer(() => this.#attempt(node)));
+      this.#subscription = this.#nodes.next().pipe(attempts, repeat()).subscribe();
+    });
+    this.#renewal = { latestMs, cancel };
+  }
+
+  #attempt(node: ClusterNode): Observable<unknown> {
+    const [startedAtMs, asked] = [nowMs(), [...this.#watchers]];
+    this.#asked = asked.length;
+    const request: Request = {
+      type: 'subscribe',
+      key: '',
+      method: 'POST',
+      path: '/actors',
+      headers: { accept: `text/event-stream, ${RICH_JSON}` },
+      body: JSON.stringify({ actors: asked.map(({ type, id, since }) => ({ type, id, since })) }),
+    };
+    const fail = (watcher: Watcher, status: number | undefined, reason: string) => {
+      const details = { type: 'subscribe', key: `${watcher.type}/${watcher.id}`, node: node.url, status };
+      watcher.error(new RequestFailed({ ...details, applied: false, attempts: watcher.misses + 1 }, reason));
+    };
+    let isConnected = false;
+    const onEvent = ({ data }: { readonly data?: string | undefined }) => {
+      if (!isConnected) {
+        isConnected = true;
+        this.#nodes.answered(node);
+        for (const watcher of asked) if (this.#watchers.has(watcher)) watcher.onConnection?.(true);
+      }
+      const line = data === undefined ? null : (JSON.parse(data) as Line);
+      const watcher = asked[line?.actor ?? -1];
+      if (line === null || watcher === undefined || !this.#watchers.has(watcher)) return;
+      if ('snapshot' in line) {
+        [watcher.since, watcher.misses] = [line.snapshot.index, 0];
+        return watcher.next(line.snapshot);
+      }
+      if (line.status === 410 && watcher.misses + 1 < this.#connection.urls.length) {
+        watcher.misses += 1;
+        throw new Error('another node may still have the snapshots');
+      }
+      const answer = { status: line.status, header: () => null, body: line.error, text: '' };
+      fail(watcher, line.status, refusal(request, answer).reason);
+    };
+    return eventsFrom(this.#connection, node, request, AT_ONCE).pipe(
+      tap(onEvent),
+      catchError((error) => {
+        const { reason, status, isTransient } = failureOf(request, error);
+        this.#nodes.failed(node, startedAtMs);
+        for (const watcher of [...this.#watchers]) {
+          if (isTransient) watcher.onConnection?.(false);
+          else fail(watcher, status, reason);
+        }
+        return EMPTY;
+      }),
+    );
+  }
+}

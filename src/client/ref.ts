@@ -1,0 +1,250 @@
+import { type Observable, observable, Subject, type Subscription } from 'rxjs';
+import type {
+  ActorRef,
+  AnyStateMachine,
+  EmittedFrom,
+  EventFromLogic,
+  Observer,
+  Readable,
+  SnapshotFrom,
+} from 'xstate';
+import { LONGEST_DEADLINE_MS } from './options.ts';
+import type { CallOptions } from './perform.ts';
+import { ActorSnapshot } from './snapshots.ts';
+
+/** A snapshot of a ref. It has the type of the machine's own, so components for local actors take it, too. */
+export type RefSnapshot<M extends AnyStateMachine> = SnapshotFrom<M> &
+  Pick<ActorSnapshot<M>, 'index' | 'emitted'> & {
+    /** An operator has paused the actor. XState has no such status, so `status` stays `active`. */
+    readonly isPaused: boolean;
+  };
+
+/** An event that was not applied, or whose outcome is unknown. `error` is a `RequestFailed`, or a `TypeError`. */
+export type RefusedEvent<M extends AnyStateMachine = AnyStateMachine> = {
+  readonly event: EventFromLogic<M>;
+  readonly error: Error;
+};
+
+export type ConnectionState = {
+  /** `reconnecting`: the snapshot may be out of date. `closed`: no further one comes. */
+  readonly status: 'connecting' | 'connected' | 'reconnecting' | 'closed';
+  /** The number of events without an answer. */
+  readonly pending: number;
+};
+
+/** What a ref needs from its actor. */
+export type Remote<M extends AnyStateMachine> = {
+  readonly id: string;
+  /** `type/id` */
+  readonly name: string;
+  send(event: EventFromLogic<M>, options: CallOptions): Promise<unknown>;
+  /** The snapshots after the first. They end when the client is closed. */
+  changes(onConnection: (isConnected: boolean) => void): Observable<ActorSnapshot<M>>;
+};
+
+type Listener<T> = Observer<T> | ((value: T) => void);
+type Unsubscribable = { unsubscribe(): void };
+
+/** XState's hooks call `unsubscribe` without its object. */
+const detached = (subscription: Subscription): Unsubscribable => ({
+  unsubscribe: () => subscription.unsubscribe(),
+});
+
+/** A value that changes. `useSelector` of @xstate/react reads it like an actor. */
+export class Store<T> {
+  #value: T;
+  readonly #changes = new Subject<T>();
+
+  constructor(value: T) {
+    this.#value = value;
+  }
+
+  readonly getSnapshot = (): T => this.#value;
+
+  readonly subscribe = (listener: Listener<T>): Unsubscribable =>
+    detached(this.#changes.subscribe(listener as never));
+
+  set(value: T): void {
+    this.#value = value;
+    this.#changes.next(value);
+  }
+}
+
+/**
+ * An actor of the cluster as an actor ref of XState, for `useSelector`, `waitFor` and `toPromise`. Created by `actor.ref()`.
+ *
+ * @example
+ * const ref = await connect().actor<typeof order>('order', 'o-17').ref();
+ * ref.send({ type: 'PAY', amount: 5 });
+ * await waitFor(ref, (snapshot) => snapshot.matches('paid'));
+ */
+export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
+  implements ActorRef<RefSnapshot<M>, EventFromLogic<M>, EmittedFrom<M>>
+{
+  readonly id: string;
+  /** `type/id` */
+  readonly sessionId: string;
+  readonly src: string;
+  /** The system of the actor is in the cluster, so this one has no actors. */
+  readonly system = { get: () => undefined, getAll: () => ({}) } as never as ActorRef<never, never>['system'];
+  declare [Symbol.observable]: () => this;
+  readonly #remote: Remote<M>;
+  readonly #connection = new Store<ConnectionState>({ status: 'connecting', pending: 0 });
+  readonly #snapshots = new Subject<RefSnapshot<M>>();
+  readonly #emitted = new Subject<EmittedFrom<M>>();
+  readonly #refusals = new Subject<RefusedEvent<M>>();
+  readonly #subscription: Subscription | undefined;
+  #snapshot: RefSnapshot<M>;
+
+  constructor(remote: Remote<M>, first: ActorSnapshot<M>) {
+    [this.id, this.sessionId, this.src] = [remote.id, remote.name, remote.name];
+    this.#remote = remote;
+    this.#snapshot = refSnapshot(first);
+    Object.defineProperty(this, observable, { value: () => this });
+    if (first.status === 'done' || first.status === 'stopped') {
+      this.#close();
+      return;
+    }
+    const onConnection = (isConnected: boolean) =>
+      this.#update({ status: isConnected ? 'connected' : 'reconnecting' });
+    this.#subscription = remote.changes(onConnection).subscribe({
+      next: (snapshot) => this.#take(snapshot),
+      error: (error) => {
+        this.#show(refSnapshot(this.#snapshot, { status: 'error', error, emitted: [] }));
+        this.#close();
+      },
+      complete: () => this.#close(),
+    });
+  }
+
+  /** The state of the connection, and the number of events on their way: `useSelector(ref.connection, (c) => c.status)`. */
+  get connection(): Pick<Store<ConnectionState>, 'getSnapshot' | 'subscribe'> {
+    return this.#connection;
+  }
+
+  /** The latest snapshot that has arrived. It stays the same object until the next one arrives. */
+  readonly getSnapshot = (): RefSnapshot<M> => this.#snapshot;
+
+  /**
+   * Sends an event after all earlier ones of this actor object. The ref repeats it through an outage of up to 30 minutes,
+   * and the cluster applies it once. It never throws: `onRefused` reports failures.
+   */
+  readonly send = (event: EventFromLogic<M>): void => {
+    const count = (by: number) => this.#update({ pending: this.#connection.getSnapshot().pending + by });
+    const sent = this.#remote.send(event, { deadlineMs: LONGEST_DEADLINE_MS });
+    count(1);
+    void sent.catch((error: Error) => this.#refusals.next({ event, error })).then(() => count(-1));
+  };
+
+  /**
+   * Calls the observer with each later snapshot, and completes when the actor is done or deleted, or the ref is stopped.
+   * A snapshot with the status `error` goes to `error`, if the observer has that. The subscription lasts, because a
+   * repair can let the actor go on.
+   */
+  readonly subscribe = (
+    listener?: Listener<RefSnapshot<M>>,
+    error?: (error: unknown) => void,
+    complete?: () => void,
+  ): Unsubscribable => {
+    const observer = typeof listener === 'object' ? listener : { next: listener, error, complete };
+    const failure = () => {
+      const { status, error } = this.#snapshot as ActorSnapshot;
+      return status === 'error' && observer.error !== undefined ? error : undefined;
+    };
+    if (failure() !== undefined) observer.error?.(failure());
+    const subscription = this.#snapshots.subscribe({
+      next: (snapshot) => (failure() === undefined ? observer.next?.(snapshot) : observer.error?.(failure())),
+      complete: () => failure() === undefined && observer.complete?.(),
+    });
+    return detached(subscription);
+  };
+
+  /** Calls a function with each event of this type that the actor emits from now on; with `*`, for all types. */
+  readonly on: ActorRef<RefSnapshot<M>, EventFromLogic<M>, EmittedFrom<M>>['on'] = (type, handle) =>
+    detached(
+      this.#emitted.subscribe((event) => (type === '*' || event.type === type) && handle(event as never)),
+    );
+
+  /** Calls a function for each event of `send` that fails. */
+  readonly onRefused = (handle: (refused: RefusedEvent<M>) => void): Unsubscribable =>
+    detached(this.#refusals.subscribe(handle));
+
+  /** A part of the snapshot, whose subscribers are called only when that part changes. */
+  select<T>(
+    selector: (snapshot: RefSnapshot<M>) => T,
+    isEqual: (a: T, b: T) => boolean = Object.is,
+  ): Readable<T> {
+    const get = () => selector(this.#snapshot);
+    const subscribe = (listener: Listener<T>) => {
+      let last = get();
+      return this.subscribe(() => {
+        const value = get();
+        if (isEqual(last, value)) return;
+        last = value;
+        if (typeof listener === 'function') listener(value);
+        else listener.next?.(value);
+      });
+    };
+    return { get, subscribe };
+  }
+
+  /** The actor runs already. */
+  start(): this {
+    return this;
+  }
+
+  /** Stops following the actor. The actor itself goes on, and so do the events that are on their way. */
+  readonly stop = (): void => this.#close();
+
+  /** The fields of the snapshot. Timers and children stay in the cluster. */
+  getPersistedSnapshot(): ReturnType<ActorRef<never, never>['getPersistedSnapshot']> {
+    const { status, value, context, output, error } = this.#snapshot;
+    return { status, value, context, output, error } as never;
+  }
+
+  toJSON(): object {
+    return { id: this.id };
+  }
+
+  #take(snapshot: ActorSnapshot<M>): void {
+    const { status, index, emitted } = snapshot;
+    // A deleted actor has no value and no context, and selectors would throw.
+    const isDeleted = status === 'stopped' && snapshot.value === null;
+    this.#show(isDeleted ? refSnapshot(this.#snapshot, { status, index, emitted }) : refSnapshot(snapshot));
+    for (const event of emitted) this.#emitted.next(event);
+    if (status === 'done' || status === 'stopped') this.#close();
+  }
+
+  #show(snapshot: RefSnapshot<M>): void {
+    this.#snapshot = snapshot;
+    this.#snapshots.next(snapshot);
+  }
+
+  #update(changed: Partial<ConnectionState>): void {
+    const before = this.#connection.getSnapshot();
+    if (changed.status !== before.status) this.#connection.set({ ...before, ...changed });
+  }
+
+  #close(): void {
+    this.#subscription?.unsubscribe();
+    this.#update({ status: 'closed' });
+    this.#snapshots.complete();
+    this.#emitted.complete();
+  }
+}
+
+/** A copy of a snapshot in XState's terms. */
+function refSnapshot<M extends AnyStateMachine>(
+  snapshot: ActorSnapshot<M>,
+  changed?: object,
+): RefSnapshot<M> {
+  const { status, error } = snapshot;
+  const own = changed ?? {
+    status: status === 'paused' ? 'active' : status,
+    isPaused: status === 'paused',
+    error: error === undefined ? undefined : new Error(error),
+    children: {},
+    historyValue: {},
+  };
+  return Object.assign(Object.create(ActorSnapshot.prototype), snapshot, own);
+}

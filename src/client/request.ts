@@ -1,0 +1,14 @@
+/** A request that any node of the cluster can answer. */
+export type Request = {
+  /** The name of the operation, for errors: `put`, `get` … */
+  readonly type: string;
+  readonly key: string;
+  readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
+  /** The path with its query, such as `/kv/x`. */
+  readonly path: string;
+  /** With names in lower case. */
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+  /** It concerns a list or a history, and a batch cannot carry it. */
+  readonly isPage?: boolean;
+};

@@ -1,0 +1,184 @@
+import type {
+  AnyStateMachine,
+  ContextFrom,
+  EmittedFrom,
+  EventFrom,
+  OutputFrom,
+  SnapshotFrom,
+  StateValueFrom,
+  TagsFrom,
+} from 'xstate';
+import { revive } from './values.ts';
+
+/** A snapshot as nodes send it. */
+export type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'context' | 'status' | 'index'> & {
+  readonly output?: unknown;
+  readonly emitted?: readonly never[];
+  readonly tags?: readonly string[];
+  readonly meta?: object;
+  readonly takes?: readonly string[];
+};
+
+/** The state of an actor after an event. It has the names that snapshots of XState have. */
+export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
+  readonly value: SnapshotFrom<M>['value'];
+  readonly context: ContextFrom<M>;
+  readonly status: 'active' | 'paused' | 'done' | 'error' | 'stopped';
+  /** The output of the machine, when it is done. */
+  readonly output: OutputFrom<M> | undefined;
+  /** What has failed, when the status is `error`. */
+  readonly error: string | undefined;
+  /** What the actor has emitted with this event. */
+  readonly emitted: readonly EmittedFrom<M>[];
+  /** The index of the actor's latest event. Later events have higher ones. */
+  readonly index: number;
+  /** The tags of its active states. */
+  readonly tags: ReadonlySet<string>;
+  /** The `meta` of its active states, by their ids. */
+  readonly meta: object;
+  /** The types of events that its state takes. A guard may still refuse some. */
+  readonly takes: readonly EventFrom<M>['type'][];
+
+  constructor(sent: SentSnapshot) {
+    const { value, context, status, output, emitted = [], index, tags, meta = {}, takes = [] } = revive(sent);
+    this.value = value;
+    this.context = context as ContextFrom<M>;
+    this.status = status;
+    this.output = status === 'done' ? ((output ?? undefined) as OutputFrom<M> | undefined) : undefined;
+    this.error = status === 'error' ? String(output) : undefined;
+    this.emitted = emitted.map((event) => revive(event));
+    this.index = index;
+    this.tags = new Set(tags);
+    this.meta = meta;
+    this.takes = takes as never;
+  }
+
+  /** Whether the actor is in a state, such as `'paid'` or `{ shipping: 'packed' }`. */
+  matches(state: StateValueFrom<M>): boolean {
+    const isPath = typeof state === 'string' && state.includes('.');
+    // As in XState, `shipping.packed` is a path, and a backslash escapes a dot.
+    const names = isPath
+      ? state.split(/(?<!\\)\./).map((name: string) => name.replaceAll('\\.', '.'))
+      : [state];
+    return isWithin(
+      (names as unknown[]).reduceRight((inner, name) => ({ [name as string]: inner })),
+      this.value,
+    );
+  }
+
+  hasTag(tag: TagsFrom<M>): boolean {
+    return this.tags.has(tag);
+  }
+
+  /** The `meta` of its active states, by their ids, as plain JSON. */
+  getMeta(): ReturnType<SnapshotFrom<M>['getMeta']> {
+    return this.meta as never;
+  }
+
+  /** Whether its state has a transition for this type of event. Guards run only in the cluster, and may still refuse it. */
+  can({ type }: EventFrom<M>): boolean {
+    return this.takes.some(
+      (taken: string) =>
+        taken === type || (/(^|\.)\*$/.test(taken) && `${type}.`.startsWith(taken.slice(0, -1))),
+    );
+  }
+
+  /** Its fields, with the tags as a list. */
+  toJSON(): object {
+    return { ...this, tags: [...this.tags] };
+  }
+}
+
+/** A delayed event that has not fired yet. */
+export type PendingTimer = {
+  /** The type of the event; null if it is not known. */
+  readonly event: string | null;
+  /** In milliseconds since 1970. */
+  readonly due: number;
+  /** The id of the child machine that has set it. */
+  readonly child?: string;
+};
+
+/** A promise, a callback or an observable that has not ended. Times are in milliseconds since 1970. */
+export type OpenInvocation = {
+  readonly id: string;
+  readonly src: string;
+  readonly kind: 'promise' | 'observable' | 'callback' | 'custom';
+  /** Its idempotency key. */
+  readonly key: string;
+  readonly since: number;
+  readonly ageMs: number;
+  /** How often it was started. */
+  readonly attempts: number;
+  /** It waits for a slot, or for the end of its back-off. */
+  readonly waiting: boolean;
+  /** The message of the latest attempt that has failed and is retried. */
+  readonly error: string | null;
+  readonly retryAt: number | null;
+};
+
+/** A snapshot with all that explains why the actor is in its state. */
+export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
+  /** The `version` of its machine; null without one. */
+  readonly version: string | null;
+  /** When it got its state value, in milliseconds since 1970; null if that is not known. */
+  readonly since: number | null;
+  readonly timers: readonly PendingTimer[];
+  readonly invocations: readonly OpenInvocation[];
+  /** The stack of `error`, if your code has thrown it. */
+  readonly stack: string | undefined;
+
+  constructor(
+    sent: SentSnapshot &
+      Pick<ExplainedSnapshot<M>, 'version' | 'since' | 'timers' | 'invocations'> & {
+        readonly error: { readonly stack: string | null } | null;
+      },
+  ) {
+    super(sent);
+    this.version = sent.version;
+    this.since = sent.since;
+    this.timers = sent.timers;
+    this.invocations = sent.invocations;
+    this.stack = sent.error?.stack ?? undefined;
+  }
+}
+
+/** A step in the history of an actor: its cause, and the snapshot after it. */
+export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
+  /** In milliseconds since 1970. */
+  readonly time: number;
+  readonly cause:
+    | ('create' | 'send' | 'message' | 'timer' | 'invocation')
+    | ('retry' | 'pause' | 'resume' | 'replace' | 'recover' | 'suspend');
+  /** The sender of a `message`, as `type/id`. */
+  readonly from: string | undefined;
+  readonly event:
+    | EventFrom<M>
+    | { readonly type: `xstate.${string}` | `actorum.${string}`; readonly [field: string]: unknown };
+  /** The history no longer has the step before this one. */
+  readonly followsGap: boolean;
+
+  constructor(
+    sent: SentSnapshot & Pick<HistoryStep<M>, 'time' | 'cause' | 'from' | 'event'>,
+    followsGap: boolean,
+  ) {
+    super(sent);
+    this.time = sent.time;
+    this.cause = sent.cause;
+    this.from = sent.from;
+    this.event = revive(sent.event);
+    this.followsGap = followsGap;
+  }
+}
+
+/** Whether a state value has all states of another one. */
+function isWithin(part: unknown, whole: unknown): boolean {
+  if (whole === null) return false;
+  if (typeof part === 'string') {
+    return typeof whole === 'string' ? part === whole : Object.hasOwn(whole as object, part);
+  }
+  if (typeof whole === 'string') return false;
+  return Object.entries(part as object).every(([name, inner]) => {
+    return Object.hasOwn(whole as object, name) && isWithin(inner, (whole as Record<string, unknown>)[name]);
+  });
+}

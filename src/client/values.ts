@@ -1,0 +1,172 @@
+import { TYPES_MARK } from '../../machines/json.ts';
+
+/**
+ * How dates, maps and the like travel: as plain JSON, with a field `$types` that says what each such value was. Nodes and
+ * clients share this file. See docs/decisions/0056-actor-refs.md.
+ */
+
+/** The media type of requests and answers that may have `$types`. */
+export const RICH_JSON = 'application/vnd.actorum+json';
+
+/** For each value that JSON changes: its kind, and its path in the plain JSON. Outer values come first. */
+export type Types = (readonly [kind: string, ...path: string[]])[];
+
+type Fields = { [name: string]: unknown };
+
+const KINDS: readonly (readonly [kind: string, of: abstract new (...args: never[]) => object])[] = [
+  ['Date', Date],
+  ['Map', Map],
+  ['Set', Set],
+  ['RegExp', RegExp],
+  ['URL', URL],
+  ['Error', Error],
+  ['Uint8Array', Uint8Array],
+];
+
+function kindOf(value: unknown, isItem: boolean): string | undefined {
+  if (typeof value === 'object') return KINDS.find(([, of]) => value instanceof of)?.[0];
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
+  return typeof value === 'bigint' ? 'BigInt' : value === undefined && isItem ? 'undefined' : undefined;
+}
+
+/**
+ * A value in plain JSON. Maps and sets become lists, large integers strings, errors their fields without the stack, and an
+ * object within itself null. The rest follows `JSON.stringify`.
+ *
+ * @param types gets the kinds of the changed values, with paths that begin with `root`
+ * @param onLoss called for each value that `types` cannot bring back
+ */
+export function plainText(
+  value: unknown,
+  types?: Types,
+  root: readonly string[] = [],
+  onLoss?: (what: string, path: readonly string[]) => void,
+): string {
+  /** The objects from the root to the current one: each as it was given, and as it is written. */
+  const outer: (readonly [given: object, written: object, name: string])[] = [];
+  const pathOf = (name: string) => [...root, ...[...outer.map((one) => one[2]), name].slice(1)];
+  const text = JSON.stringify(value, function (this: Fields, name, given: unknown) {
+    while (outer.length > 0 && outer.at(-1)?.[1] !== this) outer.pop();
+    if (types !== undefined) {
+      const original = this[name];
+      const kind = kindOf(original, Array.isArray(this));
+      if (kind !== undefined) types.push([kind, ...pathOf(name)]);
+      else if (onLoss !== undefined && (original !== given || !isPlainKind(given)))
+        onLoss(
+          original === given ? `a ${(given as object).constructor?.name}` : 'an object with toJSON',
+          pathOf(name),
+        );
+    }
+    if (typeof given === 'bigint' || given instanceof RegExp) return String(given);
+    if (typeof given !== 'object' || given === null) return given;
+    if (outer.some(([one]) => one === given)) {
+      onLoss?.('an object within itself', pathOf(name));
+      return null;
+    }
+    const written =
+      given instanceof Map || given instanceof Set
+        ? [...given]
+        : given instanceof Error
+          ? { ...given, name: given.name, message: given.message }
+          : given;
+    outer.push([given, written, name]);
+    return written;
+  });
+  return text ?? 'null';
+}
+
+function isPlainKind(value: unknown): boolean {
+  if (typeof value !== 'object') return typeof value !== 'function' && typeof value !== 'symbol';
+  return (
+    value === null || Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]'
+  );
+}
+
+/** Adds `$types` to the JSON of an object, if there are any. `withoutTypes` removes the field without parsing. */
+export function withTypes(text: string, types: Types): string {
+  if (types.length === 0 || !text.endsWith('}') || text === '{}') return text;
+  return `${text.slice(0, -1)}${TYPES_MARK},"$types":${JSON.stringify(types)}${TYPES_MARK}}`;
+}
+
+/** An object as JSON with `$types`. */
+export function richText(value: object): string {
+  const types: Types = [];
+  return withTypes(plainText(value, types), types);
+}
+
+/**
+ * The body of a request, with its media type.
+ * @param name what the error calls the object
+ * @throws TypeError for a value that the machine would get as something else
+ */
+export function bodyOf(
+  value: object,
+  name: string,
+): { readonly body: string; readonly headers?: { readonly 'content-type': string } } {
+  const types: Types = [];
+  const refuse = (what: string, path: readonly string[]) => {
+    throw new TypeError(
+      `${[name, ...path].filter(Boolean).join('.')} is ${what}, which cannot be sent; send plain data, dates, maps or sets`,
+    );
+  };
+  const body = plainText(value, types, [], refuse);
+  if (types.length === 0) return { body };
+  if ('$types' in value) refuse('a reserved name', ['$types']);
+  return { body: withTypes(body, types), headers: { 'content-type': RICH_JSON } };
+}
+
+const isPlain = (value: unknown): value is Fields =>
+  typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+
+/** @throws Error unless the plain value has the form that `plainText` gives this kind */
+function restored(kind: unknown, plain: unknown): unknown {
+  if (plain === null) {
+    if (kind === 'undefined') return undefined;
+    if (kind === 'NaN' || kind === 'Infinity' || kind === '-Infinity') return Number(kind);
+    // Any other object was within itself.
+    return kind === 'Date' ? new Date(Number.NaN) : null;
+  }
+  if (typeof plain === 'string') {
+    if (kind === 'Date' && !Number.isNaN(Date.parse(plain))) return new Date(plain);
+    if (kind === 'BigInt') return BigInt(plain);
+    if (kind === 'URL') return new URL(plain);
+    const end = plain.lastIndexOf('/');
+    if (kind === 'RegExp') return new RegExp(plain.slice(1, end), plain.slice(end + 1));
+  } else if (Array.isArray(plain)) {
+    if (kind === 'Map') return new Map(plain);
+    if (kind === 'Set') return new Set(plain);
+  } else if (isPlain(plain)) {
+    if (kind === 'Error')
+      return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(plain));
+    // The JSON of Node's `Buffer` has the bytes as `data`.
+    if (kind === 'Uint8Array')
+      return Uint8Array.from((Array.isArray(plain.data) ? plain.data : Object.values(plain)) as number[]);
+  }
+  throw new Error(`the value is no ${String(kind)}`);
+}
+
+/**
+ * Brings back the values that `$types` of a parsed object names, in place, and removes that field.
+ * @param onFault called for each entry that does not fit; its value stays plain
+ */
+export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
+  if (!isPlain(parsed) || !Array.isArray(parsed.$types)) return parsed;
+  const types: unknown[] = parsed.$types;
+  delete (parsed as Fields).$types;
+  for (const entry of types.reverse()) {
+    try {
+      const [kind, ...path] = entry as string[];
+      let [holder, value]: [Fields | null, unknown] = [null, parsed];
+      for (const name of path) {
+        if (!(isPlain(value) || Array.isArray(value)) || !Object.hasOwn(value, name))
+          throw new Error('there is no such path');
+        holder = value as Fields;
+        value = holder[name];
+      }
+      (holder as Fields)[path.at(-1) as string] = restored(kind, value);
+    } catch {
+      onFault?.(entry);
+    }
+  }
+  return parsed;
+}

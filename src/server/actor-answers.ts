@@ -1,0 +1,103 @@
+import type { AnyStateMachine } from 'xstate';
+import { headOf } from '../../machines/durable/changes.ts';
+import { type Json, withoutTypes } from '../../machines/json.ts';
+import { ERROR } from '../../machines/operations.ts';
+import { CLUSTER_META, takenBy } from '../actors/actor-types.ts';
+import { nodesOf } from '../actors/xstate-internals.ts';
+import { plainText, revive, richText } from '../client/values.ts';
+import { isFields } from '../protocol/values.ts';
+import { hookFailed, type Limited } from './authorization.ts';
+import { HttpError } from './errors.ts';
+
+/** What a client gets of an actor. Every snapshot passes through `shownTo` before it leaves a node. */
+
+export type Audience = {
+  /** The machine of the actor, if the client asks for the richer encoding; null for plain JSON. */
+  readonly machine: AnyStateMachine | null;
+  readonly limited: Limited | null;
+};
+
+/**
+ * @param text the JSON of a snapshot that begins with its index: the answer to a step or a read, or an item of a history
+ * @param view the JSON of the actor within it, if that does not follow the index
+ * @param hasTakes whether the text has the field `takes`
+ */
+export function shownTo(
+  { machine, limited }: Audience,
+  text: string,
+  view?: string,
+  hasTakes = false,
+): string {
+  const shown = limited === null ? text : limitedText(text, limited);
+  if (machine === null) return withoutTypes(shown);
+  const { value, status } = headOf(view ?? `{${text.slice(text.indexOf(',') + 1)}`);
+  const state = stateOf(machine, value);
+  return `${shown.slice(0, -1)}${state.fields}${hasTakes || status !== 'active' ? '' : state.takes}}`;
+}
+
+type State = { readonly tags: readonly string[]; readonly fields: string; readonly takes: string };
+
+/** Parallel states can have very many values. */
+const MAX_STATES = 1000;
+const statesByMachine = new WeakMap<AnyStateMachine, Map<string, State>>();
+
+/** The tags of a state value, and the JSON fields that give a client `hasTag`, `getMeta` and `can` without the machine. */
+export function stateOf(machine: AnyStateMachine, value: Json): State {
+  const key = JSON.stringify(value);
+  const states = statesByMachine.get(machine) ?? new Map<string, State>();
+  const known = states.get(key);
+  if (known !== undefined) return known;
+  const nodes = value === null ? [] : (nodesOf(machine, value) ?? []);
+  const tags = [...new Set(nodes.flatMap((node) => node.tags))];
+  const metas = nodes.flatMap(({ id, meta, parent }) => {
+    if (parent !== undefined || !isFields(meta)) return meta === undefined ? [] : [[id, meta]];
+    const own = Object.entries(meta).filter(([name]) => !CLUSTER_META.includes(name));
+    return own.length === 0 ? [] : [[id, Object.fromEntries(own)]];
+  });
+  const fields =
+    (tags.length === 0 ? '' : `,"tags":${JSON.stringify(tags)}`) +
+    (metas.length === 0 ? '' : `,"meta":${plainText(Object.fromEntries(metas))}`);
+  const state = { tags, fields, takes: `,"takes":${JSON.stringify(takenBy(machine, value))}` };
+  if (states.size === MAX_STATES) states.clear();
+  statesByMachine.set(machine, states.set(key, state));
+  return state;
+}
+
+/** The fields that hold no value of the context. A field that is not named here is hidden. */
+const HARMLESS = ['index', 'time', 'cause', 'value', 'status', 'takes', 'version', 'since'];
+const HIDDEN_ERROR = 'the actor has failed';
+
+function limitedText(text: string, { context: select, show = [] }: Limited): string {
+  const all = revive(JSON.parse(text));
+  const hasDetails = show.includes('details');
+  const shown = hasDetails ? { ...all } : Object.fromEntries(HARMLESS.map((name) => [name, all[name]]));
+  const eventOf = (event: { readonly type: string }, isWhole: boolean) =>
+    isWhole ? event : { type: event.type };
+  try {
+    shown.context = all.context === null ? null : (select(all.context) ?? {});
+    if (shown.context instanceof Promise) throw new Error('`context` must not return a promise');
+  } catch (error) {
+    throw hookFailed(error, ERROR.crash);
+  }
+  if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
+  else shown.output = show.includes('output') ? all.output : null;
+  if ('timers' in all && !hasDetails) {
+    const error = all.error && { message: HIDDEN_ERROR, stack: null };
+    Object.assign(shown, { timers: [], invocations: [], error });
+  }
+  // An event has its own `$types`, which must be removable, too.
+  const eventText = (event: { readonly type: string }, isWhole: boolean) =>
+    richText(eventOf(revive(event), isWhole));
+  const events = [
+    all.event && `,"event":${eventText(all.event, show.includes('events'))}`,
+    all.emitted &&
+      `,"emitted":[${all.emitted.map((one: never) => eventText(one, show.includes('emitted')))}]`,
+  ];
+  return `${richText({ ...shown, event: undefined, emitted: undefined }).slice(0, -1)}${events.join('')}}`;
+}
+
+/** A refusal of an actor, without the text of an error that the machine has thrown. */
+export function limitedRefusal(error: HttpError, title: string, limited: Limited | null): HttpError {
+  if (limited === null || limited.show?.includes('details') || error.status !== 409) return error;
+  return new HttpError(409, error.code, `${title} refuses this request`, error.headers, error.details);
+}

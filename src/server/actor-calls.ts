@@ -1,0 +1,219 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import type { AnyEventObject } from 'xstate';
+import { type ActorOperation, ERROR } from '../../machines/operations.ts';
+import type { ActorType } from '../actors/actor-types.ts';
+import { answerText, nameOf } from '../actors/record.ts';
+import { type Schemas, type Validated, validated, validatedEvent } from '../actors/schemas.ts';
+import { revive } from '../client/values.ts';
+import { isFields } from '../protocol/values.ts';
+import { type Audience, limitedRefusal, shownTo } from './actor-answers.ts';
+import { traceRequest } from './actor-monitor.ts';
+import type { ActorService } from './actor-service.ts';
+import type { Ask, AuthorizedSnapshot, Question } from './authorization.ts';
+import { HttpError, malformed } from './errors.ts';
+import { checkKey, ownedBy } from './headers.ts';
+import { ENVELOPE_BYTES, failure } from './key-routes.ts';
+
+/** Changes and reads of one actor, with their checks. HTTP requests and the calls of an embedded node both come here. */
+
+export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'];
+/** As long as the body of a request. */
+const MAX_EVENT_LENGTH = 1024 * 1024;
+/** An answer names at most so many issues of a schema. */
+const MAX_ISSUES = 20;
+
+export type Caller = {
+  readonly actors: ActorService;
+  /** Null if no hook decides for this caller. */
+  readonly ask: Ask | null;
+  /** It takes the richer encoding. */
+  readonly isRich: boolean;
+  /** Null for a call of an embedded node. */
+  readonly headers: IncomingHttpHeaders | null;
+};
+
+/** A change of an actor, before it is checked. */
+export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> &
+  (
+    | { readonly type: 'send'; readonly event: unknown }
+    | { readonly type: 'create'; readonly input?: unknown }
+    | { readonly type: 'replace'; readonly state: unknown }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }
+  );
+
+/**
+ * Carries out a change of an actor.
+ * @returns the index of the change, and the body of its answer as JSON
+ * @throws HttpError when the call is malformed or refused, or its outcome is unknown
+ */
+export async function callActor(caller: Caller, given: ActorCall): Promise<{ index: number; body: string }> {
+  const { actors, ask } = caller;
+  const type = actors.types.get(given.actor) ?? (await unknownType(caller, given.actor));
+  if (typeof given.id !== 'string') throw malformed(`the id is ${typeof given.id}; it must be a string`);
+  checkKey(given.id, 'id');
+  if (given.type === 'send') checkEvent(given.event);
+  if (given.type === 'replace') checkState(given.state);
+  let call = type.schemas === null ? given : await fitted(type.schemas, given);
+  const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
+  const text = field in call ? encoded(actors, call[field as keyof ActorCall], field) : null;
+  const limited = ask === null ? null : (await ask(questionOf(call))).limited;
+  if (ask !== null && call.once !== undefined)
+    call = { ...call, once: ownedBy(nameOf(call.actor, call.id), call.once) };
+  if (call.type === 'send' && type.schemas?.input !== undefined && !type.isExplicit)
+    await checkImplicitInput(actors, type.schemas.input, call);
+  const op = (text === null ? call : { ...call, [field]: text }) as ActorOperation;
+  const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>
+    actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
+  );
+  if (index === null || outcome.type === 'error')
+    throw limitedRefusal(failure(outcome), `${call.actor} ${call.id}`, limited);
+  if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
+  const answer = answerText(index, outcome.view, 'emitted', outcome.emitted);
+  return {
+    index,
+    body: shownTo({ machine: caller.isRich ? type.machine : null, limited }, answer, outcome.view),
+  };
+}
+
+function questionOf(call: ActorCall): Question {
+  const { actor: type, id } = call;
+  if (call.type === 'send') return { action: 'send', type, id, event: call.event as AnyEventObject };
+  if (call.type === 'create')
+    return { action: 'create', type, id, input: 'input' in call ? call.input : { id } };
+  return { action: call.type === 'remove' ? 'delete' : call.type, type, id };
+}
+
+/**
+ * Checks that a type exists, and that the caller may do this.
+ * @throws HttpError 401, 403 or 404
+ */
+export async function admit(
+  caller: Caller,
+  question: Question & { readonly type: string },
+): Promise<{ readonly type: ActorType; readonly audience: Audience; readonly dependsOnActor: boolean }> {
+  const type = caller.actors.types.get(question.type) ?? (await unknownType(caller, question.type));
+  if ('id' in question) checkKey(question.id, 'id');
+  const { limited = null, dependsOnActor = false } = caller.ask === null ? {} : await caller.ask(question);
+  return { type, audience: { machine: caller.isRich ? type.machine : null, limited }, dependsOnActor };
+}
+
+/** @throws HttpError 404, with the types that there are if the caller may know them */
+async function unknownType({ actors, ask }: Caller, type: string): Promise<never> {
+  const mayKnow = await ask?.({ action: 'types' }).catch(() => false);
+  const known = actors.types.names.join(', ');
+  const text =
+    known === ''
+      ? ': this node runs no machines; start every node with --actors FILE'
+      : `: the types are ${known}`;
+  const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
+  throw new HttpError(404, ERROR.keyDoesNotExist, problem);
+}
+
+/**
+ * Reads an actor with its explanation.
+ * @returns `text`: null if it does not exist; `written`: the index of its latest step; `index`: that of the read
+ */
+export async function readActor(
+  caller: Caller,
+  type: string,
+  id: string,
+  seen: number | null,
+): Promise<{ readonly text: string | null; readonly written: number; readonly index: number }> {
+  const { audience, dependsOnActor } = await admit(caller, { action: 'read', type, id });
+  const { view, takes, details, written = 0, index } = await look(caller.actors, type, id, seen);
+  if (view === null) return { text: null, written, index };
+  // The actor may have changed since the hook has looked at it.
+  const { limited } = dependsOnActor
+    ? await (caller.ask as Ask)({ action: 'read', type, id }, revive(JSON.parse(view)))
+    : audience;
+  const fields = JSON.stringify(takes) + (details === undefined ? '' : `,${details}`);
+  const text = shownTo({ ...audience, limited }, answerText(written, view, 'takes', fields), view, true);
+  return { text, written, index };
+}
+
+/** The present state of an actor, for the hook. */
+export async function snapshotOf(
+  actors: ActorService,
+  type: string,
+  id: string,
+): Promise<AuthorizedSnapshot | undefined> {
+  const { view } = await look(actors, type, id, null);
+  return view === null ? undefined : revive(JSON.parse(view));
+}
+
+async function look(actors: ActorService, type: string, id: string, seen: number | null) {
+  const { outcome, index } = await actors.read(type, id, seen);
+  if (outcome.type !== 'look_ok') throw failure(outcome);
+  return { ...outcome, index: index ?? 0 };
+}
+
+/** The call with the event or the input that its schema returns. @throws HttpError 400 */
+async function fitted({ input, events }: Schemas, call: ActorCall): Promise<ActorCall> {
+  if (call.type === 'create' && input !== undefined)
+    return {
+      ...call,
+      input: accepted(await validated(input, 'input' in call ? call.input : { id: call.id }), 'input'),
+    };
+  if (call.type !== 'send' || events === undefined) return call;
+  const event = accepted(await validatedEvent(events, call.event as AnyEventObject), 'event');
+  checkEvent(event);
+  return { ...call, event };
+}
+
+/** An event for an unknown id would create the actor with the input `{ id }`, which its schema may refuse. */
+async function checkImplicitInput(
+  actors: ActorService,
+  schema: NonNullable<Schemas['input']>,
+  { actor, id }: ActorCall,
+): Promise<void> {
+  const result = await validated(schema, { id });
+  if (result.issues !== undefined && (await look(actors, actor, id, null)).view === null)
+    accepted(result, 'input', `${actor} ${id} does not exist; create it with PUT and an input, because `);
+}
+
+function accepted(result: Validated, name: string, before = ''): unknown {
+  if (result.issues === undefined) return result.value;
+  const issues = result.issues.slice(0, MAX_ISSUES);
+  const text = issues.map(({ path, message }) => `${[name, ...path].join('.')}: ${message}`).join('; ');
+  throw new HttpError(
+    400,
+    ERROR.malformedRequest,
+    before + text.slice(0, 2000),
+    {},
+    { path: issues[0]?.path, issues },
+  );
+}
+
+export function checkStatus(status: string | undefined): void {
+  if (status !== undefined && !STATUSES.includes(status))
+    throw malformed(`status is ${JSON.stringify(status)}; it takes ${STATUSES.join(', ')}`);
+}
+
+function checkEvent(event: unknown): void {
+  if (!isFields(event) || typeof event.type !== 'string' || event.type === '')
+    throw malformed('an event must be an object with a type, such as {"type": "PAY"}');
+  // These come from the machine itself, when a delay or a promise ends. `xstate.route` goes to a state with a `route`.
+  if (event.type.startsWith('xstate.') && event.type !== 'xstate.route')
+    throw malformed(`${event.type} is an event that only XState may send`);
+}
+
+export function checkState(state: unknown): void {
+  const names = isFields(state) ? Object.keys(state) : [];
+  if (!isFields(state) || names.length === 0 || names.some((name) => name !== 'value' && name !== 'context'))
+    throw malformed('the new state must be {"value": …, "context": {…}}; one of the two may be left out');
+  if ('value' in state && typeof state.value !== 'string' && !isFields(state.value))
+    throw malformed('value must be a state value, such as "paid" or {"shipping": "packed"}');
+  if ('context' in state && !isFields(state.context)) throw malformed('context must be an object');
+}
+
+function encoded(actors: ActorService, value: unknown, field: string): string {
+  let text: string;
+  try {
+    text = actors.types.codec.encode(value, (path) => field + path);
+  } catch (error) {
+    throw malformed((error as Error).message);
+  }
+  if (text.length <= MAX_EVENT_LENGTH) return text;
+  const problem = `the ${field} has ${text.length} characters; at most ${MAX_EVENT_LENGTH} are allowed`;
+  throw new HttpError(413, ERROR.malformedRequest, problem);
+}

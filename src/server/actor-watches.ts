@@ -1,0 +1,270 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { headOf } from '../../machines/durable/changes.ts';
+import { ERROR } from '../../machines/operations.ts';
+import { type ActorType, statesOf } from '../actors/actor-types.ts';
+import { isActiveIn } from '../actors/migration.ts';
+import { revive } from '../client/values.ts';
+import { monotonicMs, NamedTimers } from '../host/clock.ts';
+import { isCount, isFields } from '../protocol/values.ts';
+import { DURATIONS, durationOf } from '../util/duration.ts';
+import { shownTo, stateOf } from './actor-answers.ts';
+import { admit, type Caller, checkStatus, readActor } from './actor-calls.ts';
+import type { ChangeSink, PreparedStream } from './actor-service.ts';
+import { HttpError, malformed, unavailable } from './errors.ts';
+import { checkKey, etag, indexIn, jsonIn } from './headers.ts';
+import { beginEvents } from './key-routes.ts';
+import type { RouteContext } from './route-context.ts';
+
+/** Follows actors for a client: one in a stream, many in a stream, or one until it meets a condition. */
+
+/** The hook is asked again about an open stream after this time, because a session may have ended. */
+const RECHECK_MS = 60_000;
+
+/**
+ * Prepares the snapshots of an actor, as a client may see them.
+ * @throws HttpError when the client may not read the actor, or its steps after that index are no longer known
+ */
+export async function prepareActor(
+  caller: Caller,
+  type: string,
+  id: string,
+  after: number | null,
+): Promise<PreparedStream> {
+  const question = { action: 'read', type, id } as const;
+  const admitted = await admit(caller, question);
+  const { index, open } = await caller.actors.watch(type, id, after);
+  const { ask } = caller;
+  return {
+    index,
+    open(sink) {
+      let { audience, dependsOnActor } = admitted;
+      let checkedMs = monotonicMs();
+      let isDeciding = false;
+      let resume = () => {};
+      const show = (at: number, data: string, to = audience) => {
+        try {
+          return sink.change(at, shownTo(to, data));
+        } catch {
+          // A read of the actor fails alike, and logs the error.
+          sink.destroy();
+          return false;
+        }
+      };
+      const recheck = async () => {
+        checkedMs = monotonicMs();
+        ({ audience, dependsOnActor } = await admit(caller, question));
+      };
+      /** The stream waits while the hook decides on this very snapshot. */
+      const decide = async (at: number, data: string) => {
+        const { value, status, context } = revive(JSON.parse(data));
+        const grant =
+          value === null ? audience : await ask?.(question, { value, status, context }).catch(refusal);
+        const isDenied = grant instanceof HttpError || grant === undefined;
+        if (isDenied) await recheck();
+        isDeciding = false;
+        if (isDenied || show(at, data, { ...audience, limited: grant.limited })) resume();
+      };
+      open({
+        change(at, data) {
+          if (!dependsOnActor) return show(at, data);
+          isDeciding = true;
+          decide(at, data).catch(() => sink.end());
+          return false;
+        },
+        progress(at) {
+          if (ask !== null && monotonicMs() - checkedMs >= RECHECK_MS) recheck().catch(() => sink.end());
+          return sink.progress(at);
+        },
+        on(event, listener) {
+          if (event === 'close') return sink.on(event, listener);
+          resume = listener;
+          return sink.on(event, () => isDeciding || listener());
+        },
+        end: () => sink.end(),
+        destroy: () => sink.destroy(),
+      });
+    },
+  };
+}
+
+/** An error that holds for one actor, and that a repetition would get, too. Throws all others. */
+function refusal(error: unknown): HttpError {
+  if (error instanceof HttpError && error.status < 429) return error;
+  throw error;
+}
+
+/** The most actors of one stream. */
+export const MAX_WATCHED = 1000;
+/** A stream ends when its client has left so much unread. Each of its actors may add one snapshot to a full buffer. */
+const MAX_UNREAD_BYTES = 32 * 1024 * 1024;
+
+/** `POST /actors`: the snapshots of many actors as server-sent events. Each actor has its own index to begin with. */
+export async function watchMany(
+  routes: RouteContext,
+  caller: Caller,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
+  const streams = await Promise.all(
+    watchedIn(request).map(({ type, id, since }) =>
+      prepareActor(caller, type, id, since ?? null).catch(refusal),
+    ),
+  );
+  const response = beginEvents(routes, reply);
+  if (response === null) return reply;
+  const write = (text: string) => {
+    if (reply.raw.writableLength > MAX_UNREAD_BYTES) response.destroy();
+    return response.destroyed || response.writableEnded || response.write(text);
+  };
+  const [blocked, closers] = [new Set<() => void>(), [] as (() => void)[]];
+  response.on('drain', () => {
+    const waiting = [...blocked];
+    blocked.clear();
+    for (const resume of waiting) resume();
+  });
+  response.on('close', () => {
+    for (const close of closers) close();
+  });
+  write(': open\n\n');
+  const first = streams.findIndex((stream) => !(stream instanceof HttpError));
+  for (const [actor, stream] of streams.entries()) {
+    if (stream instanceof HttpError) {
+      write(`data: ${JSON.stringify({ actor, status: stream.status, error: stream.body })}\n\n`);
+      continue;
+    }
+    let onDrain = () => {};
+    const resume = () => onDrain();
+    const offer = (text: string) => write(text) || !blocked.add(resume);
+    stream.open({
+      change: (_index, data) => offer(`data: {"actor":${actor},"snapshot":${data}}\n\n`),
+      progress: () => actor !== first || offer(': keep-alive\n\n'),
+      on(event, listener) {
+        if (event === 'close') closers.push(listener);
+        else onDrain = listener;
+      },
+      end: () => response.writableEnded || response.end(),
+      destroy: () => response.destroy(),
+    });
+  }
+  if (first < 0) response.end();
+  return reply;
+}
+
+function watchedIn(request: FastifyRequest): readonly { type: string; id: string; since?: number }[] {
+  const body = jsonIn(request);
+  const actors = isFields(body) ? body.actors : null;
+  if (!Array.isArray(actors) || actors.length === 0 || actors.length > MAX_WATCHED)
+    throw malformed(
+      `the body must be {"actors": [{"type", "id", "since"}]} with 1 to ${MAX_WATCHED} actors; an event needs a type and an id in the path`,
+    );
+  for (const [place, one] of actors.entries()) {
+    const { type, id, since = 0 } = isFields(one) ? one : { type: null, id: null };
+    if (typeof type !== 'string' || typeof id !== 'string' || !isCount(since))
+      throw malformed(
+        `actors[${place}] must have the strings "type" and "id", and may have the index "since"`,
+      );
+  }
+  return actors;
+}
+
+const DEFAULT_WAIT_MS = 30_000;
+const LONGEST_WAIT_MS = 300_000;
+
+export type WaitQuery = { readonly [name in 'state' | 'tag' | 'status' | 'wait' | 'since']?: string };
+
+/**
+ * Answers with the first snapshot that has the state, the tag and the status of a query. Without these, it waits for the end.
+ * @throws HttpError 409 when the actor ends or fails otherwise, and 412 when the time has passed
+ */
+export async function waitFor(
+  caller: Caller,
+  type: string,
+  id: string,
+  query: WaitQuery,
+  reply: FastifyReply,
+): Promise<string> {
+  const waitMs = query.wait === undefined ? DEFAULT_WAIT_MS : durationOf(query.wait);
+  if (waitMs === null || waitMs > LONGEST_WAIT_MS)
+    throw malformed(`wait is ${JSON.stringify(query.wait)}; it takes ${DURATIONS}, up to 5 minutes`);
+  const since = indexIn(query.since, 'since');
+  const present = await readActor(caller, type, checkKey(id, 'id'), null);
+  const isMet = conditionOf(caller.actors.types.get(type) as ActorType, query);
+  let last: ReturnType<typeof headOf> | null = null;
+  /** Whether the wait is over with this snapshot. */
+  const take = (index: number, text: string): boolean => {
+    last = headOf(`{${text.slice(text.indexOf(',') + 1)}`);
+    if (isMet(last)) {
+      reply
+        .header('actorum-index', index)
+        .header('etag', etag(index))
+        .type('application/json; charset=utf-8');
+      return true;
+    }
+    if (last.status === 'active' || last.status === 'paused') return false;
+    const problem = `${type} ${id} has the status ${last.status}, and does not meet the condition`;
+    throw new HttpError(409, ERROR.abort, problem, {}, last);
+  };
+  const { text, written } = present;
+  // After `since`, the actor may have passed through the state already.
+  if (text !== null && written <= (since ?? written) && take(written, text)) return text;
+  const stream = await prepareActor(caller, type, id, since ?? present.index);
+  const timers = new NamedTimers();
+  const closers: (() => void)[] = [];
+  return new Promise<string>((resolve, reject) => {
+    if (reply.raw.destroyed) return reject(unavailable('the connection is closed', 429));
+    timers.set('wait', waitMs, () => {
+      const problem = `${type} ${id} has not met the condition within ${waitMs} ms; ask again`;
+      reject(new HttpError(412, ERROR.preconditionFailed, problem, {}, last ?? {}));
+    });
+    reply.raw.once('close', () => reject(unavailable('the connection is closed', 429)));
+    const lost = () => reject(unavailable('this node cannot follow the actor at the moment'));
+    const sink: ChangeSink = {
+      change(index, data) {
+        try {
+          if (!take(index, data)) return true;
+          resolve(data);
+        } catch (error) {
+          reject(error);
+        }
+        return false;
+      },
+      progress: () => true,
+      on: (event, listener) => event === 'close' && closers.push(listener),
+      end: lost,
+      destroy: lost,
+    };
+    stream.open(sink);
+  }).finally(() => {
+    timers.clearAll();
+    for (const close of closers) close();
+  });
+}
+
+/** @throws HttpError 400 for a state or a tag that the machine lacks, for which a client would wait in vain */
+function conditionOf(
+  { name, machine }: ActorType,
+  query: WaitQuery,
+): (head: ReturnType<typeof headOf>) => boolean {
+  const { state, tag, status = (state ?? tag) === undefined ? 'done' : undefined } = query;
+  checkStatus(status);
+  const states = statesOf(machine.root).slice(1);
+  const check = (what: string, given: string | undefined, known: readonly string[]) => {
+    if (given === undefined || known.includes(given)) return;
+    const list = known.length === 0 ? 'it has none' : `its ${what}s are ${[...new Set(known)].join(', ')}`;
+    throw malformed(`${name} has no ${what} ${JSON.stringify(given)}; ${list}`);
+  };
+  check(
+    'state',
+    state,
+    states.map(({ path }) => path.join('.')),
+  );
+  check(
+    'tag',
+    tag,
+    [machine.root, ...states].flatMap(({ tags }) => tags),
+  );
+  return (head) =>
+    head.status === (status ?? head.status) &&
+    (state === undefined || (head.value !== null && isActiveIn(head.value, state.split('.')))) &&
+    (tag === undefined || stateOf(machine, head.value).tags.includes(tag));
+}

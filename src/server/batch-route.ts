@@ -1,0 +1,161 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { ERROR } from '../../machines/operations.ts';
+import { RICH_JSON } from '../client/values.ts';
+import { isFields, nestsTooDeep } from '../protocol/values.ts';
+import { HttpError, malformed } from './errors.ts';
+import { addClientResource, type Handler, type Method, type RouteContext } from './route-context.ts';
+
+/**
+ * `POST /batch`: many calls for single keys and actors in one request. Each runs through the handler of its own route, so
+ * it has the same checks, the same authorization and the same answer. See docs/decisions/0058-batches.md.
+ */
+
+export const MAX_CALLS = 256;
+/** The answers of a batch have at most so many characters. The calls with further ones must be repeated alone. */
+const MAX_LENGTH = 8 * 1024 * 1024;
+/** The headers that belong to a call. All others, such as the client's credentials, are those of the batch. */
+export const CALL_HEADERS: readonly string[] = [
+  'idempotency-key',
+  'idempotency-floor',
+  'if-match',
+  'if-none-match',
+  'actorum-index',
+  'content-type',
+  'traceparent',
+];
+const METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE'] satisfies Method[];
+/** What HTTP allows in a path and in a header. */
+const PATH = /^\/(?:kv|actors\/([^/]+))\/[!-~]*$/;
+const HEADER = /^[\t -~\x80-\xff]*$/;
+const NO_QUERY = Object.freeze({});
+
+export type BatchPorts = {
+  /** @throws HttpError 429 when the node takes no further request of this client */
+  admit(request: FastifyRequest): void;
+  /** The answer to an error. It logs those of the node. */
+  failureOf(error: unknown, request: FastifyRequest, reply: FastifyReply): HttpError;
+  answered(method: string, route: string, status: number, seconds: number): void;
+};
+
+/** The part of a reply that the handlers of single keys and actors use. */
+class CallReply {
+  status = 200;
+  headers = '';
+  body = 'null';
+
+  header(name: string, value: string | number): this {
+    this.headers += `,"${name}":${JSON.stringify(String(value))}`;
+    return this;
+  }
+
+  type(): this {
+    return this;
+  }
+
+  code(status: number): this {
+    this.status = status;
+    return this;
+  }
+
+  send(body = 'null'): this {
+    this.body = body;
+    return this;
+  }
+
+  fail({ status, headers, body }: HttpError): void {
+    for (const [name, value] of Object.entries(headers)) this.header(name, value);
+    this.code(status).send(JSON.stringify(body));
+  }
+}
+
+export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
+  const POST: Handler = async (request, reply) => {
+    const calls = callsIn(request);
+    let mayWrite = false;
+    let length = 0;
+    const carryOut = async (given: unknown): Promise<string> => {
+      const answer = new CallReply();
+      let found: ReturnType<typeof routed> | undefined;
+      try {
+        found = routed(routes, request, given);
+        ports.admit(request);
+        if (found.call.method !== 'GET' && !mayWrite) {
+          routes.authorizeClient(request, 'write');
+          mayWrite = true;
+        }
+        const result = await found.handler(found.call, answer as unknown as FastifyReply);
+        if (result !== answer) answer.body = typeof result === 'string' ? result : JSON.stringify(result);
+        if (length + answer.body.length > MAX_LENGTH)
+          throw new HttpError(
+            504,
+            ERROR.timeout,
+            'the answers of this batch are too long; repeat this call alone',
+          );
+        length += answer.body.length;
+      } catch (error) {
+        answer.fail(ports.failureOf(error, request, reply));
+      }
+      if (found !== undefined)
+        ports.answered(found.call.method, found.url, answer.status, reply.elapsedTime / 1000);
+      return `{"status":${answer.status},"headers":{${answer.headers.slice(1)}},"body":${answer.body}}`;
+    };
+    const { openResponses } = routes;
+    openResponses.count += calls.length;
+    const answers = await Promise.all(calls.map(carryOut)).finally(
+      () => (openResponses.count -= calls.length),
+    );
+    reply.type('application/json; charset=utf-8');
+    return `[${answers.join()}]`;
+  };
+  addClientResource(routes, '/batch', { POST }, { POST: 'read' });
+}
+
+function callsIn({ body }: FastifyRequest): readonly unknown[] {
+  let calls: unknown;
+  try {
+    calls = typeof body === 'string' && !nestsTooDeep(body) ? JSON.parse(body) : null;
+  } catch {
+    // Reported below.
+  }
+  if (Array.isArray(calls) && calls.length <= MAX_CALLS) return calls;
+  throw malformed(
+    `the body must be a list of up to ${MAX_CALLS} calls: {"method", "path", "headers", "body"}`,
+  );
+}
+
+/** A call as a request, and its route. */
+function routed({ clientRoutes }: RouteContext, batch: FastifyRequest, given: unknown) {
+  const { method, path, headers = NO_QUERY, body } = isFields(given) ? given : ({} as never);
+  const match = typeof path === 'string' && !/[?#]/.test(path) ? PATH.exec(path) : null;
+  if (match === null || !METHODS.includes(method) || !isFields(headers))
+    throw malformed('a call needs a "method", and the "path" of one key or actor without a query');
+  if (body !== undefined && typeof body !== 'string')
+    throw malformed('the "body" of a call must be a string with JSON');
+  const own: { [name: string]: string } = batch.headers.accept?.includes(RICH_JSON)
+    ? { accept: RICH_JSON }
+    : {};
+  for (const [name, value] of Object.entries(headers)) {
+    const lower = name.toLowerCase();
+    if (!CALL_HEADERS.includes(lower) || typeof value !== 'string' || !HEADER.test(value))
+      throw malformed(
+        `a call cannot have this header ${JSON.stringify(name)}; it takes ${CALL_HEADERS.join(', ')}`,
+      );
+    own[lower] = value;
+  }
+  const [, type] = match;
+  const url = type === undefined ? '/kv/*' : '/actors/:type/*';
+  const handler = clientRoutes.get(url)?.[method as Method];
+  if (handler === undefined)
+    throw new HttpError(404, ERROR.notSupported, `this node has no ${method} ${url}`);
+  const params = { type: type?.includes('%') ? decoded(type) : type };
+  const call = { method, url: path, headers: own, body, params, query: NO_QUERY, raw: batch.raw };
+  return { url, handler, call: call as unknown as FastifyRequest };
+}
+
+function decoded(type: string): string {
+  try {
+    return decodeURIComponent(type);
+  } catch {
+    throw malformed(`the type ${JSON.stringify(type)} is not percent-encoded UTF-8`);
+  }
+}

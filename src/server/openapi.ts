@@ -1,0 +1,145 @@
+import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
+import { toJsonSchema } from '@valibot/to-json-schema';
+import type { ActorType, ActorTypes } from '../actors/actor-types.ts';
+import { isSchema } from '../actors/schemas.ts';
+import { packageVersion } from '../host/package.ts';
+import {
+  COMPONENTS,
+  fields,
+  HEADERS,
+  OPERATIONS,
+  type Operation,
+  PARAMETERS,
+  type Schema,
+} from './route-schemas.ts';
+
+/** The OpenAPI 3.1 document of a node: the routes that it has, with the events and inputs of its machines. */
+export function documentOf(
+  routes: readonly { readonly method: string; readonly url: string }[],
+  types: ActorTypes,
+): object {
+  const paths: { [path: string]: { [method: string]: object } } = {};
+  const schemas: { [name: string]: Schema } = { ...COMPONENTS };
+  const add = (path: string, method: string, operation: Operation) => {
+    paths[path] = { ...paths[path], [method.toLowerCase()]: described(path, operation) };
+  };
+  for (const { method, url } of routes) {
+    const path = url.replace(/:(\w+)/g, '{$1}').replace('*', url.startsWith('/kv') ? '{key}' : '{id}');
+    for (const operation of OPERATIONS[`${method} ${url}`] ?? []) {
+      add(path + (operation.suffix ?? ''), method, operation);
+      if (url !== '/actors/:type/*') continue;
+      // OpenAPI prefers a concrete path to one with a placeholder, so each type needs all its operations.
+      for (const [place, type] of types.all.entries()) {
+        const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${place}`;
+        const body = bodyOf(operation.id, type, (part, schema) =>
+          component(schemas, `${name}.${part}`, schema),
+        );
+        const own = { ...operation, id: `${operation.id}_${name}`, ...(body && { body }) };
+        add(path.replace('{type}', encodeURIComponent(type.name)) + (operation.suffix ?? ''), method, own);
+      }
+    }
+  }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'Actorum', version: packageVersion() },
+    // The node may be mounted under a prefix.
+    servers: [{ url: '.' }],
+    security: [{}, { token: [] }],
+    paths,
+    components: { schemas, securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
+  };
+}
+
+function described(path: string, operation: Operation): object {
+  const { id, summary, query = [], headers = [], body, answer, status = 200, media } = operation;
+  const json = (schema: Schema) => ({ 'application/json': { schema } });
+  const text = { type: 'string' };
+  return {
+    operationId: id,
+    summary,
+    parameters: [
+      ...Array.from(path.matchAll(/\{(\w+)\}/g), ([, name]) => ({
+        name,
+        in: 'path',
+        required: true,
+        schema: text,
+      })),
+      ...query.map((name) => ({
+        name,
+        in: 'query',
+        description: PARAMETERS[name][0],
+        schema: PARAMETERS[name][1],
+      })),
+      ...headers.map((name) => ({ name, in: 'header', description: HEADERS[name], schema: text })),
+    ],
+    ...(body && { requestBody: { required: true, content: json(body) } }),
+    responses: {
+      [status]: {
+        description: 'Success',
+        content: { ...(answer && json(answer)), ...(media && { [media]: { schema: text } }) },
+      },
+      default: {
+        description: '`applied` says whether the request may have happened',
+        content: json({ $ref: '#/components/schemas/Error' }),
+      },
+    },
+  };
+}
+
+/** The body of an operation for one type; undefined if the machine says nothing about it. */
+function bodyOf(
+  operation: string,
+  { machine, schemas }: ActorType,
+  register: (name: string, schema: Schema) => Schema,
+): Schema | undefined {
+  const { input, events } = schemas ?? {};
+  if (operation === 'createActor')
+    return input && fields({}, { input: register('input', jsonSchemaOf(input)) });
+  if (operation !== 'sendEvent') return undefined;
+  if (isSchema(events)) return register('event', jsonSchemaOf(events));
+  if (events === undefined) {
+    const names = (machine.events as string[]).filter((type) => !type.startsWith('xstate.'));
+    return names.length === 0 || names.some((type) => type.endsWith('*'))
+      ? undefined
+      : fields({ type: { enum: names } });
+  }
+  const anyOf = Object.entries(events).map(([type, schema], place) => {
+    const { properties, required = [], ...rest } = jsonSchemaOf(schema);
+    return register(`event.${/^[\w.-]+$/.test(type) ? type : place}`, {
+      ...rest,
+      type: 'object',
+      properties: { ...(properties as object), type: { const: type } },
+      required: [...new Set(['type', ...(required as string[])])],
+    });
+  });
+  return anyOf.length === 0 ? undefined : { anyOf };
+}
+
+/** Adds a schema to the components, and returns the reference. Its own references then begin at its new place. */
+function component(
+  schemas: { [name: string]: Schema },
+  name: string,
+  { $schema, ...schema }: Schema,
+): Schema {
+  const $ref = `#/components/schemas/${name}`;
+  schemas[name] = JSON.parse(JSON.stringify(schema), (key, value) =>
+    key === '$ref' && typeof value === 'string' && value.startsWith('#') ? $ref + value.slice(1) : value,
+  );
+  return { $ref };
+}
+
+/** What a schema takes, as far as its library can say that in JSON Schema. */
+function jsonSchemaOf(schema: StandardSchemaV1): Schema {
+  const { vendor, jsonSchema } = schema['~standard'] as StandardSchemaV1.Props &
+    Partial<StandardJSONSchemaV1.Props>;
+  const target = 'draft-2020-12';
+  try {
+    if (jsonSchema !== undefined)
+      return jsonSchema.input({ target, libraryOptions: vendor === 'zod' ? { unrepresentable: 'any' } : {} });
+    if (vendor === 'valibot')
+      return toJsonSchema(schema as never, { target, typeMode: 'input', errorMode: 'ignore' }) as Schema;
+  } catch {
+    // The node still checks the value.
+  }
+  return {};
+}

@@ -1,0 +1,297 @@
+/**
+ * The schemas of the routes, in JSON Schema 2020-12 and the terms of OpenAPI 3.1. The routes take the names of their
+ * parameters from here, and `openapi.ts` makes the document.
+ */
+
+export type Schema = { readonly [keyword: string]: unknown };
+
+const ANY = {};
+const TEXT = { type: 'string' };
+const FLAG = { type: 'boolean' };
+const INDEX = { type: 'integer', minimum: 0 };
+const NUMBER = { type: 'number' };
+const STATUS = { type: 'string', enum: ['active', 'paused', 'done', 'stopped', 'error'] };
+const orNull = (schema: Schema) => ({ anyOf: [schema, { type: 'null' }] });
+const listOf = (items: Schema) => ({ type: 'array', items });
+const named = (name: string) => ({ $ref: `#/components/schemas/${name}` });
+
+/** An object with all fields of `required`, and any of `optional`. */
+export function fields(
+  required: { [name: string]: Schema },
+  optional: { [name: string]: Schema } = {},
+): Schema {
+  const names = Object.keys(required);
+  return {
+    type: 'object',
+    properties: { ...required, ...optional },
+    ...(names.length > 0 && { required: names }),
+  };
+}
+
+const pageOf = (item: Schema, next: Schema, more = {}) =>
+  fields({ items: listOf(item), next: orNull(next), index: INDEX, ...more });
+
+/** The parameters of queries. */
+export const PARAMETERS = {
+  prefix: ['Only keys that begin with this text', TEXT],
+  limit: ['The most items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
+  after: ['The `next` of the previous page', TEXT],
+  since: ['A stream or a wait begins after this index', INDEX],
+  state: ['An active state, such as `shipping.packed`', TEXT],
+  tag: ['A tag of an active state', TEXT],
+  status: ['The status of the actor', STATUS],
+  wait: [
+    'How long the node waits for `state`, `tag` and `status`, or without them for the end; `30s` by default',
+    TEXT,
+  ],
+  version: ['The version of the machine that has stored the actor', TEXT],
+  olderThan: ['The actor has had its state value for so long, such as `2h`', TEXT],
+  count: ['Counts the actors instead of listing them', FLAG],
+  stored: ['Adds the internal record of each actor', FLAG],
+  all: ['Needed without a filter', FLAG],
+  local: ['This node answers from what it knows', FLAG],
+  progress: ['Adds how much of the log each member has', FLAG],
+} as const;
+
+type Parameter = keyof typeof PARAMETERS;
+const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
+
+/** The parameters that each route takes. It refuses all others. */
+export const QUERIES = {
+  key: ['since'],
+  keys: ['prefix', 'limit', 'after', 'since'],
+  actor: ['state', 'tag', 'status', 'wait', 'since'],
+  history: ['limit', 'after'],
+  list: [...FILTERS, 'limit', 'after', 'count', 'stored'],
+  bulk: [...FILTERS, 'all', 'limit', 'after'],
+} as const satisfies { readonly [route: string]: readonly Parameter[] };
+
+export const HEADERS = {
+  'Idempotency-Key': 'The change is applied once, however often it arrives within an hour',
+  'If-Match': 'Only if the latest change has this ETag',
+  'If-None-Match': '`*`: only if it does not exist',
+  'Actorum-Index': 'Any node that has applied this index may answer',
+} as const;
+
+const CHANGE = ['Idempotency-Key', 'If-Match', 'If-None-Match'] as const;
+const READ = ['Actorum-Index'] as const;
+
+const STATE_VALUE = { type: ['string', 'object', 'null'] };
+const SUMMARY = { value: STATE_VALUE, status: STATUS, version: orNull(TEXT), since: orNull(NUMBER) };
+const VIEW = { index: INDEX, value: STATE_VALUE, status: STATUS, context: ANY, output: ANY };
+const EMITTED = listOf(named('Event'));
+const WRITTEN = fields({ index: INDEX });
+const OBJECT = { type: 'object' };
+const NAMES = listOf(TEXT);
+const PATH = listOf({ type: ['string', 'integer'] });
+const REPLACEMENT = { value: STATE_VALUE, context: OBJECT };
+
+export const COMPONENTS = {
+  Event: fields({ type: TEXT }),
+  Step: fields({ ...VIEW, emitted: EMITTED }),
+  Snapshot: fields(VIEW, {
+    takes: NAMES,
+    emitted: EMITTED,
+    version: orNull(TEXT),
+    since: orNull(NUMBER),
+    timers: listOf(fields({ event: orNull(TEXT), due: NUMBER }, { child: TEXT })),
+    invocations: listOf(
+      fields({ id: TEXT, src: TEXT, key: TEXT, since: NUMBER, attempts: INDEX, waiting: FLAG }),
+    ),
+    error: orNull(fields({ message: TEXT, stack: orNull(TEXT) })),
+  }),
+  Error: fields(
+    { code: INDEX, text: TEXT, applied: { enum: [false, 'unknown'] } },
+    { value: STATE_VALUE, takes: NAMES, path: PATH, issues: listOf(fields({ path: PATH, message: TEXT })) },
+  ),
+};
+
+export type Operation = {
+  /** Its `operationId`. */
+  readonly id: string;
+  readonly summary: string;
+  /** What follows the path of its route. */
+  readonly suffix?: string;
+  readonly query?: readonly Parameter[];
+  readonly headers?: readonly (keyof typeof HEADERS)[];
+  readonly body?: Schema;
+  /** The JSON of a success, and its status if that is not 200. */
+  readonly answer?: Schema;
+  readonly status?: number;
+  /** Another media type of a success. */
+  readonly media?: string;
+};
+
+const EVENTS = 'text/event-stream';
+const repair = (name: string, summary: string, body: Schema = fields({})): Operation => ({
+  id: `${name}Actor`,
+  summary,
+  suffix: `/${name}`,
+  headers: CHANGE,
+  body,
+  answer: named('Step'),
+});
+
+/** The operations of each route, by its method and its URL in the router. */
+export const OPERATIONS: { readonly [route: string]: readonly Operation[] } = {
+  'GET /actors/:type/*': [
+    {
+      id: 'getActor',
+      summary: 'Reads an actor, waits for a state, or sends each later snapshot',
+      query: QUERIES.actor,
+      headers: READ,
+      answer: named('Snapshot'),
+      media: EVENTS,
+    },
+    {
+      id: 'getHistory',
+      summary: 'The latest steps of an actor, oldest first',
+      suffix: '/history',
+      query: QUERIES.history,
+      headers: READ,
+      answer: pageOf(
+        fields(
+          { ...VIEW, emitted: EMITTED },
+          { time: NUMBER, cause: TEXT, event: named('Event'), from: TEXT },
+        ),
+        INDEX,
+        { truncated: FLAG },
+      ),
+    },
+  ],
+  'POST /actors/:type/*': [
+    {
+      id: 'sendEvent',
+      summary: 'Sends an event',
+      headers: CHANGE,
+      body: named('Event'),
+      answer: named('Step'),
+    },
+    repair('retry', 'Lets a suspended actor go on'),
+    repair('pause', 'Pauses an actor'),
+    repair('resume', 'Lets a paused or suspended actor go on'),
+    repair('replace', 'Gives an actor another state', fields({}, REPLACEMENT)),
+  ],
+  'PUT /actors/:type/*': [
+    {
+      id: 'createActor',
+      summary: 'Creates an actor',
+      headers: CHANGE,
+      body: fields({}, { input: ANY }),
+      answer: named('Step'),
+      status: 201,
+    },
+  ],
+  'DELETE /actors/:type/*': [
+    { id: 'deleteActor', summary: 'Deletes an actor', headers: CHANGE, answer: WRITTEN },
+  ],
+  'GET /actors/:type': [
+    {
+      id: 'listActors',
+      summary: 'Lists or counts actors',
+      query: QUERIES.list,
+      headers: READ,
+      answer: {
+        anyOf: [
+          pageOf(fields({ id: TEXT, index: INDEX, ...SUMMARY }), TEXT),
+          fields({ count: INDEX, groups: listOf(fields({ ...SUMMARY, count: INDEX })), index: INDEX }),
+        ],
+      },
+    },
+  ],
+  'POST /actors/:type': [
+    {
+      id: 'changeActors',
+      summary: 'Repairs or deletes a page of actors',
+      query: QUERIES.bulk,
+      headers: ['Idempotency-Key'],
+      body: fields({ action: { enum: ['retry', 'pause', 'resume', 'replace', 'delete'] } }, REPLACEMENT),
+      answer: fields({
+        changed: INDEX,
+        refused: listOf(fields({ id: TEXT, text: TEXT })),
+        next: orNull(TEXT),
+        index: INDEX,
+      }),
+    },
+  ],
+  'GET /actors': [{ id: 'listTypes', summary: 'The types of actors', answer: fields({ types: NAMES }) }],
+  'POST /actors': [
+    {
+      id: 'watchActors',
+      summary: 'Sends the later snapshots of many actors',
+      body: fields({ actors: listOf(fields({ type: TEXT, id: TEXT }, { since: INDEX })) }),
+      media: EVENTS,
+    },
+  ],
+  'POST /batch': [
+    {
+      id: 'batch',
+      summary: 'Carries out many calls for single keys and actors',
+      body: listOf(fields({ method: TEXT, path: TEXT }, { headers: OBJECT, body: TEXT })),
+      answer: listOf(fields({ status: INDEX, headers: OBJECT, body: ANY })),
+    },
+  ],
+  'GET /kv/*': [
+    {
+      id: 'getKey',
+      summary: 'Reads a key, or sends its changes',
+      query: QUERIES.key,
+      headers: READ,
+      answer: ANY,
+      media: EVENTS,
+    },
+  ],
+  'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers: CHANGE, body: ANY, answer: WRITTEN }],
+  'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers: CHANGE, answer: WRITTEN }],
+  'GET /kv': [
+    {
+      id: 'listKeys',
+      summary: 'Lists keys, or sends their changes',
+      query: QUERIES.keys,
+      headers: READ,
+      answer: pageOf(fields({ key: TEXT, value: ANY, index: INDEX }), TEXT),
+      media: EVENTS,
+    },
+  ],
+  'GET /health': [{ id: 'getHealth', summary: 'Whether the node works', answer: OBJECT }],
+  'GET /ready': [{ id: 'getReady', summary: 'Whether the node can serve requests', answer: OBJECT }],
+  'GET /metrics': [{ id: 'getMetrics', summary: 'Metrics for Prometheus', media: 'text/plain' }],
+  'GET /openapi.json': [{ id: 'getOpenApi', summary: 'This document', answer: OBJECT }],
+  'GET /members': [
+    {
+      id: 'getMembers',
+      summary: 'The members of the cluster',
+      query: ['local', 'progress'],
+      answer: fields({}, { leader: orNull(TEXT), voters: NAMES, learners: NAMES, index: INDEX }),
+    },
+  ],
+  'POST /members': [
+    {
+      id: 'changeMembers',
+      summary: 'One step of a change of members',
+      body: fields({}, { add: NAMES, learners: NAMES, remove: NAMES, if_index: INDEX }),
+      answer: OBJECT,
+    },
+  ],
+  'GET /peers': [
+    {
+      id: 'getPeers',
+      summary: 'What a joining node must know',
+      answer: fields({ cluster: TEXT, addresses: OBJECT }),
+    },
+  ],
+  'GET /leader': [{ id: 'getLeader', summary: 'The leader', answer: fields({ leader: orNull(TEXT) }) }],
+  'POST /leader': [
+    {
+      id: 'transferLeadership',
+      summary: 'Makes a node the leader',
+      body: fields({ to: TEXT }),
+      answer: OBJECT,
+    },
+  ],
+  'GET /backup': [{ id: 'backup', summary: 'The whole state at one moment', media: 'application/jsonl' }],
+  'POST /restore': [
+    { id: 'restore', summary: 'A part of a restore, for `actorum restore`', body: OBJECT, answer: OBJECT },
+  ],
+  'GET /trace': [{ id: 'trace', summary: 'All that the node does from now on', media: 'application/jsonl' }],
+};
