@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { closeSync, fdatasyncSync, mkdirSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { createActor } from 'xstate';
+import { type Cluster, connect } from '../src/client/index.ts';
 import { monotonicMs } from '../src/host/clock.ts';
 import { formatNumber } from '../src/util/format.ts';
 import { numberOption, oneOf } from '../src/util/usage.ts';
@@ -16,8 +17,8 @@ import { measureLoad, type Speed, speedOf } from './serve/load.ts';
 
 const HELP = `Usage: npm run bench:actors -- [options]
 
-Measures events for actors and writes of keys on three durable nodes, from clients inside the nodes and over HTTP. Beside
-them runs one XState actor that syncs its snapshot to a file after each event. Then one node is filled with idle orders.
+Measures events for actors and writes of keys on three durable nodes, from clients inside the nodes, over HTTP and
+through actorum/client. Beside them runs one XState actor that syncs its snapshot to a file after each event. Then one node is filled with idle orders.
 
   --seconds S           each measurement, after as much warming up (default 5)
   --clients N           inside each node (default 256); HTTP has 64 connections in all
@@ -110,9 +111,38 @@ async function measureCluster(bundle: string, dir: string, { forMs, clients }: O
       what: `${what}, 64 HTTP connections`,
       ...(await measureLoad(nodes.urls, 64, forMs, forMs, next)),
     });
+    const call = (cluster: Cluster) =>
+      kind === 'add'
+        ? cluster.actor('counter', `c-${number++ % NAMES}`).send({ type: 'ADD', amount: 1 })
+        : cluster.put(`k-${number++ % NAMES}`, 1);
+    for (const batch of [true, false]) {
+      const how = `64 calls of one client${batch ? '' : ' without batches'}`;
+      rows.push({
+        what: `${what}, ${how}`,
+        ...(await measureClient(connect(nodes.urls, { batch }), forMs, call)),
+      });
+    }
   }
   await nodes.stop();
   return rows;
+}
+
+async function measureClient(
+  cluster: Cluster,
+  forMs: number,
+  call: (cluster: Cluster) => Promise<unknown>,
+): Promise<Speed> {
+  const latencies: number[] = [];
+  const fromMs = monotonicMs() + forMs;
+  const work = async () => {
+    for (let beganMs = monotonicMs(); beganMs < fromMs + forMs; beganMs = monotonicMs()) {
+      await call(cluster);
+      if (beganMs >= fromMs) latencies.push(monotonicMs() - beganMs);
+    }
+  };
+  await Promise.all(Array.from({ length: 64 }, work));
+  cluster.close();
+  return speedOf(latencies, forMs);
 }
 
 function measureFile(dir: string, forMs: number): Row {

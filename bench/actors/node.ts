@@ -23,10 +23,7 @@ async function perform(op: ClientOperation): Promise<void> {
 
 /** As `send` of `actorum/node` does it. */
 async function send(actor: string, id: string, event: JsonEvent): Promise<void> {
-  await callActor(
-    { actors: actors, ask: null, isRich: false, headers: null },
-    { type: 'send', actor, id, event },
-  );
+  await callActor({ actors, ask: null, isRich: false, headers: null }, { type: 'send', actor, id, event });
 }
 
 const OPERATIONS: { readonly [kind in Phase['kind']]: (number: number) => Promise<void> } = {

@@ -1,15 +1,20 @@
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { startServer, type TestServer } from '../server/test-server.ts';
+import { order } from '../../examples/order/order.ts';
+import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../support/browser.ts';
 
-/** A page whose server passes requests for keys on to a node, as docs/client.md advises. */
+/** A page that reaches a node in both ways of docs/access.md: keys through its own server, and actors at another origin. */
 
 const executable = findBrowser();
 const PROGRAM = `
 import { connect } from './src/client/index.ts';
+import { waitFor } from 'xstate';
 const cluster = connect();
 await cluster.put('visits', 1);
 const seen = [];
@@ -18,12 +23,20 @@ for await (const { value } of cluster.watch('visits')) {
   if (value === 3) break;
   await cluster.update('visits', (visits) => visits + 1);
 }
-document.title = JSON.stringify([seen, (await cluster.list()).length]);
+document.cookie = 'user=ann';
+const direct = connect(location.hash.slice(1), { credentials: 'include', timeoutMs: 30_000, deadlineMs: 60_000 });
+// More than the six connections of a browser.
+const refs = await Promise.all(Array.from({ length: 20 }, (_, i) => direct.actor('order', 'o-' + i).ref()));
+for (const ref of refs) ref.send({ type: 'PAY', amount: 5 });
+const paid = await Promise.all(refs.map((ref) => waitFor(ref, (snapshot) => snapshot.matches('paid'))));
+document.title = JSON.stringify([seen, (await cluster.list()).length, paid.length]);
 `;
 
 const PAGE = '<link rel="icon" href="data:,"><script type="module" src="/program.js"></script>';
 
-let node: TestServer;
+const dataDir = mkdtempSync(join(tmpdir(), 'actorum-browser-'));
+let node: EmbeddedNode;
+let origin = '';
 const server = createServer((asked, answer) => {
   if (asked.url === '/') {
     answer.setHeader('Content-Type', 'text/html').end(PAGE);
@@ -45,13 +58,22 @@ beforeAll(async () => {
   const stdin = { contents: PROGRAM, resolveDir: '.', loader: 'js' } as const;
   const built = await build({ stdin, bundle: true, write: false, format: 'esm', platform: 'browser' });
   script = built.outputFiles[0]?.text ?? '';
-  node = await startServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  node = await startNode({
+    dataDir,
+    http: '127.0.0.1:0',
+    actors: { order } as never,
+    electionTimeoutMs: 8000,
+    allowOrigin: origin,
+    authorize: ({ action, headers }) => action.startsWith('kv.') || headers.cookie === 'user=ann',
+  });
 });
 afterAll(async () => {
   server.closeAllConnections();
   server.close();
-  await node?.close();
+  await node?.stop();
+  rmSync(dataDir, { recursive: true, force: true });
 });
 
 it('the client works in a browser', async ({ skip }) => {
@@ -60,9 +82,9 @@ it('the client works in a browser', async ({ skip }) => {
   try {
     const page = await browser.newPage();
     const { errors } = watch(page);
-    await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
+    await page.goto(`${origin}/#${node.url}`);
     await page.waitForFunction('document.title !== ""', undefined, { timeout: 60_000 });
-    expect([JSON.parse(await page.title()), errors]).toEqual([[[1, 2, 3], 1], []]);
+    expect([JSON.parse(await page.title()), errors]).toEqual([[[1, 2, 3], 1, 20], []]);
   } finally {
     await browser.close();
   }
