@@ -1,9 +1,16 @@
 import { configDefaults, defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { MORE } from './test/support/more.ts';
+import { hasPostgres } from './test/support/postgres.ts';
 
 /** These tests replace modules, so each needs a process of its own. */
 const ISOLATED = ['test/{runtime/accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts'];
+
+/** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
+const CONFORMANCE = [
+  'test/server/{repairs,history-and-lists,applications}.test.ts',
+  'test/{client/ref,cli/actors}.test.ts',
+];
 
 /** These files take longest. At the end of a run, they would leave a core idle. */
 const LONGEST =
@@ -40,10 +47,16 @@ const shared = {
   isolate: false,
 };
 const isolated = { ...COMMON, name: 'isolated', include: ISOLATED };
+const postgres = {
+  ...shared,
+  name: 'postgres',
+  include: hasPostgres ? CONFORMANCE : [],
+  env: { ...COMMON.env, TEST_STORE: 'postgres' },
+};
 
 export default defineConfig({
   test: {
-    projects: [shared, isolated].map((test) => ({ test })),
+    projects: [shared, isolated, postgres].map((test) => ({ test })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/support/build-once.ts'],
     sequence: { sequencer: LongestFirst },

@@ -4,6 +4,7 @@
  */
 
 import { durableActorMachine } from './durable/durable-actor.machine.ts';
+import { ownershipMachine } from './durable/ownership.machine.ts';
 import { gossipMachine } from './gossip/gossip.machine.ts';
 import { tombstoneMachine } from './gossip/tombstone.machine.ts';
 import { broadcastMachine } from './handlers/broadcast.machine.ts';
@@ -210,6 +211,16 @@ export const catalogue = [
     ],
   },
   {
+    name: 'ownership',
+    machine: ownershipMachine,
+    title: 'Ownership',
+    purpose: 'One worker on PostgreSQL: its lease, and the partitions of actors that it takes and gives up.',
+    sources: [
+      'Gray and Cheriton 1989, Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency',
+      'Burrows 2006, The Chubby Lock Service 2.4: the store checks the generation of a lock with each request',
+    ],
+  },
+  {
     name: 'unique-ids',
     machine: uniqueIdsMachine,
     title: 'Unique ids',
@@ -286,6 +297,7 @@ export type * from './conflict-store/items.ts';
 export * from './conflict-store/operations.ts';
 export type * from './durable/changes.ts';
 export type * from './durable/durable-actor.machine.ts';
+export type * from './durable/ownership.machine.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
@@ -326,6 +338,7 @@ export {
   linearRegisterMachine,
   lwwRegisterMachine,
   maelstromIoMachine,
+  ownershipMachine,
   raftMachine,
   readCommittedMachine,
   requestMachine,

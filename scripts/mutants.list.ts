@@ -1185,4 +1185,28 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     ...DEPLOYS,
   },
+  {
+    name: 'PostgreSQL commits without the fence',
+    file: 'src/server/postgres/schema.ts',
+    search: 'where p.session = own) then return false; end if;',
+    replace: 'where p.session = own) then null; end if;',
+    test: 'test/server/postgres/faults.test.ts',
+    title: 'loses and doubles nothing',
+  },
+  {
+    name: 'a worker passes a message on twice',
+    file: 'src/server/postgres/store.ts',
+    search: 'this.#unmarked = kept;',
+    replace: '',
+    test: 'test/server/postgres/store.test.ts',
+    title: 'moves actors from Raft to PostgreSQL and back',
+  },
+  {
+    name: 'a worker keeps the invocations of a partition that it has released',
+    file: 'src/server/postgres/worker.ts',
+    search: 'owner.drop();',
+    replace: '',
+    test: 'test/server/postgres/store.test.ts',
+    title: 'move only the invocations of the partitions that change owners',
+  },
 ];

@@ -8,13 +8,14 @@ import { tuneHeapForActors } from '../../src/host/heap.ts';
 import { createLogger } from '../../src/host/log.ts';
 import { callActor } from '../../src/server/actor-calls.ts';
 import type { ServeOptions } from '../../src/server/options.ts';
-import { type Serving, serve } from '../../src/server/serving.ts';
+import type { Serving } from '../../src/server/running-node.ts';
+import { serve } from '../../src/server/serving.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
 
 tuneHeapForActors();
 const types = new ActorTypes([{ name: counter.id, machine: counter }]);
 const options = readServeOptions(process.argv.slice(2), {}) as ServeOptions;
-const { node, actors, url } = (await serve(options, types, createLogger('warn'))) as Serving;
+const { node, actors, url } = (await serve(options, types, createLogger('warn'))) as Required<Serving>;
 
 async function perform(op: ClientOperation): Promise<void> {
   const { outcome } = await node.request(op, 100);

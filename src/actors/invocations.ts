@@ -20,8 +20,9 @@ import { reasonOf } from './values.ts';
 import * as xstate from './xstate-internals.ts';
 
 type InvocationsHost = OwnerHost & {
-  readonly epoch: string;
-  context(): StepContext;
+  epochOf(name: string): string;
+  holds(name: string): boolean;
+  context(name: string): StepContext;
   submit(name: string, cause: Cause | Edit): void;
 };
 
@@ -119,6 +120,10 @@ export class Invocations {
     return this.#tasks.length + this.#endings.length + this.#unsaved.size > 0;
   }
 
+  get hasUnsaved(): boolean {
+    return this.#unsaved.size > 0;
+  }
+
   /** @see Backlog.sources */
   get counts(): Backlog['sources'] {
     const counts = new Map(this.#slots.sources.map(({ name }) => [name, { running: 0, waiting: 0 }]));
@@ -134,7 +139,8 @@ export class Invocations {
 
   /** Takes the actors that earlier owners have left unfinished. They are read gradually, so that requests need not wait. */
   recover(names: readonly string[]): void {
-    this.#unread = names.toReversed();
+    if (names.length === 0) return;
+    this.#unread = names.toReversed().concat(this.#unread);
     this.#tick();
   }
 
@@ -210,6 +216,29 @@ export class Invocations {
     this.#flush();
   }
 
+  /** The same for the actors that the owner no longer holds. */
+  drain(): void {
+    for (const one of this.#leaving()) {
+      if (one.phase !== 'waiting') this.#survive(one);
+    }
+    this.#flush();
+  }
+
+  /** Plans to stop the invocations of those actors. */
+  drop(): void {
+    for (const one of this.#leaving()) {
+      this.#stop(one);
+      this.#actors.delete(one.actor.name);
+    }
+    this.#dispatch();
+  }
+
+  #leaving(): readonly Open[] {
+    return [...this.#actors.values()].flatMap(({ name, open }) =>
+      this.#host.holds(name) ? [] : [...open.values()],
+    );
+  }
+
   /** Plans to stop all invocations, and to start no more. */
   close(): void {
     this.#isStopping = true;
@@ -221,7 +250,7 @@ export class Invocations {
   }
 
   #add(actor: Invoking, child: ChildRecord & { invocation: Invocation }, row: ActorRow): void {
-    const { types, epoch, wallMs, submit } = this.#host;
+    const { types, epochOf, holds, wallMs, submit } = this.#host;
     const { invocation } = child;
     const source = types.sourceOf(actor.name, row, child);
     const open: Open = {
@@ -236,8 +265,8 @@ export class Invocations {
     };
     actor.open.set(child.key, open);
     const { attempts, failures = 0, retryMs, isWaiting, sinceMs } = invocation;
-    if (invocation.epoch === epoch && !isWaiting) {
-      if (!this.#isStopping && this.#slots.take(source)) return this.#start(open, row);
+    if (invocation.epoch === epochOf(actor.name) && !isWaiting) {
+      if (!this.#isStopping && holds(actor.name) && this.#slots.take(source)) return this.#start(open, row);
       this.#save(open, { attempts: attempts - 1, isWaiting: true });
     } else if (retryMs !== undefined) {
       // The clock of the earlier owner may have been ahead.
@@ -251,12 +280,16 @@ export class Invocations {
 
   /** Gives free slots to waiting invocations, and submits their attempts. */
   #dispatch(): void {
-    const { epoch, wake } = this.#host;
-    const isInherited = ({ invocation }: Open) => invocation.epoch !== epoch;
+    const { epochOf, holds, wake } = this.#host;
+    const isInherited = ({ actor, invocation }: Open) => invocation.epoch !== epochOf(actor.name);
     while (!this.#isStopping) {
       const open = this.#slots.next((one) => this.#budget > 0 || !isInherited(one));
       if (open === undefined) break;
-      const { invocation } = open;
+      const { actor, invocation } = open;
+      if (!holds(actor.name)) {
+        this.#slots.release(open.source);
+        continue;
+      }
       if (this.#weight + weightOf(invocation) > PROBATION.capacity) {
         this.#slots.release(open.source);
         this.#suspect(open);
@@ -271,7 +304,13 @@ export class Invocations {
       open.weight = weightOf(invocation);
       this.#weight += open.weight;
       const [attempts, crashes] = [invocation.attempts + 1, crashesOf(invocation) || undefined];
-      this.#save(open, { epoch, attempts, crashes, isWaiting: undefined, retryMs: undefined });
+      this.#save(open, {
+        epoch: epochOf(actor.name),
+        attempts,
+        crashes,
+        isWaiting: undefined,
+        retryMs: undefined,
+      });
     }
     if (this.hasWork) wake();
   }
@@ -302,7 +341,9 @@ export class Invocations {
   }
 
   #nextUnread(): readonly string[] {
-    const names = this.#unread.splice(Math.max(0, this.#unread.length - (RESUMING.actors - this.#reading)));
+    const names = this.#unread
+      .splice(Math.max(0, this.#unread.length - (RESUMING.actors - this.#reading)))
+      .filter((name) => this.#host.holds(name));
     this.#reading += names.length;
     return names.reverse();
   }
@@ -366,7 +407,7 @@ export class Invocations {
   #startWork(open: Open, attempt: Attempt, row: ActorRow, nowMs: number): void {
     const { actor, child, source } = open;
     const { types, timers } = this.#host;
-    const context = this.#host.context();
+    const context = this.#host.context(actor.name);
     const sendLater: StepContext['sendLater'] = (name, from, to, event) => {
       const isOwn = source.isPromise && from === child.key && to[1] === child.key;
       if (isOwn && event.type === xstate.RESOLVED) this.#settle(open, attempt, { output: event.data });
@@ -414,7 +455,7 @@ export class Invocations {
     if ('error' in result) attempt.error = result.error;
     const { actor, child, source, invocation } = open;
     const finish = (last: InvocationResult) => {
-      const { sendLater } = this.#host.context();
+      const { sendLater } = this.#host.context(actor.name);
       sendLater(
         actor.name,
         child.key,

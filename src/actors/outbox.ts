@@ -23,10 +23,17 @@ type Mailbox = {
 export class Outbox {
   readonly #mailboxes = new Map<string, Mailbox>();
   readonly #deliver: (message: OutboxMessage) => void;
+  readonly #isFullElsewhere: (name: string) => boolean;
 
   /** @param deliver queues a step of the receiver. The steps of one group must follow each other directly */
-  constructor(deliver: (message: OutboxMessage) => void) {
+  constructor(deliver: (message: OutboxMessage) => void, isFullElsewhere: (name: string) => boolean) {
     this.#deliver = deliver;
+    this.#isFullElsewhere = isFullElsewhere;
+  }
+
+  /** The receivers whose senders fail. */
+  get full(): readonly string[] {
+    return [...this.#mailboxes.keys()].filter((name) => this.#isFull(name));
   }
 
   /** The number of messages that no receiver has taken yet. */
@@ -49,7 +56,7 @@ export class Outbox {
 
   /** Why a step cannot send these messages; null if it can. */
   faultOf(messages: readonly OutboxMessage[]): string | null {
-    const full = messages.find(({ to }) => (this.#mailboxes.get(to)?.waiting.length ?? 0) >= MAX_WAITING);
+    const full = messages.find(({ to }) => this.#isFull(to) || this.#isFullElsewhere(to));
     return full === undefined ? null : `${MAX_WAITING} events already wait for ${titleOf(full.to)}`;
   }
 
@@ -83,6 +90,15 @@ export class Outbox {
     if (mailbox?.isBlocked !== true) return [];
     this.#mailboxes.delete(name);
     return mailbox.waiting;
+  }
+
+  /** Forgets the messages of all other receivers. They stay in the store. */
+  retain(isKept: (name: string) => boolean): void {
+    for (const name of this.#mailboxes.keys()) if (!isKept(name)) this.#mailboxes.delete(name);
+  }
+
+  #isFull(name: string): boolean {
+    return (this.#mailboxes.get(name)?.waiting.length ?? 0) >= MAX_WAITING;
   }
 
   #advance(name: string): void {

@@ -23,7 +23,7 @@ import type { ActorStore, Loaded } from './store.ts';
 export type Reply = (outcome: Outcome, index: number) => void;
 
 type Request = {
-  readonly once: Once;
+  readonly once: Once | null;
   readonly hash: number;
   readonly ifIndex: number | undefined;
   readonly reply: Reply;
@@ -111,20 +111,22 @@ export class Owner {
     this.#store = store;
     this.#host = host;
     const submit = (name: string, cause: Cause | Edit) => this.#submit(name, cause);
-    this.#outbox = new Outbox((message) =>
-      submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
+    this.#outbox = new Outbox(
+      (message) => submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
+      (name) => store.share?.isFull(name) === true,
     );
     this.#invocations = new Invocations({
       ...host,
-      epoch: store.epoch,
+      epochOf: (name) => store.epochOf(name),
+      holds: (name) => this.#holds(name),
       submit,
-      context: () => this.context(),
+      context: (name) => this.#context(name),
     });
     store.scan((names, messages) => {
       this.#invocations.recover(names);
       this.#outbox.add(messages);
     });
-    this.#pollAt(host.wallMs());
+    this.pollTimers();
     // Under test, the checker expects a client behind each deletion.
     if (host.types.standIns === null) this.#expireAfter(EXPIRY.idleMs);
   }
@@ -132,6 +134,11 @@ export class Owner {
   /** Whether all work so far is committed. */
   get isIdle(): boolean {
     return this.#actors.size === 0;
+  }
+
+  /** The receivers for which no more messages may be sent. */
+  get fullMailboxes(): readonly string[] {
+    return this.#outbox.full;
   }
 
   get backlog(): Backlog {
@@ -147,21 +154,23 @@ export class Owner {
 
   /**
    * Carries out a request, once. All its copies get the first answer.
-   * @param once its idempotency key
+   * @param once its idempotency key; null for a request that has no copies
    * @param reply called after the commit; never if the ownership ends before
    */
-  request(op: ActorOperation, once: Once, reply: Reply): void {
+  request(op: ActorOperation, once: Once | null, reply: Reply): void {
+    const name = nameOf(op.actor, op.id);
+    const { ifIndex } = op;
+    if (once === null) return this.#submit(name, op, { once, hash: 0, ifIndex, first: null, reply });
     const id = `${once.number} ${once.series}`;
     const copies = this.#copies.get(id);
     if (copies !== undefined) return void copies.push(() => this.request(op, once, reply));
     this.#copies.set(id, []);
-    const name = nameOf(op.actor, op.id);
     const content =
       op.type === 'send' ? op.event : op.type === 'create' ? op.input : op.type === 'replace' ? op.state : '';
     this.#submit(name, op, {
       once,
-      hash: hash(0, `${op.type} ${op.ifIndex} ${name} ${content}`),
-      ifIndex: op.ifIndex,
+      hash: hash(0, `${op.type} ${ifIndex} ${name} ${content}`),
+      ifIndex,
       first: null,
       reply: (outcome, index) => {
         const waiting = this.#copies.get(id) ?? [];
@@ -173,9 +182,9 @@ export class Owner {
   }
 
   /** The context for one run of the user's code. */
-  context(): StepContext {
+  #context(name: string): StepContext {
     this.#steps += 1;
-    const { epoch } = this.#store;
+    const epoch = this.#store.epochOf(name);
     const token = `${epoch}-${this.#steps.toString(36)}`;
     return { nowMs: this.#host.wallMs(), epoch, token, log: this.#log, sendLater: this.#sendLater };
   }
@@ -208,6 +217,27 @@ export class Owner {
     this.#invocations.release();
   }
 
+  /** The same for the actors that the store no longer `holds`. Wait for `isDrained`, and then call `drop`. */
+  drain(): void {
+    this.#invocations.drain();
+  }
+
+  /** Whether all work for those actors is committed. */
+  get isDrained(): boolean {
+    return !this.#invocations.hasUnsaved && [...this.#actors.keys()].every((name) => this.#holds(name));
+  }
+
+  /** Stops the invocations of those actors, and leaves their messages to the next owner. */
+  drop(): void {
+    this.#invocations.drop();
+    this.#outbox.retain((name) => this.#holds(name));
+  }
+
+  /** Asks the store for due timers soon. */
+  pollTimers(): void {
+    this.#pollAt(this.#host.wallMs());
+  }
+
   /** Ends the ownership, and stops all invocations. Call `work` until `hasWork` of the result is false. */
   close(): Pick<Invocations, 'work' | 'hasWork'> {
     this.#isClosed = true;
@@ -224,11 +254,17 @@ export class Owner {
     });
   }
 
+  #holds(name: string): boolean {
+    return this.#store.share?.holds(name) ?? true;
+  }
+
   #hasRoom(): boolean {
     return this.#pending < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
   }
 
   #submit(name: string, cause: Cause | Edit, request?: Request): void {
+    // The next owner meets the timers, messages and invocations again.
+    if (request === undefined && cause.type !== 'attempt' && !this.#holds(name)) return;
     const actor = this.#actors.get(name) ?? {
       name,
       row: undefined,
@@ -339,7 +375,7 @@ export class Owner {
     const { types, sandbox, monitor } = this.#host;
     const { actor, request, fault = null } = job;
     const { name } = actor;
-    const context = this.context();
+    const context = this.#context(name);
     let { cause } = job;
     const ended = (result: StepResult): Done => {
       const history =
@@ -427,17 +463,18 @@ export class Owner {
     else if (cause.type === 'remove' && refusal === undefined) taken = this.#outbox.drop(name);
     else if (emitted !== undefined) this.#outbox.resume(name);
     if (taken.length > 0) change.taken = taken.map(({ id }) => id);
-    if (request !== undefined) {
+    if (request === undefined && row === undefined && taken.length === 0) return null;
+    if (request?.once != null) {
       const { once, hash } = request;
-      const outcome = refusal ?? (cause.type === 'remove' ? ({ type: 'delete_ok' } as const) : undefined);
+      const outcome = outcomeWithoutStep(cause, result);
       change.request = outcome === undefined ? { once, hash } : { once, hash, outcome };
-    } else if (row === undefined && taken.length === 0) return null;
+    }
     if (this.#host.types.standIns !== null) change.cause = recordedCause(cause, before, result);
     return change;
   }
 
   #committed(pending: Pending, index: number): void {
-    const { job, change, result, bytes } = pending;
+    const { job, cause, change, before, result, bytes } = pending;
     const { actor, request } = job;
     const { name, row, sent, emitted } = change;
     this.#pending -= 1;
@@ -449,9 +486,9 @@ export class Owner {
       if (row?.[2] != null) this.#pollAt(row[2]);
       if (row !== null && emitted !== undefined) this.#host.observer()?.(this.#stepOf(pending, row, emitted));
     }
-    if (sent !== undefined) this.#outbox.add(sent);
-    if (request?.first === null) request.reply(outcomeOf(change), index);
-    else if (request !== undefined) this.#repeat(request, name, index);
+    if (sent !== undefined && this.#store.share === undefined) this.#outbox.add(sent);
+    if (request?.first === null) request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
+    else if (request !== undefined) this.#repeat(request, before, index);
     this.#finish(pending);
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
   }
@@ -469,22 +506,22 @@ export class Owner {
       });
     }
     actor.jobs -= 1;
-    if (actor.jobs === 0) this.#actors.delete(actor.name);
+    if (actor.jobs > 0) return;
+    this.#actors.delete(actor.name);
+    this.#store.share?.forget(actor.name);
   }
 
   /** Answers a request that was answered before. */
-  #repeat({ first, once, hash, reply }: Request, name: string, index: number): void {
+  #repeat({ first, once, hash, reply }: Request, row: ActorRow | null, index: number): void {
     if (first === 'expired' || first === null) {
       const text = 'the request was answered before, and its outcome is no longer known';
       return reply({ type: 'error', code: ERROR.timeout, text }, index);
     }
     const { outcome } = first;
-    if (first.hash !== hash) return reply(reusedKey(once), index);
+    if (first.hash !== hash) return reply(reusedKey(once as Once), index);
     if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, first.index);
     // The record of a large actor lacks its state, and the history no longer has it. Only the index and the emitted events are those of the first time.
-    this.#store.load(name, null, ({ row }) =>
-      reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW }, first.index),
-    );
+    reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW }, first.index);
   }
 
   #stepOf({ job, cause, result }: Done, row: ActorRow, emitted: string): ActorStep {
@@ -495,4 +532,9 @@ export class Owner {
     const step = { actor: titleOf(name), chart: `${type} actor`, event, before: null, snapshot: viewOf(row) };
     return { ...step, ...(machine && { machine }), effects: JSON.parse(emitted) };
   }
+}
+
+/** The answer to a request that is refused, or deletes its actor. */
+function outcomeWithoutStep(cause: Cause | Edit, { refusal }: StepResult): Outcome | undefined {
+  return refusal ?? (cause.type === 'remove' ? { type: 'delete_ok' } : undefined);
 }

@@ -8,17 +8,19 @@ import {
 import type { Once, Outcome, ReadActorOperation, StepLogOperation } from '../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../machines/raft/events.ts';
 import type { Result } from '../../machines/requests/events.ts';
-import { type ActorTables, timeField } from '../replica/raft/actor-tables.ts';
+import { timeField } from '../replica/raft/actor-tables.ts';
 import { scoped } from '../replica/raft/idempotency.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../replica/raft/state-items.ts';
 import { type ActorHooks, STEP_LOG } from '../replica/raft/state-machine.ts';
 import type { Streams } from '../replica/replica.ts';
 import { emit, listen } from '../runtime/chart-actor.ts';
+import { DueTimers } from './due-timers.ts';
 import { Owner } from './owner.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
-import { detailsOf, explanationOf, nameOf } from './record.ts';
-import { type Shown, show, showAsStored, titleOf, unreadable } from './step.ts';
+import { ABSENT, lookOf, present } from './reads.ts';
+import { nameOf } from './record.ts';
+import { showAsStored } from './step.ts';
 import type { StepLogPage } from './step-log.ts';
 import type { ActorStore, Loaded } from './store.ts';
 
@@ -29,7 +31,7 @@ const MAX_EARLY = 20_000;
 type Ownership = {
   readonly term: number;
   readonly owner: Owner;
-  readonly timers: DueTimers;
+  readonly timers: DueTimers<string>;
   /** Entries that the log has not taken yet, because the leader is handing over. */
   unappended: Entry[];
   /** The callback for each entry that is not committed yet, from `next` on. */
@@ -136,16 +138,7 @@ export class RaftActors implements ActorHooks {
   read(op: ReadActorOperation | StepLogOperation): Outcome {
     if (op.type === 'step_log') return { type: 'read_ok', value: this.#stepLog(op) };
     return this.readActor(op, (name, row) => {
-      const { types, sandbox } = this.#host;
-      const stored = showAsStored(types, name, row);
-      if (stored !== null && (row[1] === '' || detailsOf(row).children === undefined)) return stored;
-      const context = { nowMs: this.#host.wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
-      const reason = `${titleOf(name)} cannot be read: its migration has passed its deadline of ${sandbox.deadlineMs} ms`;
-      let shown: Shown | undefined;
-      sandbox.run(() => {
-        shown = sandbox.as(name, () => show(types, name, row, context));
-      });
-      shown ??= unreadable(row, reason);
+      const shown = present(this.#host, name, row);
       if (shown.fault !== undefined) this.#ownership?.owner.reportUnreadable(name, shown.fault);
       return shown;
     }) as Outcome;
@@ -154,15 +147,13 @@ export class RaftActors implements ActorHooks {
   /** An actor in the state of this node; null if it takes the user's code to show it. The caller checks the index. */
   readActor(
     { actor, id }: ReadActorOperation,
-    present = (name: string, row: ActorRow) => showAsStored(this.#host.types, name, row),
+    show = (name: string, row: ActorRow) => showAsStored(this.#host.types, name, row),
   ): Outcome | null {
     const name = nameOf(actor, id);
     const stored = this.#replica.registers.tables.get(name);
-    if (stored === null) return { type: 'look_ok', view: null, takes: [] };
-    const shown = present(name, stored.row);
-    if (shown === null) return null;
-    const details = explanationOf(shown.row, stored.sinceMs, this.#host.wallMs());
-    return { type: 'look_ok', view: shown.row[0], takes: shown.takes, details, written: stored.index };
+    if (stored === null) return ABSENT;
+    const shown = show(name, stored.row);
+    return shown && lookOf(shown, stored, this.#host.wallMs());
   }
 
   #stepLog({ from, to, nowMs }: StepLogOperation): StepLogPage {
@@ -190,7 +181,7 @@ export class RaftActors implements ActorHooks {
   }
 
   #own(term: number): void {
-    const timers = new DueTimers(this.#replica.registers.tables);
+    const timers = new DueTimers<string>();
     const owner = new Owner(this.#storeFor(term, timers), this.#host);
     this.#ownership = { term, owner, timers, unappended: [], callbacks: [], next: 0 };
     this.#take(owner, this.#early.splice(0));
@@ -209,7 +200,7 @@ export class RaftActors implements ActorHooks {
   }
 
   /** A read that meets damaged data never calls back, because the node has stopped. */
-  #storeFor(term: number, timers: DueTimers): ActorStore {
+  #storeFor(term: number, timers: DueTimers<string>): ActorStore {
     const { registers } = this.#replica;
     const { tables } = registers;
     const firstOf = (name: string, once: Once | null): Loaded['first'] => {
@@ -220,8 +211,9 @@ export class RaftActors implements ActorHooks {
       const [entry] = tables.history(name, index - 1).steps();
       return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step[1] : '' }, hash };
     };
+    const epoch = `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`;
     return {
-      epoch: `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`,
+      epochOf: () => epoch,
       load: (name, once, done) =>
         unlessDamaged(() => {
           const { row = null, index = 0 } = tables.get(name) ?? {};
@@ -235,7 +227,8 @@ export class RaftActors implements ActorHooks {
         }
       },
       scan: (done) => unlessDamaged(() => done(tables.toRecover(), tables.outbox())),
-      dueTimers: (nowMs, limit, done) => unlessDamaged(() => done(...timers.take(nowMs, limit))),
+      dueTimers: (nowMs, limit, done) =>
+        unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position)))),
       finished: (type, beforeMs, limit, done) =>
         unlessDamaged(() => {
           const groups = tables.groups(nameOf(type, '')).filter(({ status }) => status === 'done');
@@ -246,47 +239,6 @@ export class RaftActors implements ActorHooks {
           done(oldest.map(({ id }) => [nameOf(type, id), tables.get(nameOf(type, id))?.index ?? 0]));
         }),
     };
-  }
-}
-
-/** Reads the index of timers for one ownership. It reports an actor once, until its row is written again. */
-class DueTimers {
-  readonly #tables: ActorTables;
-  /** All timers up to this position of the index are reported, or in `#passed`. */
-  #position: string | null = null;
-  /** The time of that position. */
-  #positionMs = -1;
-  /** Actors that were written with a timer before the position, with its time. */
-  readonly #passed = new Map<string, number>();
-
-  constructor(tables: ActorTables) {
-    this.#tables = tables;
-  }
-
-  /** Takes the time of an actor's next timer, after a commit; null for none. */
-  follow(name: string, dueMs: number | null): void {
-    if (dueMs !== null && dueMs <= this.#positionMs) this.#passed.set(name, dueMs);
-    else this.#passed.delete(name);
-  }
-
-  /** @see ActorStore.dueTimers */
-  take(nowMs: number, limit: number): [names: readonly string[], nextMs: number | null] {
-    const names = new Set<string>();
-    let nextMs = Number.POSITIVE_INFINITY;
-    for (const [name, dueMs] of this.#passed) {
-      if (dueMs > nowMs || names.size >= limit) nextMs = Math.min(nextMs, dueMs);
-      else if (this.#passed.delete(name)) names.add(name);
-    }
-    for (const { name, dueMs, position } of this.#tables.timers(this.#position)) {
-      if (dueMs > nowMs || names.size >= limit) {
-        nextMs = Math.min(nextMs, dueMs);
-        break;
-      }
-      names.add(name);
-      this.#passed.delete(name);
-      [this.#position, this.#positionMs] = [position, dueMs];
-    }
-    return [[...names], nextMs === Number.POSITIVE_INFINITY ? null : nextMs];
   }
 }
 

@@ -2,15 +2,24 @@ import type { ActorChange, ActorRow, OutboxMessage } from '../../machines/durabl
 import type { Once, Outcome } from '../../machines/operations.ts';
 
 /**
- * Where an owner keeps its actors. One object serves one ownership, such as a term of a Raft leader. It shows everything
- * that earlier owners have committed. When the ownership ends, it calls back no more.
+ * Where an owner keeps its actors. One object serves one ownership: a term of a Raft leader, or a session of a worker on
+ * PostgreSQL. It shows everything that earlier owners have committed. When the ownership ends, it calls back no more.
  *
  * The callbacks of each method keep the order of the calls. Those of reads may come before the method returns.
  */
 export type ActorStore = {
-  /** Differs from that of every other ownership, also in other clusters. */
-  readonly epoch: string;
-  /** Reads a committed actor, and the idempotency record of a request for it. */
+  /** Differs from that of every other ownership of this actor, also in other clusters. */
+  epochOf(name: string): string;
+  /** Left out if the owner has all actors. Otherwise all messages reach it through `scan`, also those that it has sent. */
+  readonly share?: {
+    /** Whether the owner may begin work for this actor. */
+    holds(name: string): boolean;
+    /** The owner has no job and no uncommitted change of this actor any more. */
+    forget(name: string): void;
+    /** Whether too many messages wait for an actor of another owner. */
+    isFull(name: string): boolean;
+  };
+  /** Reads an actor, and the idempotency record of a request for it. The owner uses the row only if it has none itself. */
   load(name: string, once: Once | null, done: (loaded: Loaded) => void): void;
   /**
    * Commits changes in order. The commit is fenced: a change counts only if this ownership still holds, and only if all
@@ -18,7 +27,10 @@ export type ActorStore = {
    * @param done called for each change when it is durable, with its index. Indexes grow with each change of an actor
    */
   commit(changes: readonly ActorChange[], done: (index: number) => void): void;
-  /** Finds the work that earlier owners have left: actors that need recovery, and the outbox in the order of its commits. */
+  /**
+   * Finds the work that other owners have left: actors that need recovery, and the outbox in the order of its commits.
+   * With a `share`, it calls back again for each new partition, and for new messages.
+   */
   scan(done: (names: readonly string[], outbox: readonly OutboxMessage[]) => void): void;
   /**
    * Finds at most `limit` actors with a timer that is due at `nowMs`. It names an actor once, until its row is written again.

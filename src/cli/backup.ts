@@ -44,7 +44,7 @@ const BACKUP = withFile(
 const RESTORE = withFile(
   'restore',
   'Writes a backup into a running cluster, which must be empty. It is all or nothing: clients get 503 until it is complete, and after a failure or an interruption the cluster is empty again.',
-);
+).option('--without-keys', 'restore only the actors; PostgreSQL holds no keys');
 
 /** Resolves with the exit code. @throws UsageError */
 export async function backupCommand(args: readonly string[]): Promise<number> {
@@ -124,7 +124,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
         id,
         action: 'load',
         part: parts,
-        records: records.map((one) => JSON.parse(one)),
+        records: records.map((one) => JSON.parse(one)).filter((one) => !(given.withoutKeys && 'key' in one)),
       });
       parts += 1;
     };
@@ -133,7 +133,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     isEnding = true;
     await send(address, { id, action: 'end', parts, index: content.index });
     progress.end();
-    process.stdout.write(`restored ${describe(content)}\n`);
+    process.stdout.write(`restored ${describe(given.withoutKeys ? { ...content, keys: 0 } : content)}\n`);
     return 0;
   } catch (error) {
     progress.end();

@@ -3,7 +3,8 @@ import { ActorTypes } from '../actors/actor-types.ts';
 import { tuneHeapForActors } from '../host/heap.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS } from '../host/log.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
-import { type Serving, serve } from '../server/serving.ts';
+import type { Serving } from '../server/running-node.ts';
+import { serve } from '../server/serving.ts';
 import { loadMachines } from '../testing/scenario/load.ts';
 import { UsageError } from '../util/usage.ts';
 import { choice, command, number, parse, RARE, repeated } from './command.ts';
@@ -21,7 +22,7 @@ const SERVE = command(
     'run the XState machines that this module exports; may be repeated (docs/actors.md)',
     repeated,
   )
-  .option('--id <name>', 'the name of this node', DEFAULTS.id)
+  .option('--id <name>', `the name of this node (default: ${DEFAULTS.id})`)
   .option(
     '--cluster <name=address,…>',
     "all first members, and where other nodes reach them (default: this node alone). The node's data directory remembers later members",
@@ -41,6 +42,18 @@ const SERVE = command(
     'only nodes with the same name connect to each other',
     DEFAULTS.clusterName,
   )
+  .optionsGroup('Actors in PostgreSQL, on as many workers as you start (docs/postgres.md):')
+  .option(
+    '--store <url>',
+    'postgres://USER@HOST/DATABASE; the PG variables fill in the rest (default: the embedded Raft store)',
+  )
+  .option('--store-schema <name>', `the schema for the tables (default: ${DEFAULTS.storeSchema})`)
+  .option(
+    '--lease-ms <n>',
+    `other workers take the actors of one that is silent for so long (default: ${DEFAULTS.leaseMs})`,
+    amount,
+  )
+  .option('--advertise <address>', 'where other workers reach this one, if that is not --listen')
   .optionsGroup('Security; without it, only addresses of this machine are allowed:')
   .option('--tls-cert <file>', 'the certificate of this node')
   .option('--tls-key <file>', 'its key')
@@ -88,6 +101,7 @@ Examples:
   npx actorum serve --actors order.ts                                             one node on this machine
   npx actorum serve --actors order.ts \\
     --id n2 --join http://127.0.0.1:7070 --http 127.0.0.1:7072                    add a second one
+  npx actorum serve --actors order.ts --store postgres://localhost/shop           a worker on PostgreSQL
 
   npx actorum serve --id n1 --cluster n1=10.0.0.1:7071,n2=10.0.0.2:7071,n3=10.0.0.3:7071 --http 10.0.0.1:7070 \\
     --tls-cert n1.pem --tls-key n1-key.pem --tls-ca ca.pem                        one of three machines (docs/deploy.md)`,
@@ -181,7 +195,7 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
         resolve(0);
       });
     }
-    serving.node.failures.subscribe((text) => {
+    serving.failures.subscribe((text) => {
       log.error(text);
       resolve(1);
     });
@@ -192,30 +206,29 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
 }
 
 /** Prints what to try next, as soon as the node can serve requests. */
-async function printWelcome(options: ServeOptions, { node, url }: Serving): Promise<void> {
-  const { id, dataDir, tokens, isOpen, tls } = options;
-  const others = node.status().membership.voters.filter((name) => name !== id);
+async function printWelcome(options: ServeOptions, serving: Serving): Promise<void> {
+  const { id, tokens, isOpen, tls } = options;
+  const { node, url, store } = serving;
+  const others = node?.status().membership.voters.filter((name) => name !== id) ?? [];
   if (others.length > 0) process.stdout.write(`${id} waits for a majority of ${id}, ${others.join(', ')}\n`);
-  await node.ready();
-  if (node.failure !== null) return;
+  if ((await serving.ready()) !== null) return;
   const auth = tokens === null ? '' : ' -H "Authorization: Bearer TOKEN"';
   const ca = tls === null ? '' : ' --cacert CA.pem';
   const curl = `curl${ca}${auth}`;
-  const actors = node.actors.types.all
+  const actors = serving.actors.types.all
     .map(({ name, isExplicit }) => {
       const actor = `${url}/actors/${encodeURIComponent(name)}/ID`;
       return `\n  ${curl} ${isExplicit ? `-X PUT ${actor} -d '{"input": {}}'` : `${actor} -d '{"type": "EVENT"}'`}`;
     })
     .join('');
-  process.stdout.write(`${id} is ready at ${url} and keeps its data in ${dataDir}
+  const keys = `\n  ${curl} -X PUT ${url}/kv/greeting -d '"hello"'\n  ${curl} ${url}/kv/greeting`;
+  process.stdout.write(`${id} is ready at ${url} and keeps its data in ${store}
 
-Try:${actors}
-  ${curl} -X PUT ${url}/kv/greeting -d '"hello"'
-  ${curl} ${url}/kv/greeting
+Try:${actors}${node === undefined ? `\n  ${curl} ${url}/members` : keys}
 
 Ctrl-C stops it.
 `);
-  if (tokens === null && node.actors.types.authorize === undefined) {
+  if (tokens === null && serving.actors.types.authorize === undefined) {
     const who = isOpen ? 'Everybody who reaches this address' : 'Every user of this machine';
     process.stdout.write(`\n${who} can read and write: --token-file restricts that.\n`);
   }

@@ -11,10 +11,10 @@ const FORMAT = { format: 'actorum-backup', version: 2 } as const;
 const KEYS_ONLY = 1;
 
 /** The text of a backup, in pieces. @param pages the records as JSON */
-export function* backupText(
+export async function* backupText(
   header: { readonly cluster: string; readonly index: number; readonly time: number },
-  pages: Iterable<readonly string[]>,
-): Generator<string, void> {
+  pages: Iterable<readonly string[]> | AsyncIterable<readonly string[]>,
+): AsyncGenerator<string, void> {
   const sum = createHash('sha256');
   const piece = (lines: readonly string[]) => {
     const text = `${lines.join('\n')}\n`;
@@ -22,7 +22,7 @@ export function* backupText(
     return text;
   };
   yield piece([JSON.stringify({ ...FORMAT, ...header })]);
-  for (const page of pages) yield piece(page);
+  for await (const page of pages) yield piece(page);
   yield `${JSON.stringify({ sha256: sum.digest('hex') })}\n`;
 }
 

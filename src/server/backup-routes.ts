@@ -4,12 +4,11 @@ import type { RestoreOperation } from '../../machines/operations.ts';
 import { eventsHeard, wallMs } from '../host/clock.ts';
 import { isRestoreOperation } from '../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../protocol/values.ts';
-import { backupPages } from '../replica/raft/backup.ts';
+import type { Answer } from './actor-service.ts';
 import { backupText } from './backup-file.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
-import { catchUp, failure, latestIndex } from './key-routes.ts';
+import { failure } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
-import type { ServedNode } from './served-node.ts';
 
 /** `/backup` and `/restore`, which `actorum backup` and `actorum restore` use. */
 
@@ -25,7 +24,21 @@ const MAX_PART_BYTES = 15 * 1024 * 1024;
  */
 const INDEX_GAP = 2 ** 32;
 
-export function addBackupRoutes(routes: RouteContext, node: ServedNode): void {
+export type BackupStore = {
+  /**
+   * Calls `send` with a state that has all that was acknowledged before, and keeps that state until `send` has ended.
+   * @throws HttpError when the store cannot answer
+   */
+  backup(
+    send: (
+      header: { readonly cluster: string; readonly index: number },
+      pages: Parameters<typeof backupText>[1],
+    ) => Promise<void>,
+  ): Promise<void>;
+  restore(op: RestoreOperation, bytes: number): Promise<Answer>;
+};
+
+export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
   const { authorize } = routes;
   const open = { admin: 0, other: 0 };
   const kindOf = (request: FastifyRequest) => {
@@ -40,31 +53,35 @@ export function addBackupRoutes(routes: RouteContext, node: ServedNode): void {
 
   addResource(routes, '/backup', {
     GET: async (request, reply) => {
-      // So the backup has everything that was acknowledged before the request.
-      await catchUp(node, await latestIndex(node));
       const kind = kindOf(request);
       if (open[kind] >= MAX_BACKUPS)
         throw unavailable(`${MAX_BACKUPS} backups are under way at this node`, 429);
-      const { index, items } = node.snapshot();
-      const header = { cluster: node.invitation().cluster, index, time: wallMs() };
-      async function* pieces() {
-        for (const piece of request.method === 'HEAD' ? [] : backupText(header, backupPages(items))) {
-          yield piece;
-          await eventsHeard();
-        }
-      }
       open[kind] += 1;
-      reply.hijack();
-      reply.raw.writeHead(200, {
-        'content-type': 'application/jsonl',
-        'cache-control': 'no-store',
-        connection: 'close',
+      const sent = store.backup(async (header, pages) => {
+        async function* pieces() {
+          if (request.method === 'HEAD') return;
+          for await (const piece of backupText({ ...header, time: wallMs() }, pages)) {
+            yield piece;
+            await eventsHeard();
+          }
+        }
+        reply.hijack();
+        reply.raw.writeHead(200, {
+          'content-type': 'application/jsonl',
+          'cache-control': 'no-store',
+          connection: 'close',
+        });
+        request.socket.setTimeout(IDLE_MS, () => request.socket.destroy());
+        await pipeline(pieces, reply.raw);
       });
-      request.socket.setTimeout(IDLE_MS, () => request.socket.destroy());
-      // After an error the connection is closed, and the client misses the checksum.
-      await pipeline(pieces, reply.raw).catch(() => {});
-      open[kind] -= 1;
-      items.close();
+      try {
+        await sent;
+      } catch (error) {
+        // After a later error the connection is closed, and the client misses the checksum.
+        if (!reply.sent) throw error;
+      } finally {
+        open[kind] -= 1;
+      }
       return reply;
     },
   });
@@ -75,7 +92,7 @@ export function addBackupRoutes(routes: RouteContext, node: ServedNode): void {
     {
       POST: async ({ body }) => {
         const text = typeof body === 'string' ? body : '';
-        const { outcome, index } = await node.request(restoreIn(text), text.length);
+        const { outcome, index } = await store.restore(restoreIn(text), text.length);
         if (outcome.type === 'error') throw failure(outcome);
         return { index };
       },

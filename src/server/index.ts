@@ -11,7 +11,7 @@ import type { ActorService } from './actor-service.ts';
 import { HttpError } from './errors.ts';
 import { indexIn, onceOf } from './headers.ts';
 import type { HttpServer } from './http.ts';
-import { checkOptions, type NodeOptions } from './options.ts';
+import { checkOptions, type NodeOptions, type PostgresPool } from './options.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/actor-types.ts';
@@ -19,7 +19,7 @@ export type { Schemas } from '../actors/schemas.ts';
 export type { SourceOptions } from '../actors/sources.ts';
 export type { StoredClass } from '../actors/values.ts';
 export type { AccessRequest, Authorize, Limited, Verdict } from './authorization.ts';
-export type { ActorSnapshot, NodeOptions };
+export type { ActorSnapshot, NodeOptions, PostgresPool };
 
 /**
  * A node of a cluster inside your own program (`actorum/node`).
@@ -149,16 +149,15 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
   const serving = await serve(checked, types, { ...log, error: (text) => onError(text) }, false);
   onError = log.error;
   if (serving === null) throw new Error(problems.join('; '));
-  const { node, actors: service, url, handle, close } = serving;
-  node.failures.subscribe(log.error);
-  await node.ready();
-  const { failure } = node;
+  const { id, actors: service, url, handle, close } = serving;
+  serving.failures.subscribe(log.error);
+  const failure = await serving.ready();
   if (failure !== null) {
     await close();
     throw new Error(failure);
   }
   return {
-    id: node.id,
+    id,
     url,
     send: (actor, id, event, given) => call(service, { type: 'send', actor, id, event }, given),
     create: (actor, id, given = {}) =>

@@ -1,5 +1,9 @@
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import type { Observable } from 'rxjs';
+import type { ActorTypes } from '../actors/actor-types.ts';
+import type { Backlog } from '../actors/ports.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
+import type { ActorCount } from './actor-service.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** The upper ends of the buckets for latencies, in seconds: from a local read to the timeout of a write. */
@@ -49,18 +53,47 @@ export function createMetrics(addOthers: (registry: Registry) => void): Metrics 
   };
 }
 
+/** Adds metrics without labels. */
+export function metricsIn(registry: Registry) {
+  const reading =
+    (Kind: typeof Gauge | typeof Counter) => (name: string, help: string, value: () => number) =>
+      new Kind({
+        name: `actorum_${name}`,
+        help,
+        registers: [registry],
+        collect() {
+          this.reset();
+          this.inc(value());
+        },
+      });
+  return {
+    gauge: reading(Gauge),
+    counter: reading(Counter),
+    /** @param times in milliseconds */
+    latencies(name: string, help: string, times: Observable<number>): void {
+      const histogram = new Histogram({
+        name: `actorum_${name}`,
+        help,
+        buckets: LATENCY_BUCKETS,
+        registers: [registry],
+      });
+      times.subscribe((ms) => histogram.observe(ms / 1000));
+    },
+  };
+}
+
 /** @param streams the number of clients that watch changes */
 export function addRaftMetrics(registry: Registry, node: ServedNode, streams: () => number): void {
-  addActorMetrics(registry, node);
-  const gauge = (name: string, help: string, value: () => number) =>
-    new Gauge({
-      name: `actorum_${name}`,
-      help,
-      registers: [registry],
-      collect() {
-        this.set(value());
-      },
-    });
+  const { actors, notices, measurements } = node;
+  const { gauge, latencies } = metricsIn(registry);
+  const counts = async (type: string) => actors.counts(type);
+  addActorMetrics(registry, {
+    types: actors.types,
+    counts,
+    backlog: () => actors.backlog,
+    notices,
+    measurements,
+  });
   const status = () => node.status();
   gauge('raft_is_leader', '1 if this node leads', () => (status().role === 'leader' ? 1 : 0));
   gauge('raft_has_leader', '1 if this node knows the leader', () => (status().leader === null ? 0 : 1));
@@ -82,6 +115,20 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
     "How far the leader's clock is ahead of this node's",
     () => node.clockSkewMs / 1000,
   );
+  latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
+  addPeerMetrics(
+    registry,
+    () => node.peers(),
+    (peer) => status().match[peer.id] ?? 0,
+  );
+}
+
+/** @param matchOf left out without Raft */
+export function addPeerMetrics(
+  registry: Registry,
+  peers: () => readonly PeerState[],
+  matchOf?: (peer: PeerState) => number,
+): void {
   /** A value of each connection to another node: one that goes up and down, or a count since the start. */
   const ofPeers = (
     Kind: typeof Gauge | typeof Counter,
@@ -96,7 +143,7 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
       registers: [registry],
       collect() {
         this.reset();
-        for (const peer of node.peers()) this.inc({ peer: peer.id }, value(peer));
+        for (const peer of peers()) this.inc({ peer: peer.id }, value(peer));
       },
     });
   ofPeers(Gauge, 'connected', '1 if there is a connection to this node', (peer) =>
@@ -112,51 +159,53 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
     'Messages that did not fit into the queue',
     (peer) => peer.dropped,
   );
-  ofPeers(
-    Gauge,
-    'match_index',
-    'The last index that this node has, if this node leads',
-    (peer) => status().match[peer.id] ?? 0,
-  );
-  const syncs = new Histogram({
-    name: 'actorum_disk_sync_duration_seconds',
-    help: 'Time that the disk needs to make writes durable',
-    buckets: LATENCY_BUCKETS,
-    registers: [registry],
-  });
-  node.syncs.subscribe((ms) => syncs.observe(ms / 1000));
+  if (matchOf !== undefined)
+    ofPeers(Gauge, 'match_index', 'The last index that this node has, if this node leads', matchOf);
 }
 
-/** Every node counts the stored actors. All else comes from the leader, which runs them. */
-function addActorMetrics(registry: Registry, { actors, notices, measurements }: ServedNode): void {
+type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
+  readonly types: ActorTypes;
+  /** Null, or a rejection, while the store cannot tell. */
+  counts(type: string): Promise<readonly ActorCount[] | null>;
+  backlog(): Backlog | null;
+};
+
+/** Every node counts all stored actors. All else comes from the owner, which runs them. */
+export function addActorMetrics(
+  registry: Registry,
+  { types, counts, backlog, notices, measurements }: ActorFigures,
+): void {
   const named = (name: string, help: string, ...labelNames: string[]) => ({
     name: `actorum_${name}`,
     help,
     labelNames,
     registers: [registry],
   });
-  const gauge = (options: ReturnType<typeof named>, collect: (self: Gauge) => void) =>
+  const gauge = (options: ReturnType<typeof named>, collect: (self: Gauge) => void | Promise<void>) =>
     new Gauge({
       ...options,
       collect() {
         this.reset();
-        collect(this);
+        return collect(this);
       },
     });
   const histogram = (options: ReturnType<typeof named>, buckets: number[]) =>
     new Histogram({ ...options, buckets });
-  gauge(named('actors', 'Stored actors', 'type', 'status'), (self) => {
-    for (const type of actors.types.names) {
+  gauge(named('actors', 'Stored actors', 'type', 'status'), async (self) => {
+    const all = await Promise.all(types.names.map((type) => counts(type).catch(() => null)));
+    for (const [place, type] of types.names.entries()) {
+      const groups = all[place];
+      if (groups == null) continue;
       for (const status of STATUSES) self.set({ type, status }, 0);
-      for (const { status, count } of actors.counts(type)) self.inc({ type, status }, count);
+      for (const { status, count } of groups) self.inc({ type, status }, count);
     }
   });
   gauge(named('invocations', 'Open invocations that run or wait', 'source', 'state'), (self) => {
-    for (const [source, counts] of actors.backlog?.sources ?? [])
+    for (const [source, counts] of backlog()?.sources ?? [])
       for (const [state, count] of Object.entries(counts)) self.set({ source, state }, count);
   });
   gauge(named('outbox_events', 'Events between actors that wait for their receivers'), (self) =>
-    self.set(actors.backlog?.outbox ?? 0),
+    self.set(backlog()?.outbox ?? 0),
   );
   const failures = new Counter(
     named(

@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import type { AnyStateMachine } from 'xstate';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { MAX_PROMISES } from '../actors/sources.ts';
+import { randomId } from '../host/entropy.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { readClientTokens } from '../host/token.ts';
@@ -12,10 +13,24 @@ import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import type { Authorize } from './authorization.ts';
 
+/** A `Pool` of the `pg` driver. */
+export type PostgresPool = { connect(): Promise<unknown>; readonly totalCount: number };
+
 /** The options of `startNode`. `actorum serve` has the same ones: `--data-dir` is `dataDir`. */
 export type NodeOptions = {
-  /** The name of this node; `n1` by default. */
+  /** The name of this node; `n1` by default, and a random one on PostgreSQL. */
   readonly id?: string | undefined;
+  /**
+   * Keep the actors in PostgreSQL, and not in the embedded Raft store: a `postgres://` URL, or a pool of your application,
+   * which stays open. See docs/postgres.md.
+   */
+  readonly store?: string | PostgresPool | undefined;
+  /** The schema for the tables in PostgreSQL; `actorum` by default. */
+  readonly storeSchema?: string | undefined;
+  /** Other workers take the actors of one that has not reached PostgreSQL for so long; 3,000 by default. */
+  readonly leaseMs?: number | undefined;
+  /** Where other workers on PostgreSQL reach this one, if that is not `listen`. */
+  readonly advertise?: string | undefined;
   /**
    * All first members, and where other nodes reach them: `{ n1: '10.0.0.1:7071' }`. With NATS the addresses may be
    * empty. Default: this node alone.
@@ -66,6 +81,8 @@ export type NodeOptions = {
 
 export const DEFAULTS = {
   id: 'n1',
+  storeSchema: 'actorum',
+  leaseMs: 3000,
   http: '127.0.0.1:7070',
   transport: 'tcp',
   clusterName: 'actorum',
@@ -82,10 +99,10 @@ const text = (takes: string, fits = (given: string) => given !== '') =>
 const file = text('the path of a file');
 const pemFile = text('a PEM file: certificate, key and CA belong together');
 const address = text('a host and a port, such as 127.0.0.1:7070', (given) => readHostAndPort(given) !== null);
-const wholeNumber = (max: number) =>
+const wholeNumber = (max: number, min = 1) =>
   v.message(
-    v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(max)),
-    `a whole number from 1 to ${max}`,
+    v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max)),
+    `a whole number from ${min} to ${max}`,
   );
 
 const some = (one: ReturnType<typeof text>) =>
@@ -101,8 +118,21 @@ const some = (one: ReturnType<typeof text>) =>
 const FIELDS = {
   id: v.optional(
     text('1 to 64 letters, digits, dots, dashes and underscores', (id) => /^[\w.-]{1,64}$/.test(id)),
-    DEFAULTS.id,
   ),
+  store: v.optional(
+    v.custom<NonNullable<NodeOptions['store']>>(
+      (given) =>
+        typeof given === 'string'
+          ? /^postgres(ql)?:\/\//.test(given)
+          : isRecord(given) && 'totalCount' in given,
+      'a URL such as postgres://USER@HOST/DATABASE',
+    ),
+  ),
+  storeSchema: v.optional(
+    text('1 to 63 small letters, digits and underscores', (name) => /^(?!pg_|\d)[a-z\d_]{1,63}$/.test(name)),
+  ),
+  leaseMs: v.optional(wholeNumber(600_000, 300)),
+  advertise: v.optional(address),
   cluster: v.optional(
     v.custom<NonNullable<NodeOptions['cluster']>>(
       (given) => isRecord(given) && Object.values(given).every((place) => typeof place === 'string'),
@@ -144,7 +174,7 @@ const FIELDS = {
 } satisfies { readonly [field in keyof NodeOptions]-?: unknown };
 
 const SCHEMA = v.object(FIELDS, 'an object');
-type Fields = v.InferOutput<typeof SCHEMA>;
+type Fields = v.InferOutput<typeof SCHEMA> & { readonly id: string };
 
 /** What errors call a field: `tls.cert` for a caller of `startNode`, and `--tls-cert` on the command line. */
 export type NameOf = (field: keyof NodeOptions | `tls.${'cert' | 'key' | 'ca'}`) => string;
@@ -178,11 +208,14 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
       );
     }
   };
+  const postgres = postgresOf(given, nameOf);
   const isNats = transport !== 'tcp';
   const members = membersOf(given, nameOf);
   const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
   // Other machines can reach the node where its clients do.
-  const usual = formatHostAndPort({ ...http, port: http.port === 0 ? 0 : http.port + 1 });
+  // The database tells workers each other's ports.
+  const hasAnyPort = http.port === 0 || (postgres !== null && isLoopback(given.http));
+  const usual = formatHostAndPort({ ...http, port: hasAnyPort ? 0 : http.port + 1 });
   const listen = given.listen ?? members[id] ?? usual;
   const isOpen = checkExposure(given, listen, nameOf);
   const pem = (part: 'cert' | 'key' | 'ca') => read(`tls.${part}`, given.tls?.[part] ?? '', textIn);
@@ -202,6 +235,8 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
   return {
     nameOf,
     id,
+    /** Null for the embedded Raft store. */
+    postgres,
     members,
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
     dataDir: given.dataDir ?? join('actorum-data', id),
@@ -259,17 +294,45 @@ function fieldsOf(options: NodeOptions, nameOf: NameOf): Fields {
   if (!result.success) {
     const [issue] = result.issues;
     const path = (v.getDotPath(issue)?.replace(/\.\d+$/, '') ?? null) as keyof NodeOptions | null;
-    const shown = issue.input === undefined ? 'missing' : issue.received;
+    // A URL may have a password.
+    const shown =
+      issue.input === undefined ? 'missing' : path === 'store' ? 'not for PostgreSQL' : issue.received;
     throw new UsageError(
       `${path === null ? 'the argument' : nameOf(path)} is ${shown}`,
       `it takes ${issue.message}`,
     );
   }
   const unknown = Object.keys(options).find((field) => !Object.hasOwn(FIELDS, field));
-  if (unknown === undefined) return result.output;
+  const { store, id = store === undefined ? DEFAULTS.id : `w-${randomId().slice(0, 5)}` } = result.output;
+  if (unknown === undefined) return { ...result.output, id };
   throw new UsageError(
     `there is no option ${unknown}`,
     `the options are ${inWords(Object.keys(FIELDS), 'and')}`,
+  );
+}
+
+/** @throws UsageError for an option that belongs to the other store */
+function postgresOf(given: Fields, nameOf: NameOf) {
+  const { store, storeSchema: schema = DEFAULTS.storeSchema, leaseMs = DEFAULTS.leaseMs, advertise } = given;
+  if (store === undefined) {
+    const stray = (['storeSchema', 'leaseMs', 'advertise'] as const).find(
+      (field) => given[field] !== undefined,
+    );
+    if (stray === undefined) return null;
+    throw new UsageError(
+      `${nameOf(stray)} is for PostgreSQL`,
+      `add ${nameOf('store')} postgres://…, or leave it out`,
+    );
+  }
+  const stray =
+    (['cluster', 'join', 'dataDir', 'natsCreds'] as const).find((field) => given[field] !== undefined) ??
+    (['transport', 'clusterName', 'electionTimeoutMs', 'heartbeatMs'] as const).find(
+      (field) => given[field] !== DEFAULTS[field],
+    );
+  if (stray === undefined) return { store, schema, leaseMs, advertise };
+  throw new UsageError(
+    `${nameOf(stray)} is for the Raft store, and ${nameOf('store')} names PostgreSQL`,
+    'leave it out: workers keep nothing on disk, and find each other through the database',
   );
 }
 
@@ -296,7 +359,16 @@ function checkExposure({ http, transport, tls, insecure }: Fields, listen: strin
 }
 
 /** A leader sends no heartbeat during a step. If that deposed it, the step would block one leader after the other. */
-function stepTimeoutOf({ stepTimeoutMs: ms, electionTimeoutMs }: Fields, nameOf: NameOf): number {
+function stepTimeoutOf(given: Fields, nameOf: NameOf): number {
+  const { stepTimeoutMs: ms, electionTimeoutMs, store, leaseMs = DEFAULTS.leaseMs } = given;
+  // Nor does a worker renew its lease.
+  if (store !== undefined) {
+    if (ms === undefined || 2 * ms <= leaseMs) return ms ?? Math.min(250, Math.floor(leaseMs / 2));
+    throw new UsageError(
+      `${nameOf('stepTimeoutMs')} ${ms} is too long for the lease of ${leaseMs} ms`,
+      `lower it, or add ${nameOf('leaseMs')} ${2 * ms}`,
+    );
+  }
   if (ms === undefined) return Math.ceil((electionTimeoutMs * 5) / 8);
   const neededMs = Math.ceil((ms * 4) / 3);
   if (electionTimeoutMs >= neededMs) return ms;

@@ -1,7 +1,8 @@
 import { nameOf } from '../actors/record.ts';
 import { eventsHeard } from '../host/clock.ts';
+import { backupPages } from '../replica/raft/backup.ts';
 import { type ActorService, firstPage } from './actor-service.ts';
-import { addBackupRoutes } from './backup-routes.ts';
+import { addBackupRoutes, type BackupStore } from './backup-routes.ts';
 import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
 import { addKeyRoutes, catchUp, ENVELOPE_BYTES, latestIndex, prepareStream } from './key-routes.ts';
 import { addRaftMetrics } from './metrics.ts';
@@ -25,7 +26,7 @@ export function raftBackend(node: ServedNode): OpenBackend {
       addRoutes(routes) {
         addKeyRoutes(routes, node, streams);
         addOperatorRoutes(routes, node);
-        addBackupRoutes(routes, node);
+        addBackupRoutes(routes, backupStoreOf(node));
         addTraceRoute(routes, node);
       },
       addMetrics: (registry) => addRaftMetrics(registry, node, () => streams.size + actorStreams.size),
@@ -35,6 +36,19 @@ export function raftBackend(node: ServedNode): OpenBackend {
         actorStreams.close();
       },
     };
+  };
+}
+
+function backupStoreOf(node: ServedNode): BackupStore {
+  return {
+    async backup(send) {
+      await catchUp(node, await latestIndex(node));
+      const { index, items } = node.snapshot();
+      await send({ cluster: node.invitation().cluster, index }, backupPages(items)).finally(() =>
+        items.close(),
+      );
+    },
+    restore: (op, bytes) => node.request(op, bytes),
   };
 }
 

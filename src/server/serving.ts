@@ -2,7 +2,6 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { filter, take } from 'rxjs';
 import type { ActorTypes } from '../actors/actor-types.ts';
-import { partsOf } from '../actors/record.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
@@ -14,28 +13,17 @@ import type { Addresses, PeerTransport, TransportOptions } from '../transport/pe
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
-import type { ActorService } from './actor-service.ts';
-import { type HttpServer, openHttp } from './http.ts';
 import { fetchInvitation, joinCluster, NoAnswer } from './joining.ts';
 import { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
+import { logNotice, openInterface, type Serving } from './running-node.ts';
 import type { Invitation } from './served-node.ts';
 
 /** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
 const FILE = 'addresses.json';
 /** Longer than a member needs to connect again, and a leader to send a heartbeat. */
 const LISTENING_MS = 1000;
-
-/** A node with its HTTP server. */
-export type Serving = Pick<HttpServer, 'handle' | 'routes'> & {
-  readonly node: NetworkNode;
-  readonly actors: ActorService;
-  /** The address of the HTTP interface. */
-  readonly url: string;
-  /** Hands the leadership over, finishes the open requests, and stops. */
-  close(): Promise<void>;
-};
 
 /**
  * Starts a node of `actorum serve`.
@@ -49,10 +37,14 @@ export async function serve(
   log: Logger,
   ownsProcess = true,
 ): Promise<Serving | null> {
+  const { postgres } = options;
+  if (postgres !== null) {
+    const { serveOnPostgres } = await import('./postgres/serving.ts');
+    return serveOnPostgres({ ...options, postgres }, types, log, ownsProcess);
+  }
   const storage = await openStorage(options.dataDir, 'ryw-kv', log, options.nameOf('dataDir'));
   if (storage === null) return null;
-  const { id, members, joinUrl, tls, tokens, http, settings, nameOf } = options;
-  const limits = { requestsPerSecond: options.rateLimit };
+  const { id, members, joinUrl, tls, tokens, settings, nameOf } = options;
   const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
   // A node that has run before knows its cluster.
   const isNew = storage.identity === null;
@@ -105,11 +97,7 @@ export async function serve(
     const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
     log.info(`${who}, term ${term}`);
   });
-  running.notices.subscribe(({ kind, text, actor }) => {
-    const [type, name] = actor === undefined ? [] : partsOf(actor);
-    const fields = type === undefined ? {} : { type, id: name as string };
-    (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text, fields);
-  });
+  running.notices.subscribe((notice) => logNotice(log, notice));
   const stopping = new AbortController();
   const stop = async () => {
     stopping.abort();
@@ -125,20 +113,9 @@ export async function serve(
     await stop();
     return null;
   }
-  const httpServer = await openHttp({
-    backend: raftBackend(running),
-    ...http,
-    log,
-    tls,
-    tokens,
-    ...options.access,
-    limits,
-  }).catch(async (error: Error) => {
+  const httpServer = await openInterface(options, raftBackend(running), log).catch(async (error) => {
     await stop();
-    throw new UsageError(
-      `${nameOf('http')} ${http.host}:${http.port}: ${error.message}`,
-      'choose another address',
-    );
+    throw error;
   });
   if (joinUrl !== null && !isMember(running)) {
     const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal: stopping.signal };
@@ -155,7 +132,11 @@ export async function serve(
   }
   return {
     ...httpServer,
+    id,
+    store: options.dataDir,
     node: running,
+    failures: running.failures,
+    ready: () => running.ready().then(() => running.failure),
     async close() {
       // First the leadership, so that the next leader serves what still arrives here.
       await new Promise<void>((resolve) => running.handOver(resolve));

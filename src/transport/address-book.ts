@@ -25,6 +25,15 @@ export class AddressBook {
     return Object.fromEntries(this.#entries);
   }
 
+  /** Only the entry of this node. */
+  get own(): DatedAddresses {
+    return { [this.#id]: this.#entries.get(this.#id) as DatedAddress };
+  }
+
+  forget(node: string): void {
+    this.#entries.delete(node);
+  }
+
   /** The addresses of the other nodes. */
   get others(): Addresses {
     const others = [...this.#entries].filter(([node]) => node !== this.#id);

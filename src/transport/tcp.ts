@@ -31,6 +31,13 @@ export type TcpOptions = TransportOptions & {
   readonly tls: Credentials;
   /** Called with the addresses of all other nodes when one changes. A node that keeps them finds the others again. */
   readonly onAddresses?: (addresses: Addresses) => void;
+  /** Whether nodes tell each other the addresses of third ones; true by default. */
+  readonly gossips?: boolean;
+};
+
+export type TcpTransport = PeerTransport & {
+  /** Connects to these nodes, and forgets all others that have no connection to this one. For names that are used once. */
+  keep(addresses: Addresses): void;
 };
 
 /** Another node: the connections to it, and those from it. */
@@ -57,9 +64,9 @@ const NO_HANDSHAKE = 'it sent no handshake: only nodes of actorum may connect he
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 /** @throws Error when `listen` cannot be used; the message says only why */
-export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
+export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const { id, cluster, tls, onMessages } = options;
-  const { onInfo = () => {}, onAddresses = () => {}, isMember = () => true } = options;
+  const { onInfo = () => {}, onAddresses = () => {}, isMember = () => true, gossips = true } = options;
   const warn = rarely(options.onWarning);
   const start = randomId();
   const timers = new NamedTimers();
@@ -120,7 +127,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
   }
 
   function handshakeTo(to: string, lane: Lane): Handshake {
-    return handshake({ cluster, from: id, to, start, lane, addresses: book.dated });
+    return handshake({ cluster, from: id, to, start, lane, addresses: gossips ? book.dated : book.own });
   }
 
   function reached(name: string, peer: Peer): void {
@@ -229,7 +236,7 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
         peer.main.move();
         peer.large.move();
       }
-      peer.main.say('addresses', book.dated);
+      if (gossips) peer.main.say('addresses', book.dated);
     }
     onAddresses(book.others);
   }
@@ -272,20 +279,19 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
           [...incoming.keys()].some((connection) => connection.isTransferring),
       );
     },
-    peers: () =>
-      [...peers].map(
-        ([name, { main, large, sent, received, dropped, heardMs }]): PeerState => ({
-          id: name,
-          address: book.of(name),
-          isConnected: main.isOpen,
-          waitingBytes: main.waitingBytes + large.waitingBytes,
-          sent,
-          received,
-          dropped,
-          silentMs: heardMs === null ? null : monotonicMs() - heardMs,
-        }),
-      ),
+    peers: () => [...peers].map(([name, peer]) => stateOf(name, book.of(name), peer)),
     learn,
+    keep(addresses) {
+      learn(addresses);
+      for (const name of Object.keys(addresses)) if (!peers.has(name)) peerOf(name).main.connect();
+      for (const [name, { main, large, incoming }] of peers) {
+        if (Object.hasOwn(addresses, name) || incoming.size > 0) continue;
+        main.close();
+        large.close();
+        peers.delete(name);
+        book.forget(name);
+      }
+    },
     async close() {
       timers.clearAll();
       const links = [...peers.values()].flatMap(({ main, large }) => [main, large]);
@@ -300,6 +306,16 @@ export async function openTcp(options: TcpOptions): Promise<PeerTransport> {
       timers.clearAll();
     },
   };
+}
+
+function stateOf(
+  id: string,
+  address: string | null,
+  { main, large, sent, received, dropped, heardMs }: Peer,
+): PeerState {
+  const waitingBytes = main.waitingBytes + large.waitingBytes;
+  const silentMs = heardMs === null ? null : monotonicMs() - heardMs;
+  return { id, address, isConnected: main.isOpen, waitingBytes, sent, received, dropped, silentMs };
 }
 
 /**

@@ -167,7 +167,7 @@ export class MemoryOwner {
       for (const [change, done] of waiting.splice(0)) done(this.#apply(JSON.parse(JSON.stringify(change))));
     };
     return {
-      epoch: `e${epoch}`,
+      epochOf: () => `e${epoch}`,
       load: (name, once, done) => {
         const [index = 0, row = null] = this.rows.get(name) ?? [];
         const first = this.#requests.get(`${once?.number} ${once?.series}`) ?? null;

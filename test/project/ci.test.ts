@@ -62,7 +62,8 @@ describe('.ci/run', () => {
   });
 
   it('installs nothing if all is there, and CHROMIUM names a browser', () => {
-    for (const program of ['nats-server', 'openssl', 'python3', 'promtool', 'ruby']) standIn(program, '');
+    for (const program of ['nats-server', 'initdb', 'pgbouncer', 'openssl', 'python3', 'promtool', 'ruby'])
+      standIn(program, '');
     expect(run(WELL, { ...bareMachine(), CHROMIUM: '/somewhere/chrome' })).toEqual([
       '12 passed, 0 failed',
       0,

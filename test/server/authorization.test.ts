@@ -8,7 +8,8 @@ import { connect } from '../../src/client/index.ts';
 import { createLogger } from '../../src/host/log.ts';
 import type { AccessRequest, Authorize } from '../../src/server/index.ts';
 import { checkOptions } from '../../src/server/options.ts';
-import { type Serving, serve } from '../../src/server/serving.ts';
+import type { Serving } from '../../src/server/running-node.ts';
+import { serve } from '../../src/server/serving.ts';
 import { loadMachines } from '../../src/testing/scenario/load.ts';
 
 const SECRET = 'the-secret';
@@ -65,7 +66,7 @@ async function start(name: string, more = {}): Promise<Serving> {
   const types = new ActorTypes([{ name: 'account', machine: account }]);
   const log = createLogger('silent');
   const started = (await serve(checkOptions({ ...options, ...more }), types, log, false)) as Serving;
-  await started.node.ready();
+  await started.ready();
   return started;
 }
 beforeAll(async () => {
@@ -375,7 +376,7 @@ it('takes the hook from a module of --actors', async () => {
   const options = checkOptions({ dataDir: join(directory, 'c'), http: '127.0.0.1:0' });
   const own = (await serve(options, types, createLogger('silent'), false)) as Serving;
   onTestFinished(() => own.close());
-  await own.node.ready();
+  await own.ready();
   const statuses = ['mine', 'yours'].map(
     async (id) => (await ask('', ['GET', `/actors/order/${id}`], own)).status,
   );

@@ -143,7 +143,7 @@ it('answers 400 to unknown parameters and wrong values', async () => {
 });
 
 it('resumes a stream from the history after a restart, and says 410 rather than skip a step', async () => {
-  const { client, restart } = await ownNodes({ c: counterWith({ meta: { history: 3 } }) });
+  const { client, restart, forgetRecentSteps } = await ownNodes({ c: counterWith({ meta: { history: 3 } }) });
   const add = async (id: string) => (await client.actor('c', id).send(ADD)).index;
   const next = async (id: string, since: number | undefined, count: number) =>
     firstValueFrom(client.actor('c', id, { since }).pipe(take(count), toArray()));
@@ -152,8 +152,7 @@ it('resumes a stream from the history after a restart, and says 410 rather than 
   await client.actor('c', 'again').delete();
   await client.actor('c', 'gone').delete();
   const fresh = [await add('again'), await add('again')];
-  // Only a checkpoint takes the steps out of the log, which a start replays.
-  for (const _ of range(1, 20)) await client.put('filler', 'x'.repeat(1_000_000));
+  await forgetRecentSteps();
   await restart();
   const resumed = next('a', indexes[1], 4);
   await expect(next('a', indexes[0], 1)).rejects.toMatchObject({ status: 410 });

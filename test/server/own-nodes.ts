@@ -4,7 +4,14 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { type Cluster, connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
+import { newSchema, sweep } from '../support/postgres.ts';
 import { freePorts } from '../support/served-cluster.ts';
+
+/**
+ * The conformance suite: vitest.config.ts runs some files that use `ownNodes` a second time, with workers on PostgreSQL in
+ * place of Raft nodes.
+ */
+export const ON_POSTGRES = process.env.TEST_STORE === 'postgres';
 
 // biome-ignore lint/suspicious/noExplicitAny: tests compare the body
 type Answer = { readonly status: number; readonly body: any };
@@ -15,7 +22,9 @@ export type OwnNodes = {
   readonly directory: string;
   /** One request to the first node. A body that is no string is sent as JSON. */
   ask(method: string, path: string, body?: unknown, headers?: Record<string, string>): Promise<Answer>;
-  /** Restarts the leader, so that a new owner takes over. With `actors`, it has other code afterwards. */
+  /** Makes the store forget the recent steps that it keeps beside the histories. On Raft, a restart must follow. */
+  forgetRecentSteps(): Promise<void>;
+  /** Restarts the leader, or each worker, so that a new owner takes over. With `actors`, it has other code afterwards. */
   restart(actors?: NodeOptions['actors']): Promise<void>;
 };
 
@@ -29,16 +38,20 @@ export async function ownNodes(
   const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
   const ids = Array.from({ length: count }, (_, place) => `n${place}`);
   const cluster = Object.fromEntries(ids.map((id, place) => [id, addresses[count + place] as string]));
+  const { store, storeSchema } =
+    more.store !== undefined ? more : ON_POSTGRES ? await newSchema() : ({} as NodeOptions);
+  // A busy machine must not interrupt a step.
+  const storeOf = (place: number) =>
+    store === undefined
+      ? { dataDir: join(directory, `n${place}`), cluster, ...(count === 1 && { electionTimeoutMs: 8000 }) }
+      : { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
   const start = (place: number, code: NodeOptions['actors']) =>
     startNode({
       id: ids[place],
       http: addresses[place],
-      dataDir: join(directory, `n${place}`),
       logLevel: 'error',
       actors: code,
-      cluster,
-      // A busy machine must not interrupt a step.
-      ...(count === 1 && { electionTimeoutMs: 8000 }),
+      ...storeOf(place),
       ...more,
     });
   const nodes: EmbeddedNode[] = await Promise.all(ids.map((_, place) => start(place, actors)));
@@ -64,10 +77,17 @@ export async function ownNodes(
     urls,
     directory,
     ask,
+    async forgetRecentSteps() {
+      if (store !== undefined) return sweep(storeSchema as string);
+      // Only a checkpoint takes the steps out of the log, which a start replays.
+      for (let count = 0; count < 20; count += 1) await client.put('filler', 'x'.repeat(1_000_000));
+    },
     async restart(code = actors) {
-      const place = Math.max(0, ids.indexOf((await ask('GET', '/members')).body.leader));
-      await nodes[place]?.stop();
-      nodes[place] = await start(place, code);
+      const { leader } = (await ask('GET', '/members')).body;
+      for (const place of store === undefined ? [Math.max(0, ids.indexOf(leader))] : ids.keys()) {
+        await nodes[place]?.stop();
+        nodes[place] = await start(place, code);
+      }
     },
   };
 }

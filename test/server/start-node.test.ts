@@ -119,12 +119,12 @@ it('says when the outcome of a call is unknown', async () => {
 it('stops, even if its disk fails during the last sync', async () => {
   const options = checkOptions({ dataDir: join(directory, 'n1'), http: '127.0.0.1:0' });
   const serving = (await serve(options, new ActorTypes([]), createLogger('silent'), false)) ?? expect.fail();
-  const { replica } = serving.node;
-  await serving.node.ready();
+  const { replica } = serving.node ?? expect.fail();
+  await serving.ready();
   // The sync never ends.
   replica.drain = () => replica.halt('the disk is full');
   await serving.close();
-  expect(serving.node.failure).toBe('the disk is full');
+  expect(serving.node?.failure).toBe('the disk is full');
 });
 
 it('says which option is wrong', async () => {

@@ -256,8 +256,7 @@ export class ActorTables {
 
   /** Changes the size of a group. @returns its key */
   #count(type: string, summary: ActorSummary, by: number): string {
-    const text = `${type}${summary.status} ${summary.value} ${summary.version}`;
-    const key = `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
+    const key = groupKey(type, summary);
     const count = (this.#items.get<CountItem>(COUNT + type + key)?.[1][0] ?? 0) + by;
     this.#items.set(COUNT + type + key, count === 0 ? undefined : [0, [count, summary]]);
     return key;
@@ -272,6 +271,12 @@ export class ActorTables {
     }
     return take(merged(prefixes.map(endingsOf)), limit).map(([ending]) => fromSortable(ending));
   }
+}
+
+/** A short name for the actors of a type that have this summary. */
+export function groupKey(type: string, { status, value, version }: ActorSummary): string {
+  const text = `${type}${status} ${value} ${version}`;
+  return `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
 }
 
 /** An item as a record of a backup; null for one of an index. */

@@ -1,10 +1,11 @@
+import type { BackupRecord } from '../../../machines/backup.ts';
 import { type Json, lengthOf } from '../../../machines/json.ts';
 import { ERROR, type Once, type Outcome } from '../../../machines/operations.ts';
 import { hash } from '../../util/hash.ts';
 import type { StateItems } from './state-items.ts';
 
 /** The first result of a request, and a hash of the request. */
-type First = readonly [index: number, outcome: Outcome, request: number];
+export type First = readonly [index: number, outcome: Outcome, request: number];
 type Series = {
   /** The index at which a request of this series was last applied. */
   index: number;
@@ -175,7 +176,7 @@ export function scoped(once: Once, target: string): Once {
 }
 
 /** An outcome with an empty view, if its actor is large. A repetition then gets the state from the history. */
-function remembered(outcome: Outcome, open: number): Outcome {
+export function remembered(outcome: Outcome, open: number): Outcome {
   if (outcome.type !== 'send_ok') return outcome;
   return open < MAX_STATES && outcome.view.length <= REPEATED_STATE_LENGTH
     ? outcome
@@ -194,6 +195,39 @@ function isApart([, outcome]: First): boolean {
 /** The item of a long result. It has the form of a series, so sweeps and backups treat it alike. */
 function apartName(series: string, number: number): string {
   return `${ONCE}\n${number}\n${series}`;
+}
+
+type SeriesRecord = Extract<BackupRecord, { requests: string }>;
+type Results = readonly (readonly [number: number, first: First])[];
+
+/** The records of a backup for a series of another store. They keep to the limits of this one. */
+export function seriesRecords(name: string, floor: number, results: Results): readonly SeriesRecord[] {
+  const records: { requests: string; floor: number; results: Results }[] = [];
+  const dropped = results.at(-MAX_NUMBERS - 1)?.[0] ?? -1;
+  const shared = results.slice(-MAX_NUMBERS).map(([number, [index, outcome, check]], place) => {
+    const first: First = [index, remembered(outcome, place), check];
+    if (lengthBesideState(outcome) <= SHARED_LENGTH[place === 0 ? 'first' : 'later'])
+      return [number, first] as const;
+    records.push({
+      requests: apartName(name, number).slice(ONCE.length),
+      floor: 0,
+      results: [[number, first]],
+    });
+    return [number, [index, APART, check]] as const;
+  });
+  records.push({ requests: name, floor: Math.max(floor, dropped + 1), results: shared });
+  return records as unknown as SeriesRecord[];
+}
+
+/** The series that a record of a backup belongs to, and the results that it has itself. */
+export function resultsIn({ requests, results }: SeriesRecord): {
+  readonly series: string;
+  readonly results: Results;
+} {
+  return {
+    series: requests.replace(/^\n\d+\n/, ''),
+    results: (results as unknown as Results).filter(([, first]) => !isApart(first)),
+  };
 }
 
 /** The error for a request under the idempotency key of another one. */

@@ -6,6 +6,7 @@ import { gossipTests } from './gossip.model.ts';
 import { kafkaLogTests } from './kafka-log.model.ts';
 import { lwwTests } from './lww.model.ts';
 import { maelstromIoTests } from './maelstrom-io.model.ts';
+import { ownershipTests } from './ownership.model.ts';
 import { raftTests } from './raft.model.ts';
 import { readCommittedTests } from './read-committed.model.ts';
 import { registerTests } from './register.model.ts';
@@ -36,6 +37,7 @@ export const MODELS: readonly ChartTests[] = [
   kafkaLogTests,
   transactionTests,
   durableActorTests,
+  ownershipTests,
   readCommittedTests,
   uniqueIdsTests,
 ];

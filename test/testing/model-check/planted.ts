@@ -1,4 +1,5 @@
 import { assign } from 'xstate';
+import { ownershipMachine } from '../../../machines/durable/ownership.machine.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { decide } from '../../../machines/raft/context.ts';
 import { isCandidateUpToDate, mayVoteFor } from '../../../machines/raft/election.ts';
@@ -11,6 +12,7 @@ import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import type { Model } from '../../../src/testing/model-check/model.ts';
 import { gossipModel } from '../../../src/testing/model-check/protocols/gossip.ts';
+import { ownershipModel } from '../../../src/testing/model-check/protocols/ownership.ts';
 import { type RaftStart, raftModel } from '../../../src/testing/model-check/protocols/raft.ts';
 import type { RaftLimits } from '../../../src/testing/model-check/protocols/raft-world.ts';
 import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
@@ -171,6 +173,30 @@ export const PLANTED: readonly PlantedBug[] = [
       ) as unknown as Model,
     property: /refused/,
     steps: 6,
+  },
+  {
+    name: 'the database commits for a worker whose lease has ended',
+    model: () =>
+      ownershipModel(
+        { nodes: 2, partitions: 1, writes: 2, timeouts: 1, stops: 0, duplicates: 0 },
+        { isFenced: false },
+      ) as unknown as Model,
+    property: /overwrites/,
+    steps: 17,
+  },
+  {
+    name: 'a worker releases a partition, and goes on running it',
+    model: () =>
+      ownershipModel(
+        { nodes: 2, partitions: 2, writes: 0, timeouts: 0, stops: 0, duplicates: 0 },
+        {
+          machine: ownershipMachine.provide({
+            actions: { forgetSurplus: assign({}) },
+          } as never) as typeof ownershipMachine,
+        },
+      ) as unknown as Model,
+    property: /same partition/,
+    steps: 17,
   },
   {
     name: 'a follower serves a read before it has applied the token',

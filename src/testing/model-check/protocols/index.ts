@@ -1,5 +1,6 @@
 import type { Model } from '../model.ts';
 import { gossipModel } from './gossip.ts';
+import { ownershipModel } from './ownership.ts';
 import { raftModel } from './raft.ts';
 import { requestsModel } from './requests.ts';
 import { sessionModel } from './session.ts';
@@ -81,5 +82,18 @@ export const PROTOCOLS: readonly Protocol[] = [
       rounds: { usual: 1, most: 9, help: 'comparisons that nodes start with another one' },
     },
     gossipModel as never,
+  ),
+  protocol(
+    'ownership',
+    'workers on PostgreSQL: leases, the fence, and how they share the partitions',
+    {
+      nodes: { least: 1, usual: 2, most: 4, help: 'workers' },
+      partitions: { least: 1, usual: 2, most: 4, help: 'partitions of the actors' },
+      writes: { usual: 2, most: 9, help: 'steps of actors' },
+      timeouts: { usual: 1, most: 9, help: 'leases that end, in the database or only for their worker' },
+      stops: { usual: 0, most: 4, help: 'workers that stop on purpose' },
+      duplicates: { usual: 0, most: 9, help: 'statements that arrive a second time, and late' },
+    },
+    ownershipModel as never,
   ),
 ];

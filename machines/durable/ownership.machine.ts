@@ -1,0 +1,196 @@
+import { setup } from 'xstate';
+import { chartActions } from '../chart.ts';
+
+/**
+ * How a worker on PostgreSQL gets partitions of the actors, and gives them up. A worker has a session with a lease, which
+ * the clock of the database times. A partition belongs to at most one session, and gets a new epoch with each owner. The
+ * database refuses a commit of another session or epoch, so safety needs no clock (Burrows 2006, Chubby, 2.4 and 2.8).
+ *
+ * The chart has one statement under way at a time. The runtime repeats a statement until it has an answer, or until the
+ * lease has ended. So each statement may also arrive a second time, and late.
+ */
+
+/** A partition, and the epoch in which a session owns it. */
+export type Claim = readonly [partition: number, epoch: number];
+
+/** What a renewal tells a worker. */
+export type Standing = {
+  /** The number of partitions, and how many have no owner. */
+  readonly total: number;
+  readonly free: number;
+  /** The number of sessions, and how many of them are older than this one. */
+  readonly sessions: number;
+  readonly rank: number;
+  /** The partitions of this session. */
+  readonly owned: readonly number[];
+};
+
+export type OwnershipContext = {
+  /** The partitions whose actors this worker runs. */
+  readonly held: readonly Claim[];
+  /** Those that it is giving up. */
+  readonly surplus: readonly Claim[];
+  /** A tick has come while a statement was under way. */
+  readonly isDue: boolean;
+  readonly isStopping: boolean;
+};
+
+export type OwnershipEvent =
+  /** The timer has fired, or another worker has joined or has released partitions. */
+  | { readonly type: 'tick' }
+  | { readonly type: 'joined' }
+  | { readonly type: 'join.failed' }
+  | ({ readonly type: 'renewed' } & Standing)
+  /** `claims` are all that the session has now. */
+  | { readonly type: 'acquired'; readonly claims: readonly Claim[] }
+  /** All steps in the surplus are committed. */
+  | { readonly type: 'drained' }
+  | { readonly type: 'released' }
+  /** The database has refused a statement of the session, or has confirmed none for the length of the lease. */
+  | { readonly type: 'lost' }
+  | { readonly type: 'stop' };
+
+export type OwnershipEffect =
+  /** Begin a new session, and end the earlier one of this process. */
+  | { readonly type: 'join' }
+  /** Extend the lease, and end the sessions whose leases have expired. */
+  | { readonly type: 'renew' }
+  /** Take free partitions, until the session has `share`. */
+  | { readonly type: 'acquire'; readonly share: number }
+  /** Begin to run the actors of these partitions. */
+  | { readonly type: 'adopt'; readonly claims: readonly Claim[] }
+  /** Begin no more steps in these partitions, and wait for their commits. */
+  | { readonly type: 'drain'; readonly claims: readonly Claim[] }
+  /** Stop the invocations of these partitions, forget their actors, and free them. `isLast` ends the session, too. */
+  | { readonly type: 'release'; readonly claims: readonly Claim[]; readonly isLast: boolean }
+  /** Stop all invocations, and discard all that is not committed. */
+  | { readonly type: 'abandon' }
+  | { readonly type: 'wait' };
+
+/** The number of partitions that a session should have. The shares of all sessions add up to the total. */
+export function shareOf({ total, sessions, rank }: Standing): number {
+  return Math.floor(total / sessions) + (rank < total % sessions ? 1 : 0);
+}
+
+const { update, effects, guard } = chartActions<OwnershipContext, OwnershipEvent, OwnershipEffect>();
+
+const has = (claims: readonly Claim[], [partition]: Claim) => claims.some(([one]) => one === partition);
+
+export const ownershipMachine = setup({
+  types: {
+    context: {} as OwnershipContext,
+    events: {} as OwnershipEvent,
+    emitted: {} as OwnershipEffect,
+  },
+  actions: {
+    noteTick: update(() => ({ isDue: true })),
+    clearTick: update(() => ({ isDue: false })),
+    noteStop: update(() => ({ isStopping: true })),
+    hold: update('acquired', (_context, { claims }) => ({ held: claims })),
+    chooseSurplus: update('renewed', ({ held }, standing) => ({ surplus: held.slice(shareOf(standing)) })),
+    chooseAll: update(({ held }) => ({ surplus: held })),
+    forgetSurplus: update(({ held, surplus }) => ({ held: held.filter((one) => !has(surplus, one)) })),
+    clearSurplus: update(() => ({ surplus: [] })),
+    forgetAll: update(() => ({ held: [], surplus: [] })),
+    join: effects(() => [{ type: 'join' }]),
+    renew: effects(() => [{ type: 'renew' }]),
+    acquire: effects('renewed', (_context, standing) => [{ type: 'acquire', share: shareOf(standing) }]),
+    adopt: effects('acquired', ({ held }, { claims }) => [
+      { type: 'adopt', claims: claims.filter((one) => !has(held, one)) },
+    ]),
+    drain: effects(({ surplus }) => [{ type: 'drain', claims: surplus }]),
+    release: effects(({ surplus }) => [{ type: 'release', claims: surplus, isLast: false }]),
+    endSession: effects(({ surplus }) => [{ type: 'release', claims: surplus, isLast: true }]),
+    abandon: effects(() => [{ type: 'abandon' }]),
+    wait: effects(() => [{ type: 'wait' }]),
+  },
+  guards: {
+    isDue: guard(({ isDue }) => isDue),
+    isStopping: guard(({ isStopping }) => isStopping),
+    isLastRelease: guard(({ isStopping, held, surplus }) => isStopping && surplus.length === held.length),
+    /** Only a database that has gone back in time takes a partition from a session that goes on. */
+    lacksHeld: guard('renewed', ({ held }, { owned }) => held.some(([one]) => !owned.includes(one))),
+    /** A late copy of `acquire` can give the session partitions that it has not heard of. */
+    mayAcquire: guard(
+      'renewed',
+      ({ held }, standing) =>
+        standing.owned.length > held.length || (standing.free > 0 && held.length < shareOf(standing)),
+    ),
+    hasSurplus: guard('renewed', ({ held }, standing) => held.length > shareOf(standing)),
+  },
+}).createMachine({
+  id: 'ownership',
+  description: 'One worker on PostgreSQL, and the partitions that it owns.',
+  context: { held: [], surplus: [], isDue: false, isStopping: false },
+  initial: 'joining',
+  on: {
+    tick: { actions: 'noteTick' },
+    stop: { actions: 'noteStop' },
+  },
+  states: {
+    joining: {
+      description: 'Asks the database for a session.',
+      entry: 'join',
+      on: { joined: 'member', 'join.failed': 'outside' },
+    },
+    outside: {
+      description: 'Has no session, and runs no actor.',
+      entry: 'wait',
+      always: { guard: 'isStopping', target: 'stopped' },
+      on: { tick: 'joining' },
+    },
+    member: {
+      description: 'Has a lease, and runs the actors of its partitions.',
+      initial: 'renewing',
+      on: { lost: { target: 'outside', actions: ['abandon', 'forgetAll'] } },
+      states: {
+        renewing: {
+          description: 'Extends its lease, and compares its partitions with its share.',
+          entry: ['clearTick', 'renew'],
+          on: {
+            renewed: [
+              { guard: 'lacksHeld', target: '#ownership.outside', actions: ['abandon', 'forgetAll'] },
+              { guard: 'mayAcquire', target: 'acquiring', actions: 'acquire' },
+              { guard: 'hasSurplus', target: 'draining', actions: 'chooseSurplus' },
+              { target: 'serving' },
+            ],
+          },
+        },
+        serving: {
+          description: 'Waits for the next renewal.',
+          entry: 'wait',
+          always: [
+            { guard: 'isStopping', target: 'draining', actions: 'chooseAll' },
+            { guard: 'isDue', target: 'renewing' },
+          ],
+        },
+        acquiring: {
+          description: 'Takes free partitions, each with a new epoch.',
+          on: { acquired: { target: 'serving', actions: ['adopt', 'hold'] } },
+        },
+        draining: {
+          description:
+            'Waits for the commits of the partitions that it gives up, so no request is left in doubt.',
+          entry: 'drain',
+          on: {
+            drained: [
+              { guard: 'isLastRelease', target: 'leaving', actions: 'forgetSurplus' },
+              { target: 'releasing', actions: 'forgetSurplus' },
+            ],
+          },
+        },
+        releasing: {
+          description: 'Frees the drained partitions for other workers.',
+          entry: 'release',
+          on: { released: { target: 'serving', actions: 'clearSurplus' } },
+        },
+        leaving: {
+          description: 'Ends its session, which frees all its partitions.',
+          entry: 'endSession',
+          on: { released: { target: '#ownership.stopped', actions: ['abandon', 'forgetAll'] } },
+        },
+      },
+    },
+    stopped: { description: 'Owns nothing, and never joins again.', type: 'final' },
+  },
+});

@@ -1,0 +1,40 @@
+import type { ActorRow } from '../../machines/durable/changes.ts';
+import type { Outcome } from '../../machines/operations.ts';
+import type { OwnerHost } from './ports.ts';
+import { detailsOf, explanationOf } from './record.ts';
+import { type Shown, show, showAsStored, titleOf, unreadable } from './step.ts';
+
+/** The answer to a read of an actor, from its committed row. */
+
+export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
+
+/** Shows an actor as the present code reads it. Migrations run under the deadline of a step, and store nothing. */
+export function present(
+  { types, sandbox, wallMs }: Pick<OwnerHost, 'types' | 'sandbox' | 'wallMs'>,
+  name: string,
+  row: ActorRow,
+): Shown {
+  const stored = showAsStored(types, name, row);
+  if (stored !== null && (row[1] === '' || detailsOf(row).children === undefined)) return stored;
+  const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
+  const reason = `${titleOf(name)} cannot be read: its migration has passed its deadline of ${sandbox.deadlineMs} ms`;
+  let shown: Shown | undefined;
+  sandbox.run(() => {
+    shown = sandbox.as(name, () => show(types, name, row, context));
+  });
+  return shown ?? unreadable(row, reason);
+}
+
+export function lookOf(
+  { row, takes }: Shown,
+  { index, sinceMs }: { readonly index: number; readonly sinceMs: number },
+  nowMs: number,
+): Outcome {
+  return {
+    type: 'look_ok',
+    view: row[0],
+    takes,
+    details: explanationOf(row, sinceMs, nowMs),
+    written: index,
+  };
+}

@@ -1,0 +1,157 @@
+import type { BackupRecord } from '../../../machines/backup.ts';
+import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
+import { type First, seriesRecords } from '../../replica/raft/idempotency.ts';
+import type { BackupStore } from '../backup-routes.ts';
+import { type Database, DatabaseFailure, type Query } from './database.ts';
+import { asUnavailable } from './reads.ts';
+import { type ActorColumns, fromText, MAX_TYPE_BYTES, rowIn, stepIn, toText, Writes } from './rows.ts';
+
+/** Rows may have several megabytes each. */
+const PAGE_ROWS = 64;
+/** The server ends a backup or a part of a restore when its worker is silent for so long. */
+const IDLE_MS = { backup: 90_000, restore: 10_000 } as const;
+
+/** Backups in the format of the Raft store, so that actors can move between the two. */
+export function backupStore(database: Database, cluster: string): BackupStore {
+  return {
+    backup: (send) =>
+      database
+        .transaction('repeatable read, read only', IDLE_MS.backup, async (query) => {
+          const [row] = await query<{ index: number }>(
+            'select $schema.highest_index() as index where $schema.is_serving()',
+          );
+          await send({ cluster, index: row?.index ?? 0 }, pagesOf(query));
+        })
+        .catch(asUnavailable),
+    async restore(op) {
+      const outcome = await database
+        .transaction('read committed', IDLE_MS.restore, (query) => restore(query, op))
+        .catch((error: unknown): Outcome => {
+          if (!(error instanceof DatabaseFailure)) throw error;
+          // Malformed data, a broken constraint, a record given twice, or a limit.
+          if (/^(21|22|23|54)/.test(error.code))
+            return refused(`the database refuses a record: ${error.message}`);
+          return {
+            type: 'error',
+            code: ERROR.timeout,
+            text: `the database does not answer: ${error.message}`,
+          };
+        });
+      return { outcome, index: op.action === 'end' ? op.floor : 0 };
+    },
+  };
+}
+
+async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
+  async function* all<Row>(select: string, recordsOf: (row: Row) => BackupRecord | readonly BackupRecord[]) {
+    await query(`declare found no scroll cursor for ${select}`);
+    const next = () => query<Row>(`fetch ${PAGE_ROWS} from found`);
+    for (let rows = await next(); rows.length > 0; rows = await next())
+      yield rows.flatMap(recordsOf).map((record) => JSON.stringify(record));
+    await query('close found');
+  }
+  yield* all<ActorColumns>('select * from $schema.actor_rows', (columns) => ({
+    actor: fromText(columns.name),
+    index: columns.index,
+    since: columns.since_ms,
+    steps: [columns.first_step, columns.next_step],
+    row: rowIn(columns),
+  }));
+  yield* all<{ name: string; number: number; index: number; before: number } & Parameters<typeof stepIn>[0]>(
+    'select s.* from $schema.steps s join $schema.actor_rows a using (name) where s.index >= a.born and s.number >= a.first_step',
+    ({ name, number, index, before, ...step }) => ({
+      history: fromText(name),
+      number,
+      index,
+      before,
+      step: stepIn(step),
+    }),
+  );
+  // The indexes of different senders cannot be compared, so the places give the order.
+  let place = 0;
+  yield* all<{ message: string }>(
+    'select message from $schema.outbox order by position, index, place',
+    ({ message }) => ({
+      message: JSON.parse(message),
+      index: 0,
+      place: place++,
+    }),
+  );
+  yield* all<{ series: string; floor: number; results: [number, First][] }>(
+    `select coalesce(max(series), key) as series, coalesce(max(index) filter (where number < 0), 0) as floor,
+       coalesce(json_agg(json_build_array(number, json_build_array(index, nullif(outcome, '')::json, hash)) order by number)
+         filter (where number >= 0), '[]') as results
+     from $schema.requests group by key`,
+    ({ series, floor, results }) => seriesRecords(fromText(series), floor, results),
+  );
+}
+
+const DONE: Outcome = { type: 'restore_ok' };
+const refused = (text: string): Outcome => ({ type: 'error', code: ERROR.abort, text });
+
+/**
+ * Applies a part of a restore. From its first part to its end no worker has a session, and reads fail. A worker that wants
+ * to join aborts a restore that has made no progress for ten seconds.
+ */
+async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
+  type Status = { id: string; parts: number; is_open: boolean };
+  let [{ id, parts, is_open: isOpen }] = (await query<Status>(
+    'select restore_id as id, restore_parts as parts, restore_time is not null as is_open from $schema.store for update',
+  )) as [Status];
+  if (toText(op.id) !== id) {
+    if (op.action === 'abort') return DONE;
+    if (isOpen)
+      return { type: 'error', code: ERROR.temporarilyUnavailable, text: 'another restore is under way' };
+    if (op.action !== 'load' || op.part !== 0) return refused('the restore was aborted');
+    if (!(await begin(query)))
+      return refused('the cluster is not empty; restore into a new schema or database');
+    [parts, isOpen] = [0, true];
+  }
+  if (op.action === 'abort') {
+    if (isOpen) await query('select $schema.abort_restore()');
+    return DONE;
+  }
+  if (parts < 0) return refused('the restore was aborted');
+  if (!isOpen || (op.action === 'load' && op.part < parts)) return DONE;
+  if ((op.action === 'load' ? op.part : op.parts) !== parts)
+    return refused(`the cluster has ${parts} parts of this restore`);
+  if (op.action === 'end') {
+    await query(
+      'update $schema.store set restore_time = null, floor = greatest($1, $schema.highest_index() + 1)',
+      [op.floor],
+    );
+    return DONE;
+  }
+  const writes = new Writes();
+  for (const record of op.records as readonly BackupRecord[]) {
+    if ('key' in record)
+      return refused(
+        'the backup has keys, and PostgreSQL holds only actors; add --without-keys to leave them out',
+      );
+    if ('actor' in record && Buffer.byteLength(toText(record.actor.split('/', 1).join())) > MAX_TYPE_BYTES)
+      return refused(`the type of ${record.actor.slice(0, 60)}… has more than ${MAX_TYPE_BYTES} bytes`);
+    writes.load(record);
+  }
+  await query('select $schema.write(0, $1, $2, $3, $4, $5, $6, $7, $8)', writes.lists(0));
+  await query(
+    'update $schema.store set restore_id = $1, restore_parts = $2, restore_time = clock_timestamp()',
+    [toText(op.id), parts + 1],
+  );
+  return DONE;
+}
+
+/** Ends all sessions, if the store has no actors. */
+async function begin(query: Query): Promise<boolean> {
+  const isEmpty = async () =>
+    (await query('(select from $schema.actor_rows limit 1) union all (select from $schema.outbox limit 1)'))
+      .length === 0;
+  if (!(await isEmpty())) return false;
+  await query(
+    'select $schema.end_sessions(array(select session from $schema.sessions where ended_at is null))',
+  );
+  // A commit may have come in between.
+  if (!(await isEmpty())) return false;
+  // Steps of deleted actors could have the names and the indexes of restored ones.
+  await query('delete from $schema.steps; delete from $schema.garbage');
+  return true;
+}

@@ -1,0 +1,292 @@
+import pg from 'pg';
+import { parse, toClientConfig } from 'pg-connection-string';
+import { randomId } from '../../host/entropy.ts';
+import type { Logger } from '../../host/log.ts';
+import { hash } from '../../util/hash.ts';
+import { UsageError } from '../../util/usage.ts';
+import type { PostgresPool } from '../options.ts';
+import { MIGRATIONS } from './schema.ts';
+
+/** A statement has failed. */
+export class DatabaseFailure extends Error {
+  override readonly name = 'DatabaseFailure';
+  /** The SQLSTATE, or the code of a system error. */
+  readonly code: string;
+  /** The statement has certainly had no effect. */
+  readonly isDefinite: boolean;
+
+  constructor(error: unknown, wasSent: boolean) {
+    const { message, code = '', errors } = error as Error & { code?: string; errors?: Error[] };
+    super(message || errors?.[0]?.message || code);
+    this.code = code;
+    // After an error of the classes 08 and 57 the connection ends, perhaps during the commit.
+    this.isDefinite = !wasSent || (/^[\dA-Z]{5}$/.test(code) && !/^(E|08|57|58|XX)/.test(code));
+  }
+}
+
+/** Runs a statement, in which `$schema` stands for the schema. @throws DatabaseFailure */
+export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
+
+export type DatabaseOptions = {
+  readonly store: string | PostgresPool;
+  readonly schema: string;
+  /** A statement of an owner is given up after this time. */
+  readonly timeoutMs: number;
+  /** What errors call the option `store`. */
+  readonly option: string;
+  readonly log: Logger;
+};
+
+/** Reads of clients have their own connections, so that they cannot keep a worker from renewing its lease. */
+const CONNECTIONS = { owner: 4, reads: 6 } as const;
+const READ_MS = 30_000;
+const OLDEST_SERVER = 13;
+
+/** The application may have given the driver other parsers. All integers of the schema fit into a double. */
+const PARSERS = new Map<number, (text: string) => unknown>([
+  [pg.types.builtins.BOOL, (text) => text === 't'],
+  [pg.types.builtins.JSON, JSON.parse],
+  ...(['INT2', 'INT4', 'INT8', 'FLOAT8', 'NUMERIC'] as const).map(
+    (name) => [pg.types.builtins[name], Number] as const,
+  ),
+]);
+const TYPES = { getTypeParser: (oid: number) => PARSERS.get(oid) ?? String } as pg.CustomTypesConfig;
+
+/** The connections of a worker to its database. */
+export class Database {
+  /** The database without user and password, for messages. */
+  readonly title: string;
+  readonly #options: DatabaseOptions;
+  readonly #pools: { readonly owner: pg.Pool; readonly reads: pg.Pool };
+  /** The connections that are in use. */
+  readonly #busy = new Set<() => void>();
+
+  /** @throws UsageError when the URL is malformed */
+  constructor(options: DatabaseOptions) {
+    const { store, timeoutMs } = options;
+    this.#options = options;
+    if (typeof store !== 'string') {
+      this.#pools = { owner: store as pg.Pool, reads: store as pg.Pool };
+      this.title = 'the database of the pool';
+      return;
+    }
+    const config = configOf(store, options.option);
+    const { host, port, database } = new pg.Client(config);
+    const poolOf = (max: number) =>
+      // The next statement meets the same fault as an idle connection, and reports it.
+      new pg.Pool({ ...config, max, connectionTimeoutMillis: Math.max(timeoutMs, 3000) }).on('error', ignore);
+    this.#pools = { owner: poolOf(CONNECTIONS.owner), reads: poolOf(CONNECTIONS.reads) };
+    this.title = `the database ${database} at ${host}:${port}`;
+  }
+
+  /** For leases, loads and commits. */
+  readonly query: Query = (text, values) =>
+    this.#with(this.#pools.owner, this.#options.timeoutMs, (query) => query(text, values));
+
+  /** For the reads of clients, and other work that may take longer. */
+  readonly read: Query = (text, values) =>
+    this.#with(this.#pools.reads, READ_MS, (query) => query(text, values));
+
+  /** Calls a function of the schema that returns one value. */
+  async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
+    const [row] = await this.query<{ value: T }>(`select ${callOf(name, values)} as value`, values);
+    return (row as { value: T }).value;
+  }
+
+  /** Calls a function of the schema that returns rows. */
+  rows<Row>(name: string, values: readonly unknown[], query = this.query): Promise<Row[]> {
+    return query<Row>(`select * from ${callOf(name, values)}`, values);
+  }
+
+  /**
+   * Runs statements in one transaction. The server ends it when the worker is silent for `idleMs`.
+   * @throws DatabaseFailure, or what `run` throws
+   */
+  transaction<T>(mode: string, idleMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+    return this.#with(this.#pools.reads, 10 * READ_MS, async (query) => {
+      await query(`begin isolation level ${mode}; set local idle_in_transaction_session_timeout = ${idleMs}`);
+      const result = await run(query);
+      await query('commit');
+      return result;
+    });
+  }
+
+  /**
+   * Checks the server, and brings the schema up to date. Several workers may do that at once.
+   * @returns the name of the cluster, and the secret of its workers
+   * @throws UsageError that says what to change
+   */
+  async prepare(): Promise<{ readonly cluster: string; readonly secret: string }> {
+    try {
+      await this.#checkServer();
+      if ((await this.#version(this.read)) !== MIGRATIONS.length)
+        await this.transaction('read committed', READ_MS, (query) => this.#migrate(query));
+      await this.#checkRights();
+      const [names] = await this.read<{ cluster: string; secret: string }>(
+        'select cluster, secret from $schema.store',
+      );
+      return names as NonNullable<typeof names>;
+    } catch (error) {
+      if (!(error instanceof DatabaseFailure)) throw error;
+      const advice =
+        ADVICE.find(([code]) => code.test(error.code))?.[1] ?? 'check the URL, and see docs/postgres.md';
+      throw this.#refusal(error.message, advice.replaceAll('$schema', this.#options.schema));
+    }
+  }
+
+  /** Why this program cannot work with a schema of this version; null if it can. */
+  faultOf(version: number): UsageError | null {
+    if (version <= MIGRATIONS.length) return null;
+    const problem = `its schema ${this.#options.schema} has version ${version}, and this program knows ${MIGRATIONS.length}`;
+    return this.#refusal(problem, 'a newer actorum has migrated it, so run that one');
+  }
+
+  /** Gives up the statements that are under way. It leaves a pool of the application open. */
+  async close(): Promise<void> {
+    for (const destroy of this.#busy) destroy();
+    if (typeof this.#options.store === 'string')
+      await Promise.all([this.#pools.owner.end(), this.#pools.reads.end()]);
+  }
+
+  async #with<T>(pool: pg.Pool, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+    const client = await pool.connect().catch((error) => {
+      throw new DatabaseFailure(error, false);
+    });
+    // Without a listener, a connection that breaks between two statements would end the process.
+    client.on('error', ignore);
+    const destroy = () => void (this.#busy.delete(destroy) && client.release(true));
+    this.#busy.add(destroy);
+    const query: Query = async (statement, values = []) => {
+      const text = statement.replaceAll('$schema', `"${this.#options.schema}"`);
+      const config = { text, values: values as unknown[], types: TYPES, query_timeout: timeoutMs };
+      try {
+        return (await client.query(config)).rows;
+      } catch (error) {
+        throw new DatabaseFailure(error, true);
+      }
+    };
+    try {
+      const result = await run(query);
+      if (this.#busy.delete(destroy)) client.off('error', ignore).release();
+      return result;
+    } finally {
+      // This also rolls an open transaction back.
+      destroy();
+    }
+  }
+
+  async #checkServer(): Promise<void> {
+    const names = [
+      'server_version_num',
+      'server_encoding',
+      'synchronous_commit',
+      'fsync',
+      'transaction_read_only',
+    ];
+    const rows = await this.read<{ value: string }>('select current_setting(unnest($1::text[])) as value', [
+      names,
+    ]);
+    const [number, encoding, synchronous, fsync, isReadOnly] = rows.map(({ value }) => value);
+    const major = Math.floor(Number(number) / 10_000);
+    if (major < OLDEST_SERVER)
+      throw this.#refusal(`it runs PostgreSQL ${major}`, `use ${OLDEST_SERVER} or later`);
+    if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
+      throw this.#refusal(`its encoding is ${encoding}`, "create a database with ENCODING 'UTF8'");
+    if (isReadOnly === 'on') throw this.#refusal('it takes no writes', 'name the primary, and not a standby');
+    const { warn } = this.#options.log;
+    if (synchronous === 'off')
+      warn(
+        `${this.title} has synchronous_commit=off, which loses commits in a crash; this worker turns it on for its own`,
+      );
+    if (fsync === 'off') warn(`${this.title} has fsync=off, so a loss of power can destroy it; turn it on`);
+  }
+
+  /** 0 without tables. */
+  async #version(query: Query): Promise<number> {
+    const tables = await query("select from pg_tables where schemaname = $1 and tablename = 'store'", [
+      this.#options.schema,
+    ]);
+    if (tables.length === 0) return 0;
+    const [{ version = 0 } = {}] = await query<{ version: number }>('select version from $schema.store');
+    const fault = this.faultOf(version);
+    if (fault !== null) throw fault;
+    return version;
+  }
+
+  async #migrate(query: Query): Promise<void> {
+    const { schema, log } = this.#options;
+    await query('select pg_advisory_xact_lock($1)', [hash(0, `actorum ${schema}`)]);
+    const version = await this.#version(query);
+    if (version === MIGRATIONS.length) return;
+    // With IF NOT EXISTS, the statement needs the right to create a schema even if it exists.
+    const schemas = await query('select from pg_namespace where nspname = $1', [schema]);
+    if (schemas.length === 0) await query('create schema $schema');
+    for (const migration of MIGRATIONS.slice(version))
+      await query(`set local search_path = $schema; ${migration}`);
+    await query(
+      `insert into $schema.store (version, cluster, secret) values ($1, $2, $3)
+       on conflict (is_one) do update set version = excluded.version`,
+      [MIGRATIONS.length, randomId(), [1, 2, 3, 4].map(randomId).join('')],
+    );
+    log.info(`brought the schema ${schema} of ${this.title} to version ${MIGRATIONS.length}`);
+  }
+
+  async #checkRights(): Promise<void> {
+    const { schema } = this.#options;
+    const [lack] = await this.read<{ table: string; privilege: string }>(
+      `select tablename as table, privilege
+       from pg_tables, unnest(array['select', 'insert', 'update', 'delete', 'truncate']) privilege
+       where schemaname = $1 and not has_table_privilege(format('%I.%I', schemaname, tablename), privilege) limit 1`,
+      [schema],
+    );
+    if (lack !== undefined)
+      throw this.#refusal(
+        `this user may not ${lack.privilege} ${schema}.${lack.table}`,
+        `connect as the owner of the schema ${schema}`,
+      );
+  }
+
+  #refusal(problem: string, advice: string): UsageError {
+    return new UsageError(`${this.#options.option}: cannot use ${this.title}: ${problem}`, advice);
+  }
+}
+
+const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
+  [/^28000/, 'check the user in the URL, and add sslmode=verify-full if the server wants TLS'],
+  [/^28/, 'check the user and the password in the URL, or in PGUSER and PGPASSWORD'],
+  [/^3D000/, 'create it, or name another one'],
+  [/^42501/, 'let an administrator run CREATE SCHEMA $schema AUTHORIZATION USER, and connect as that user'],
+  [/^42/, 'the schema $schema has tables of another program; choose another schema'],
+  [/^E(?!RR_)/, 'check the host and the port, and that the server runs'],
+  [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
+];
+
+const TLS_VARIABLES = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'];
+
+/** The URL as psql reads it. The driver itself ignores three of these variables, and reads `sslmode` in its own way. */
+function configOf(store: string, option: string): pg.PoolConfig {
+  const given = new URLSearchParams(/\?(.*)/s.exec(store)?.[1]);
+  const more = new URLSearchParams({ uselibpqcompat: 'true' });
+  for (const name of TLS_VARIABLES) {
+    const value = process.env[`PG${name.toUpperCase()}`];
+    if (value && !given.has(name)) more.set(name, value);
+  }
+  try {
+    const config = toClientConfig(parse(`${store}${store.includes('?') ? '&' : '?'}${more}`));
+    return { fallback_application_name: 'actorum', keepAlive: true, ...config };
+  } catch (error) {
+    // The URL may have a password, so the message does not repeat it.
+    const reason =
+      error instanceof TypeError || error instanceof URIError ? 'it is no URL' : (error as Error).message;
+    throw new UsageError(
+      `${option}: ${reason}`,
+      'write postgres://USER:PASSWORD@HOST:PORT/DATABASE, with percent-encoded parts',
+    );
+  }
+}
+
+function callOf(name: string, values: readonly unknown[]): string {
+  return `$schema.${name}(${values.map((_, place) => `$${place + 1}`).join()})`;
+}
+
+function ignore(): void {}

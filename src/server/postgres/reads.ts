@@ -1,0 +1,172 @@
+import type { ActorSummary } from '../../../machines/durable/changes.ts';
+
+import { ERROR } from '../../../machines/operations.ts';
+import type { OwnerHost } from '../../actors/ports.ts';
+import { ABSENT, lookOf, present } from '../../actors/reads.ts';
+import { nameOf } from '../../actors/record.ts';
+import { afterThisTurn, wallMs } from '../../host/clock.ts';
+import { timeField } from '../../replica/raft/actor-tables.ts';
+import { type ActorFilter, type ActorService, PAGE_CHARACTERS, selects, shown } from '../actor-service.ts';
+import { type HttpError, unavailable } from '../errors.ts';
+import { type Database, DatabaseFailure } from './database.ts';
+import { type ActorColumns, fromText, partitionOf, rowIn, stepIn, toText } from './rows.ts';
+
+type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts'>;
+type Group = ActorSummary & { readonly summary: string; readonly count: number };
+/** The columns of the actor are null if it does not exist. */
+type Found = { readonly position: number } & Pick<ActorColumns, 'index' | 'since_ms' | 'view' | 'details'>;
+
+/** One statement reads at most so many actors by their names. */
+const MAX_READS = 100;
+/** The bytes of the rows before this one, within a page. */
+const earlier = (bytes: string, order: string) =>
+  `coalesce(sum(${bytes}) over (order by ${order} rows between unbounded preceding and 1 preceding), 0)`;
+
+/** @throws HttpError 503 for a fault of the database, and any other error as it is */
+export function asUnavailable(error: unknown): never {
+  throw error instanceof DatabaseFailure
+    ? unavailable(`the database does not answer: ${error.message}`)
+    : error;
+}
+
+/**
+ * Every worker reads from the database, and not from an owner. A step is answered only after its commit, so these reads
+ * are linearizable, and need no lease.
+ */
+export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 'sandbox'>): Reads {
+  const query = <Row>(text: string, ...values: unknown[]) =>
+    database.read<Row>(text, values).catch(asUnavailable);
+  const find = inBatches((names: readonly string[]) =>
+    database
+      .rows<Found>('read_actors', [names.map(toText), names.map(partitionOf)], database.read)
+      .catch(asUnavailable),
+  );
+
+  async function groupsOf(type: string, filter: ActorFilter): Promise<readonly Group[]> {
+    const rows = await query<Group>(
+      `select summary, value, status, version, sum(count) as count from $schema.summaries
+       where $schema.is_serving() and type = $1 group by summary, value, status, version having sum(count) > 0 order by summary`,
+      toText(nameOf(type, '')),
+    );
+    return rows
+      .map((row) => ({ ...row, value: fromText(row.value), version: fromText(row.version) }))
+      .filter((group) => selects(filter, group));
+  }
+
+  return {
+    async read(type, id) {
+      const name = nameOf(type, id);
+      const found = await find(name).catch((error: HttpError) => error);
+      if (found instanceof Error)
+        return {
+          outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text: found.message },
+          index: null,
+        };
+      if (found.view === null) return { outcome: ABSENT, index: found.position };
+      const actor = present({ ...host, wallMs }, name, rowIn(found));
+      return {
+        outcome: lookOf(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()),
+        index: found.position,
+      };
+    },
+
+    async history(type, id, { after, limit }) {
+      type Row = {
+        latest: number;
+        index: number | null;
+        before: number;
+        cause: string;
+        view: string;
+        emitted: string;
+      };
+      const rows = await query<Row>(
+        `select a.index as latest, s.index, s.before, s.cause, s.view, s.emitted from $schema.actor_rows a left join lateral (
+           select *, ${earlier('octet_length(cause) + octet_length(view) + octet_length(emitted)', 'index')} as earlier
+           from $schema.steps where name = a.name and index > $2 and index >= a.born and number >= a.first_step
+           order by index limit $3) s on s.earlier <= ${PAGE_CHARACTERS}
+         where $schema.is_serving() and a.name = $1 order by s.index`,
+        toText(nameOf(type, id)),
+        after,
+        limit,
+      );
+      const [first] = rows;
+      if (first === undefined) return null;
+      const items = rows.flatMap(({ index, ...step }) =>
+        index === null ? [] : { index, step: stepIn(step) },
+      );
+      const { latest } = first;
+      const isTruncated = (first.index === null ? latest : first.before) > after;
+      return { items, hasMore: (items.at(-1)?.index ?? latest) < latest, isTruncated, index: latest };
+    },
+
+    async list(type, filter, { after, limit, withRows }) {
+      const [prefix, groups, { beforeMs }] = [nameOf(type, ''), await groupsOf(type, filter), filter];
+      const [, afterMs = 0, afterId = ''] =
+        (beforeMs === undefined ? ['', 0, after ?? ''] : after?.match(/^(\d{1,16})\/(.*)$/s)) ?? [];
+      const order = beforeMs === undefined ? 'name' : 'since_ms, name';
+      const range = beforeMs === undefined ? 'name > $3' : '(since_ms, name) > ($4, $3) and since_ms <= $5';
+      const rows = await query<ActorColumns & { fits: boolean }>(
+        `select name, index, since_ms, summary, due_ms, needs_recovery, fits,
+           ${withRows ? 'case when fits then view end as view, case when fits then details end as details' : 'null'}
+         from (
+           select *, ${earlier(withRows ? 'octet_length(view) + octet_length(details)' : '0', order)} <= ${PAGE_CHARACTERS} as fits
+           from (
+             select a.* from unnest($1::text[]) g (summary), lateral (
+               select * from $schema.actor_rows where summary = g.summary collate "C" and ${range} order by ${order} limit $2) a
+             order by ${order} limit $2) page) sized
+         where $schema.is_serving() order by ${order}`,
+        groups.map(({ summary }) => summary),
+        limit + 1,
+        toText(prefix + afterId),
+        ...(beforeMs === undefined ? [] : [afterMs, beforeMs]),
+      );
+      const summaries = new Map(groups.map((group) => [group.summary, group]));
+      const page = rows.slice(0, limit).filter(({ fits }) => fits);
+      const items = page.map((columns) => {
+        const { name, index, since_ms: sinceMs, summary } = columns;
+        const id = fromText(name).slice(prefix.length);
+        const actor = { id, ...shown(summaries.get(summary) as Group, sinceMs), index };
+        return {
+          actor,
+          position: beforeMs === undefined ? id : `${timeField(sinceMs)}/${id}`,
+          row: withRows ? rowIn(columns) : null,
+        };
+      });
+      return { items, hasMore: rows.length > page.length, index: 0 };
+    },
+
+    async counts(type, filter) {
+      const groups = await groupsOf(type, filter);
+      const rows = await query<{ since_ms: number | null; older: number | null }>(
+        `select (select min(since_ms) from $schema.actor_rows where summary = g.summary collate "C") as since_ms,
+           case when $2::bigint is not null then
+             (select count(*) from $schema.actor_rows where summary = g.summary collate "C" and since_ms <= $2) end as older
+         from unnest($1::text[]) with ordinality g (summary, place) order by place`,
+        groups.map(({ summary }) => summary),
+        filter.beforeMs,
+      );
+      const counts = groups.map((group, place) => ({
+        ...shown(group, rows[place]?.since_ms ?? 0),
+        count: rows[place]?.older ?? group.count,
+      }));
+      return { groups: counts.filter(({ count }) => count > 0), index: 0 };
+    },
+  };
+}
+
+/** Collects the calls of one turn, and serves them together. @param all returns one result for each item, in order */
+function inBatches<T, R>(all: (items: readonly T[]) => Promise<readonly R[]>): (item: T) => Promise<R> {
+  let batch: { readonly items: T[]; readonly results: Promise<readonly R[]> } | null = null;
+  return async (item) => {
+    if (batch === null || batch.items.length === MAX_READS) {
+      const items: T[] = [];
+      const results = new Promise<void>(afterThisTurn).then(() => {
+        if (batch?.items === items) batch = null;
+        return all(items);
+      });
+      batch = { items, results };
+    }
+    const place = batch.items.push(item) - 1;
+    return (await batch.results)[place] as R;
+  };
+}

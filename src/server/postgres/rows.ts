@@ -1,0 +1,297 @@
+import { createHash } from 'node:crypto';
+import type { BackupRecord } from '../../../machines/backup.ts';
+import {
+  type ActorChange,
+  type ActorRow,
+  type ActorSummary,
+  type OutboxMessage,
+  outcomeOf,
+  type StoredStep,
+  summaryOf,
+} from '../../../machines/durable/changes.ts';
+import { DELETED_VIEW } from '../../actors/record.ts';
+import { groupKey, type StoredActor, timeField } from '../../replica/raft/actor-tables.ts';
+import { type First, remembered, resultsIn } from '../../replica/raft/idempotency.ts';
+import { fmix32, hash } from '../../util/hash.ts';
+
+/** Actors and their changes as rows of the tables in schema.ts. */
+
+export const PARTITIONS = 256;
+
+/** The database has the partition of each actor, so this function must never change. */
+export function partitionOf(name: string): number {
+  return fmix32(hash(0, name)) & (PARTITIONS - 1);
+}
+
+// biome-ignore-start lint/suspicious/noControlCharactersInRegex: these are the characters in question.
+const MAYBE_UNFIT = /[\0\x01\ud800-\udfff]/;
+const UNFIT = /[\0\x01]|\p{Surrogate}/gu;
+const ESCAPED = /\x01(?:[01]|d...)/g;
+// biome-ignore-end lint/suspicious/noControlCharactersInRegex: see above.
+
+/** PostgreSQL holds neither U+0000 nor half of a surrogate pair. Each becomes U+0001 and its code, which keeps the order. */
+export function toText(text: string): string {
+  return MAYBE_UNFIT.test(text)
+    ? text.replace(UNFIT, (unit) => `\x01${unit.charCodeAt(0).toString(16)}`)
+    : text;
+}
+
+export function fromText(text: string): string {
+  if (!text.includes('\x01')) return text;
+  return text.replace(ESCAPED, (code) => String.fromCharCode(Number.parseInt(code.slice(1), 16)));
+}
+
+/** An entry of an index has at most 2,704 bytes. An id takes up to 2,048 with its escapes. */
+export const MAX_TYPE_BYTES = 512;
+const MAX_KEY_LENGTH = 200;
+
+/** The columns `key` and `series` of an idempotency record. */
+export function keyOf(series: string): { readonly key: string; readonly series: string | null } {
+  const text = toText(series);
+  if (text.length <= MAX_KEY_LENGTH) return { key: text, series: null };
+  return { key: `\x01#${createHash('sha256').update(text).digest('base64')}`, series: text };
+}
+
+/** An actor as the table has it. */
+export type Stored = StoredActor & {
+  readonly born: number;
+  readonly summary: ActorSummary;
+  readonly key: string;
+};
+
+/** A row of `actor_rows`. */
+export type ActorColumns = {
+  readonly name: string;
+  readonly partition: number;
+  readonly index: number;
+  readonly born: number;
+  readonly first_step: number;
+  readonly next_step: number;
+  readonly since_ms: number;
+  readonly due_ms: number | null;
+  readonly needs_recovery: boolean;
+  readonly summary: string;
+  readonly view: string;
+  readonly details: string;
+};
+
+export function storedIn(columns: ActorColumns): Stored {
+  const {
+    index,
+    born,
+    first_step: firstStep,
+    next_step: nextStep,
+    since_ms: sinceMs,
+    summary: key,
+  } = columns;
+  const row = rowIn(columns);
+  return { row, index, sinceMs, firstStep, nextStep, born, summary: summaryOf(row), key };
+}
+
+export function rowIn(columns: Pick<ActorColumns, 'view' | 'details'> & Partial<ActorColumns>): ActorRow {
+  return [
+    fromText(columns.view),
+    fromText(columns.details),
+    columns.due_ms ?? null,
+    columns.needs_recovery ?? false,
+  ];
+}
+
+export function stepIn({
+  cause,
+  view,
+  emitted,
+}: { [name in 'cause' | 'view' | 'emitted']: string }): StoredStep {
+  return [fromText(cause), fromText(view), fromText(emitted)];
+}
+
+/** The beginning of the names of a type's actors, with its slash. */
+const prefixOf = (name: string) => name.slice(0, name.indexOf('/') + 1);
+
+type Count = ActorSummary & { readonly type: string; readonly summary: string; count: number };
+
+/** What one transaction writes. */
+export class Writes {
+  /** The latest state of each actor that has changed; null if it is deleted. */
+  readonly #actors = new Map<string, Stored | null>();
+  readonly #counts = new Map<string, Count>();
+  readonly #steps: object[] = [];
+  readonly #garbage: object[] = [];
+  readonly #requests: object[] = [];
+  readonly #sent: object[] = [];
+  readonly #taken: string[] = [];
+
+  /** Adds a change. @returns the actor after it */
+  apply(change: ActorChange, index: number, before: Stored | null): Stored | null {
+    const { name, row, sent, taken, request } = change;
+    if (sent !== undefined) for (const [place, message] of sent.entries()) this.#send(message, index, place);
+    if (taken !== undefined) for (const id of taken) this.#taken.push(toText(id));
+    if (request !== undefined) {
+      const { series, number } = request.once;
+      this.#remember(series, number, [index, remembered(outcomeOf(change), 0), request.hash]);
+    }
+    if (row === undefined || (row === null && before === null)) return before;
+    const after =
+      row === null ? this.#delete(name, index, before as Stored) : this.#advance(change, row, index, before);
+    this.#put(name, before, after);
+    return after;
+  }
+
+  /** Adds a record of a backup. */
+  load(record: Exclude<BackupRecord, { key: unknown }>): void {
+    if ('actor' in record) {
+      const { actor: name, row, index, since, steps } = record;
+      const summary = summaryOf(row);
+      const [key, sinceMs] = [groupKey(prefixOf(name), summary), Number(timeField(since))];
+      this.#put(name, null, {
+        row,
+        index,
+        sinceMs,
+        firstStep: steps[0],
+        nextStep: steps[1],
+        born: 0,
+        summary,
+        key,
+      });
+    } else if ('history' in record)
+      this.#step(record.history, record.index, record.number, record.before, record.step);
+    else if ('message' in record) this.#send(record.message, record.index, record.place);
+    else {
+      const { series, results } = resultsIn(record);
+      for (const [number, first] of results) this.#remember(series, number, first);
+      if (record.floor > 0)
+        this.#requests.push({ ...keyOf(series), number: -1, index: record.floor, hash: 0, outcome: '' });
+    }
+  }
+
+  /**
+   * The arguments of the function `write`.
+   * @param shard no other transaction may count in it at the same time
+   */
+  lists(shard: number): (string | null)[] {
+    const [rows, deleted]: [ActorColumns[], string[]] = [[], []];
+    for (const [name, actor] of this.#actors) {
+      if (actor === null) deleted.push(toText(name));
+      else rows.push(columnsOf(name, actor));
+    }
+    const counts = [...this.#counts.values()].flatMap((one) =>
+      one.count === 0
+        ? []
+        : {
+            ...one,
+            shard,
+            value: toText(one.value),
+            status: toText(one.status),
+            version: toText(one.version),
+          },
+    );
+    return [rows, deleted, counts, this.#steps, this.#garbage, this.#requests, this.#sent, this.#taken].map(
+      (list) => (list.length === 0 ? null : JSON.stringify(list)),
+    );
+  }
+
+  #advance(
+    { name, timeMs, emitted, step }: ActorChange,
+    row: ActorRow,
+    own: number,
+    before: Stored | null,
+  ): Stored {
+    const summary = summaryOf(row);
+    const was = before?.summary;
+    const isAlike =
+      was?.value === summary.value && was.status === summary.status && was.version === summary.version;
+    const key = isAlike ? (before as Stored).key : groupKey(prefixOf(name), summary);
+    let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
+    if (step !== undefined) {
+      const [cause, limit] = step;
+      if (was?.value !== summary.value) sinceMs = Math.ceil(timeMs);
+      this.#step(name, own, nextStep++, before?.index ?? 0, [cause, row[0], emitted ?? '[]']);
+      // A history is trimmed in parts of a quarter of its limit.
+      const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
+      if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
+      firstStep = first;
+    }
+    if (emitted !== undefined) index = own;
+    return { row, index, sinceMs, firstStep, nextStep, born, summary, key };
+  }
+
+  #delete(name: string, index: number, before: Stored): null {
+    this.#step(name, index, -1, before.index, ['', DELETED_VIEW, '[]']);
+    this.#discard(name, index, before.nextStep);
+    this.#discard(name, index, null);
+    return null;
+  }
+
+  #put(name: string, before: Stored | null, after: Stored | null): void {
+    this.#actors.set(name, after);
+    if (before?.key === after?.key) return;
+    for (const [actor, by] of [
+      [before, -1],
+      [after, 1],
+    ] as const) {
+      if (actor === null) continue;
+      const { key: summary } = actor;
+      const count = this.#counts.get(summary) ?? {
+        ...actor.summary,
+        type: toText(prefixOf(name)),
+        summary,
+        count: 0,
+      };
+      count.count += by;
+      this.#counts.set(summary, count);
+    }
+  }
+
+  #step(
+    name: string,
+    index: number,
+    number: number,
+    before: number,
+    [cause, view, emitted]: StoredStep,
+  ): void {
+    this.#steps.push({
+      name: toText(name),
+      index,
+      number,
+      before,
+      cause: toText(cause),
+      view: toText(view),
+      emitted: toText(emitted),
+    });
+  }
+
+  /** @param firstStep null for the step that records a deletion */
+  #discard(name: string, index: number, firstStep: number | null): void {
+    this.#garbage.push({ name: toText(name), partition: partitionOf(name), index, first_step: firstStep });
+  }
+
+  #remember(name: string, number: number, [index, outcome, hash]: First): void {
+    const { key, series } = keyOf(name);
+    this.#requests.push({ key, series, number, index, hash, outcome: JSON.stringify(outcome) });
+  }
+
+  #send(message: OutboxMessage, index: number, place: number): void {
+    const partition = partitionOf(message.to);
+    this.#sent.push({ id: toText(message.id), partition, index, place, message: JSON.stringify(message) });
+  }
+}
+
+function columnsOf(
+  name: string,
+  { row, index, born, firstStep, nextStep, sinceMs, key }: Stored,
+): ActorColumns {
+  return {
+    name: toText(name),
+    partition: partitionOf(name),
+    index,
+    born,
+    first_step: firstStep,
+    next_step: nextStep,
+    since_ms: sinceMs,
+    due_ms: row[2],
+    needs_recovery: row[3],
+    summary: key,
+    view: toText(row[0]),
+    details: toText(row[1]),
+  };
+}

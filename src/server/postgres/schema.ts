@@ -1,0 +1,430 @@
+/**
+ * The schema of the PostgreSQL store, as a list of migrations. A released migration never changes. `$schema` stands for the
+ * name of the schema. docs/postgres.md describes the tables.
+ *
+ * Each change of a worker is one call of a function. So it is one transaction, and no frozen worker keeps a lock. The server
+ * keeps the plans of functions, which also works behind PgBouncer. Texts are escaped by `toText` of rows.ts.
+ */
+
+/** The tables are empty when the first plans are made, and a plan that scans them would stay. */
+const PLANNED = `set search_path = $schema, pg_temp
+  set plan_cache_mode = force_generic_plan set enable_seqscan = off set enable_bitmapscan = off
+  set enable_hashjoin = off set enable_mergejoin = off set jit = off`;
+const WRITES = `language plpgsql ${PLANNED}`;
+const READS = `language plpgsql stable ${PLANNED}`;
+
+const TABLES = `
+create table store (
+  is_one boolean primary key default true check (is_one),
+  version int not null,
+  -- Workers prove to each other that they know the secret.
+  cluster text not null,
+  secret text not null,
+  -- Indexes below this one are from before a restore, or from before a loss of commits.
+  floor bigint not null default 0,
+  restore_id text not null default '',
+  -- The number of loaded parts; -1 after an abort.
+  restore_parts int not null default -1,
+  -- When the latest part came; null unless a restore is under way.
+  restore_time timestamptz
+);
+
+create table sessions (
+  session text primary key,
+  process text not null,
+  worker text not null,
+  address text not null,
+  joined_at timestamptz not null default clock_timestamp(),
+  expires_at timestamptz not null,
+  ended_at timestamptz,
+  -- The index of its latest commit. Each commit names the one before it.
+  last_index bigint not null,
+  full_mailboxes json not null default '[]'
+) with (fillfactor = 30);
+create index on sessions (joined_at) where ended_at is null;
+
+create table partitions (
+  partition smallint primary key,
+  session text,
+  epoch bigint not null default 0,
+  -- The latest deletion that the table steps no longer has.
+  purged_index bigint not null default 0
+) with (fillfactor = 50);
+insert into partitions select generate_series(0, 255);
+
+create table actor_rows (
+  index bigint not null,
+  -- Its history has the steps from the index born on, with the numbers from first_step on.
+  born bigint not null,
+  first_step bigint not null,
+  next_step bigint not null,
+  since_ms bigint not null,
+  due_ms double precision,
+  partition smallint not null,
+  needs_recovery boolean not null,
+  name text collate "C" primary key,
+  summary text collate "C" not null,
+  view text not null,
+  details text not null
+) with (fillfactor = 70);
+create index on actor_rows (summary, name);
+create index on actor_rows (summary, since_ms, name);
+create index on actor_rows (due_ms, name) where due_ms is not null;
+create index on actor_rows (partition) where needs_recovery;
+
+-- The number of actors with a type, a state value, a status and a version. Each worker counts in a shard of its own.
+create table summaries (
+  type text collate "C",
+  summary text collate "C",
+  shard smallint,
+  count bigint not null,
+  value text not null,
+  status text not null,
+  version text not null,
+  primary key (type, summary, shard)
+) with (fillfactor = 50);
+
+-- Histories and streams read the steps. A deletion has the number -1.
+create table steps (
+  index bigint,
+  number bigint not null,
+  before bigint not null,
+  name text collate "C",
+  cause text not null,
+  view text not null,
+  emitted text not null,
+  primary key (name, index)
+);
+
+-- Steps to delete: those up to index with a number below first_step. They stay until due, for streams that lag.
+create table garbage (
+  id bigint generated always as identity primary key,
+  due timestamptz not null,
+  index bigint not null,
+  first_step bigint,
+  partition smallint not null,
+  name text collate "C" not null
+);
+create index on garbage (due);
+
+-- Idempotency records. The number -1 has the floor of a series in index. A long series has a hash as its key.
+create table requests (
+  number bigint,
+  index bigint not null,
+  hash bigint not null,
+  time timestamptz not null default now(),
+  key text collate "C",
+  series text,
+  outcome text not null,
+  primary key (key, number)
+);
+create index on requests (time);
+
+-- Events between actors. An owner of the receiver marks those that it has read with its epoch.
+create sequence outbox_position;
+create table outbox (
+  position bigint not null,
+  index bigint not null,
+  epoch bigint not null default 0,
+  place int not null,
+  partition smallint not null,
+  id text collate "C" primary key,
+  message text not null
+);
+create index on outbox (partition, epoch, position, index, place);
+`;
+
+const SESSIONS = `
+create function highest_index() returns bigint ${READS} as $$ begin
+  return greatest((select floor from store where is_one), (select max(last_index) from sessions));
+end $$;
+
+create function end_sessions(ended text[]) returns void ${WRITES} as $$ begin
+  update sessions set ended_at = clock_timestamp() where session = any(ended) and ended_at is null;
+  update partitions set session = null where session = any(ended);
+end $$;
+
+create function abort_restore() returns void ${WRITES} as $$ begin
+  truncate actor_rows, summaries, steps, garbage, requests, outbox;
+  update store set restore_time = null, restore_parts = -1 where is_one;
+end $$;
+
+create function topology() returns json ${READS} as $$ begin
+  return (select json_build_object(
+    'version', version,
+    'sessions', (select coalesce(json_agg(json_build_object(
+        'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
+      from sessions where ended_at is null),
+    'owners', (select json_agg(session order by partition) from partitions)) from store where is_one);
+end $$;
+
+-- known_index is the latest commit that the database has confirmed to this process, in known_session.
+create function join_cluster(
+  own text, own_process text, own_worker text, own_address text, lease_ms int, known_session text, known_index bigint
+) returns json ${WRITES} as $$
+declare
+  state store;
+  kept bigint;
+begin
+  select * into state from store where is_one for update;
+  if state.restore_time > clock_timestamp() - interval '10 seconds' then return null; end if;
+  if state.restore_time is not null then perform abort_restore(); end if;
+  perform end_sessions(array(select session from sessions where ended_at is null and process = own_process));
+  kept := coalesce((select last_index from sessions where session = known_session), 0);
+  if kept < known_index and state.floor <= known_index then
+    -- Clients have seen the lost indexes, so no later step gets one of them.
+    perform end_sessions(array(select session from sessions where ended_at is null));
+    update store set floor = greatest(highest_index(), known_index) + 4294967296 where is_one;
+  end if;
+  insert into sessions (session, process, worker, address, expires_at, last_index)
+    values (own, own_process, own_worker, own_address, clock_timestamp() + lease_ms * interval '1 ms', highest_index());
+  return json_build_object('index', (select last_index from sessions where session = own), 'hasLost', kept < known_index);
+end $$;
+
+create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json ${WRITES} as $$
+declare
+  expired text[];
+begin
+  update sessions set expires_at = clock_timestamp() + lease_ms * interval '1 ms', full_mailboxes = mailboxes
+    where session = own and ended_at is null and last_index >= known_index;
+  if not found then return null; end if;
+  expired := array(
+    select session from sessions where ended_at is null and expires_at < clock_timestamp() for update skip locked);
+  if expired <> '{}' then perform end_sessions(expired); end if;
+  return topology();
+end $$;
+
+create function acquire(own text, share int) returns json ${WRITES} as $$ begin
+  update sessions set last_index = last_index where session = own and ended_at is null;
+  if not found then return null; end if;
+  update partitions set session = own, epoch = epoch + 1 where partition = any(array(
+    select partition from partitions where session is null order by partition
+    limit greatest(0, share - (select count(*) from partitions where session = own)) for update skip locked));
+  return json_build_object('index', highest_index(), 'claims', (
+    select coalesce(json_agg(json_build_array(partition, epoch) order by partition), '[]') from partitions where session = own));
+end $$;
+
+create function release(own text, released smallint[], epochs bigint[]) returns void ${WRITES} as $$ begin
+  update partitions p set session = null from unnest(released, epochs) r (partition, epoch)
+    where p.partition = r.partition and p.epoch = r.epoch and p.session = own;
+end $$;
+`;
+
+/** The arguments of `write`: lists of rows as JSON, and null for none. `Writes` of rows.ts makes them. */
+const LISTS =
+  'new_rows json, deleted json, counts json, new_steps json, old_steps json, new_requests json, sent json, taken json';
+
+const COMMITS = `
+create function write(batch_position bigint, ${LISTS}) returns void ${WRITES} as $$ begin
+  if new_rows is not null then
+    insert into actor_rows select * from json_populate_recordset(null::actor_rows, new_rows)
+    on conflict (name) do update set
+      index = excluded.index, born = excluded.born, first_step = excluded.first_step, next_step = excluded.next_step,
+      since_ms = excluded.since_ms, due_ms = excluded.due_ms, needs_recovery = excluded.needs_recovery,
+      summary = excluded.summary, view = excluded.view, details = excluded.details;
+  end if;
+  if deleted is not null then
+    delete from actor_rows where name = any(array(select json_array_elements_text(deleted)));
+  end if;
+  if counts is not null then
+    insert into summaries select * from json_populate_recordset(null::summaries, counts)
+    on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
+  end if;
+  if new_steps is not null then
+    insert into steps select * from json_populate_recordset(null::steps, new_steps);
+  end if;
+  if old_steps is not null then
+    insert into garbage (due, index, first_step, partition, name)
+    select now() + case when first_step is null then interval '1 hour' else interval '1 minute' end,
+      index, first_step, partition, name
+    from json_populate_recordset(null::garbage, old_steps);
+  end if;
+  if new_requests is not null then
+    insert into requests select number, index, hash, now(), key, series, outcome
+    from json_populate_recordset(null::requests, new_requests) on conflict do nothing;
+  end if;
+  if sent is not null then
+    insert into outbox select batch_position, index, 0, place, partition, id, message
+    from json_populate_recordset(null::outbox, sent);
+  end if;
+  if taken is not null then
+    delete from outbox where id = any(array(select json_array_elements_text(taken)));
+  end if;
+end $$;
+
+-- Commits the changes after the index previous, up to latest. Returns false if the fence refuses them. A repetition
+-- changes nothing. It still writes the session, so it is confirmed only when the first call is durable, too.
+create function commit_changes(
+  own text, lease_ms int, previous bigint, latest bigint, touched smallint[], epochs bigint[], ${LISTS}
+) returns boolean ${WRITES} as $$
+declare
+  stored bigint;
+begin
+  if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
+  -- The lock on the session keeps its partitions from changing owners.
+  select last_index into stored from sessions where session = own and ended_at is null for no key update;
+  if stored is distinct from latest then
+    if stored is distinct from previous or cardinality(touched) <> (
+      select count(*) from unnest(touched, epochs) t (partition, epoch) join partitions p using (partition, epoch)
+      where p.session = own) then return false; end if;
+    perform write(
+      case when sent is not null then nextval('outbox_position') end,
+      new_rows, deleted, counts, new_steps, old_steps, new_requests, sent, taken);
+  end if;
+  update sessions set last_index = latest, expires_at = clock_timestamp() + lease_ms * interval '1 ms' where session = own;
+  return true;
+end $$;
+
+create function load_actors(names text[]) returns setof actor_rows ${READS} as $$ begin
+  return query select * from actor_rows where name = any(names);
+end $$;
+
+-- The record of each request that has one, by its place in the lists. It has no outcome if it is below the floor.
+create function load_requests(keys text[], numbers bigint[])
+returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} as $$ begin
+  return query
+    select k.place, r.index, r.hash, case when r.number >= 0 then r.outcome end
+    from unnest(keys, numbers) with ordinality k (key, number, place)
+    join requests r on r.key = k.key and r.number = any(array[-1, k.number])
+    where r.number >= 0 or r.index > k.number;
+end $$;
+
+-- Marks the messages that the owner has, and returns the next ones.
+create function fetch_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
+returns table (id text, partition smallint, message text) ${WRITES} as $$ begin
+  update outbox o set epoch = k.epoch from unnest(known, known_epochs) k (id, epoch) where o.id = k.id and o.epoch < k.epoch;
+  return query
+    select o.id, o.partition, o.message from unnest(held, epochs) h (partition, epoch)
+    join outbox o on o.partition = h.partition and o.epoch < h.epoch
+    order by o.position, o.index, o.place limit most;
+end $$;
+
+-- The due timers after a position of the index, and one more.
+create function due_timers(held smallint[], after_ms double precision, after_name text, now_ms double precision, most int)
+returns table (name text, due_ms double precision) ${READS} as $$ begin
+  for name, due_ms in
+    select a.name, a.due_ms from actor_rows a
+    where a.due_ms is not null and (a.due_ms, a.name) > (after_ms, after_name) and a.partition + 0 = any(held)
+    order by a.due_ms, a.name limit most + 1
+  loop
+    return next;
+    exit when due_ms > now_ms;
+  end loop;
+end $$;
+
+-- Deletes what is no longer needed. Returns whether more is left.
+create function sweep(floor_keys text[], floor_series text[], floors bigint[], most int) returns boolean ${WRITES} as $$
+declare
+  old garbage;
+  swept int := 0;
+  expired int;
+begin
+  insert into requests select -1, f.floor, 0, now(), f.key, f.series, '' from unnest(floor_keys, floor_series, floors) f (key, series, floor)
+    order by f.key on conflict (key, number) do update set index = greatest(requests.index, excluded.index), time = now();
+  delete from requests r using unnest(floor_keys, floors) f (key, floor) where r.key = f.key and r.number between 0 and f.floor - 1;
+  delete from requests where ctid = any(array(
+    select ctid from requests where time < now() - interval '1 hour' order by time limit most for update skip locked));
+  get diagnostics expired = row_count;
+  -- One worker at a time, so that two do not wait for each other.
+  if not pg_try_advisory_xact_lock('garbage'::regclass::oid::bigint) then return expired = most; end if;
+  for old in delete from garbage where id = any(array(select id from garbage where due < now() order by due limit most)) returning *
+  loop
+    swept := swept + 1;
+    if old.first_step is not null then
+      delete from steps where name = old.name and index <= old.index and number between 0 and old.first_step - 1;
+    else
+      delete from steps where name = old.name and index = old.index;
+      update partitions set purged_index = old.index where partition = old.partition and purged_index < old.index;
+    end if;
+  end loop;
+  delete from summaries where ctid = any(array(select ctid from summaries where count = 0 for update skip locked));
+  delete from sessions where ended_at < now() - interval '7 days' and last_index < highest_index();
+  return most in (expired, swept);
+end $$;
+`;
+
+const QUERIES = `
+-- Every read asks this in its own snapshot.
+create function is_serving() returns boolean ${READS} as $$ begin
+  if pg_is_in_recovery() then raise 'it is a standby' using errcode = '25006'; end if;
+  if (select restore_time from store where is_one) is not null then raise 'it is restoring a backup' using errcode = '55000'; end if;
+  return true;
+end $$;
+
+-- For each actor: an index that its earlier steps do not pass, and that its later ones do.
+create function positions(names text[], homes smallint[]) returns table (place bigint, "position" bigint) ${READS} as $$ begin
+  return query
+    select n.place, greatest((select floor from store where is_one), p.purged_index,
+      (select last_index from sessions s where s.session = p.session),
+      (select index from actor_rows a where a.name = n.name), (select max(index) from steps s where s.name = n.name))
+    from unnest(names, homes) with ordinality n (name, partition, place) join partitions p using (partition) where is_serving();
+end $$;
+
+create function read_actors(names text[], homes smallint[])
+returns table ("position" bigint, index bigint, since_ms bigint, view text, details text) ${READS} as $$ begin
+  return query
+    select p.position, a.index, a.since_ms, a.view, a.details
+    from positions(names, homes) p left join actor_rows a on a.name = names[p.place] order by p.place;
+end $$;
+
+-- For each stream: whether it can get all steps after its index, and whether it has them all.
+create function check_streams(names text[], homes smallint[], cursors bigint[])
+returns table ("position" bigint, is_complete boolean, is_current boolean) ${READS} as $$ begin
+  return query
+    select p.position,
+      w.cursor between (select floor from store where is_one) and (select highest_index()) and w.cursor >= coalesce(
+        nullif(coalesce(later.before, (select index from actor_rows a where a.name = w.name)), 0),
+        (select purged_index from partitions where partition = w.partition)),
+      later.before is null
+    from unnest(names, homes, cursors) with ordinality w (name, partition, cursor, place)
+    join positions(names, homes) p using (place)
+    left join lateral (select before from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 1) later on true
+    order by w.place;
+end $$;
+
+-- The next steps of each stream: at most 100, and about a megabyte.
+create function next_steps(names text[], cursors bigint[])
+returns table (place bigint, index bigint, before bigint, view text, emitted text) ${READS} as $$ begin
+  return query
+    select w.place, s.index, s.before, s.view, s.emitted
+    from unnest(names, cursors) with ordinality w (name, cursor, place) cross join lateral (
+      select s.*, sum(octet_length(s.view) + octet_length(s.emitted)) over (
+        order by s.index rows between unbounded preceding and 1 preceding) earlier
+      from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 100) s
+    where is_serving() and coalesce(s.earlier, 0) < 1000000 order by w.place, s.index;
+end $$;
+`;
+
+const VIEWS = String.raw`
+-- jsonb holds neither U+0000 nor half of a surrogate pair. They become U+FFFD. Any other value that it refuses becomes null.
+create function as_jsonb(given text) returns jsonb language plpgsql immutable strict as $$ begin
+  return given::jsonb;
+exception when data_exception or program_limit_exceeded then
+  begin
+    return regexp_replace(replace(given, E'\\\\', E'\\u005c'), E'\\\\u(0000|d[89a-f]..)', E'\\\\ufffd', 'g')::jsonb;
+  exception when data_exception or program_limit_exceeded then return null;
+  end;
+end $$;
+
+create view actors as
+  select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
+    substr(name, strpos(name, '/') + 1) as id,
+    snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context,
+    snapshot -> 'output' as output,
+    as_jsonb(nullif(details, '')) ->> 'version' as version,
+    to_timestamp(nullif(since_ms, 0) / 1000.0) as since,
+    to_timestamp(case when due_ms < 9e15 then due_ms / 1000 when due_ms is not null then 'infinity' end) as next_timer,
+    index
+  from actor_rows, as_jsonb(view) snapshot;
+
+create view history as
+  select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
+    substr(name, strpos(name, '/') + 1) as id,
+    s.index, to_timestamp((step ->> 'time')::numeric / 1000) as time, step ->> 'cause' as cause, step -> 'event' as event,
+    snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context
+  from steps s join actor_rows a using (name), as_jsonb(s.view) snapshot, as_jsonb('{' || s.cause || '}') step
+  where s.index >= a.born and s.number >= a.first_step;
+`;
+
+/** The migration at place `n` leads to the version `n + 1`. */
+export const MIGRATIONS: readonly string[] = [TABLES + SESSIONS + COMMITS + QUERIES + VIEWS];

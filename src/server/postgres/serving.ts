@@ -1,0 +1,271 @@
+import { networkInterfaces } from 'node:os';
+import { Subject } from 'rxjs';
+import { ERROR } from '../../../machines/operations.ts';
+import type { ActorTypes } from '../../actors/actor-types.ts';
+import { nameOf } from '../../actors/record.ts';
+import { titleOf } from '../../actors/step.ts';
+import { openSandbox } from '../../actors/user-code.ts';
+import { pause, sleep } from '../../host/clock.ts';
+import { randomId } from '../../host/entropy.ts';
+import type { Logger } from '../../host/log.ts';
+import type { Notice } from '../../replica/notices.ts';
+import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../../transport/sockets.ts';
+import { openTcp, type TcpOptions } from '../../transport/tcp.ts';
+import { UsageError } from '../../util/usage.ts';
+import { ActorMonitor } from '../actor-monitor.ts';
+import { addBackupRoutes } from '../backup-routes.ts';
+import { HttpError, unavailable } from '../errors.ts';
+import { addActorMetrics, addPeerMetrics, metricsIn } from '../metrics.ts';
+import type { ServeOptions } from '../options.ts';
+import { addResource, type OpenBackend, type RouteContext } from '../route-context.ts';
+import { logNotice, openInterface, type Serving } from '../running-node.ts';
+import { backupStore } from './backup.ts';
+import { Database } from './database.ts';
+import { asUnavailable, openReads } from './reads.ts';
+import { Router } from './router.ts';
+import { MAX_TYPE_BYTES, PARTITIONS, toText } from './rows.ts';
+import { StepStreams } from './streams.ts';
+import { Worker } from './worker.ts';
+
+/** A worker that has left still answers for so long, until the others have heard of it. */
+const LINGER_MS = 100;
+const READY_POLL_MS = 10;
+
+/**
+ * Starts a worker of `actorum serve --store`.
+ * @param ownsProcess false for a worker inside another program, whose own errors it must not handle
+ * @throws UsageError when the database or an address cannot be used
+ */
+export async function serveOnPostgres(
+  options: ServeOptions & { readonly postgres: object },
+  types: ActorTypes,
+  log: Logger,
+  ownsProcess: boolean,
+): Promise<Serving> {
+  const { id, maxPromises, postgres } = options;
+  const { leaseMs } = postgres;
+  const long = types.names.find((type) => Buffer.byteLength(toText(nameOf(type, ''))) > MAX_TYPE_BYTES);
+  if (long !== undefined)
+    throw new UsageError(
+      `the type ${long.slice(0, 60)}… is too long for PostgreSQL`,
+      `give it at most ${MAX_TYPE_BYTES - 1} bytes`,
+    );
+  const database = new Database({ ...postgres, timeoutMs: leaseMs, option: options.nameOf('store'), log });
+  /** What `close` ends, the last one first. */
+  const opened: (() => unknown)[] = [() => database.close()];
+  const closeAll = async () => {
+    for (const close of opened.splice(0).reverse()) await close();
+  };
+  try {
+    const { cluster, secret } = await database.prepare();
+    const process = `${id}.${randomId()}`;
+    let router: Router | undefined;
+    const transport = await openTransport(options, secret, {
+      id: process,
+      cluster,
+      isMember: (name) => router?.isMember(name) === true,
+      onMessages: (lines, from) => router?.receive(lines, from),
+      onWarning: log.warn,
+      onInfo: log.debug,
+    });
+    const [notices, monitor] = [new Subject<Notice>(), new ActorMonitor()];
+    notices.subscribe((notice) => logNotice(log, notice));
+    const notify = (notice: Notice) => notices.next(notice);
+    const sandbox = openSandbox({
+      deadlineMs: options.stepTimeoutMs,
+      ownsProcess: ownsProcess && types.names.length > 0,
+      warn: (actor, text) =>
+        notify({
+          kind: 'failed actor',
+          actor: actor ?? undefined,
+          text: `${actor === null ? 'a module of --actors' : titleOf(actor)}: ${text}`,
+        }),
+    });
+    const address = postgres.advertise ?? reachable(transport.address);
+    const worker = new Worker({
+      id,
+      process,
+      address,
+      database,
+      leaseMs,
+      log,
+      types,
+      sandbox,
+      maxPromises,
+      monitor,
+      notify,
+    });
+    router = new Router(process, worker, database, transport);
+    const leave = async () => {
+      await worker.stop();
+      if (router.topology.sessions.length > 1) await sleep(LINGER_MS);
+    };
+    opened.push(
+      sandbox.close,
+      transport.close,
+      () => router.close(),
+      () => worker.stop(),
+    );
+    const parts = {
+      id,
+      cluster,
+      database,
+      worker,
+      router,
+      transport,
+      types,
+      sandbox,
+      notices,
+      measurements: monitor.measurements,
+    };
+    const server = await openInterface(options, backendOf(parts), log);
+    // First the partitions, so that their next owners serve what still arrives here.
+    opened.push(server.close, leave);
+    let isClosed = false;
+    return {
+      ...server,
+      id,
+      store: database.title,
+      failures: worker.failures,
+      async ready() {
+        const isServed = () =>
+          worker.hasLease && (worker.partitions > 0 || router.topology.sessions.length > 1);
+        while (!isServed() && worker.failure === null && !isClosed) await pause(READY_POLL_MS);
+        return isClosed ? 'it has stopped' : worker.failure;
+      },
+      close() {
+        isClosed = true;
+        return closeAll();
+      },
+    };
+  } catch (error) {
+    await closeAll();
+    throw error;
+  }
+}
+
+/** Workers authenticate each other as nodes do. Without certificates and tokens, they use a secret in the database. */
+function openTransport(
+  { listen, tls, secrets, postgres, nameOf }: ServeOptions,
+  secret: string,
+  options: Omit<TcpOptions, 'listen' | 'peers' | 'tls'>,
+): ReturnType<typeof openTcp> {
+  const credentials = tls ?? { secrets: secrets?.length ? secrets : [secret] };
+  return openTcp({
+    ...options,
+    listen,
+    address: postgres?.advertise,
+    peers: {},
+    tls: credentials,
+    gossips: false,
+  }).catch((error: Error) => {
+    throw new UsageError(`${nameOf('listen')} ${listen}: ${error.message}`, 'choose another address');
+  });
+}
+
+/** An address for a port on all interfaces: that of the first one to a network. */
+function reachable(address: string): string {
+  const { host, port } = readHostAndPort(address) as HostAndPort;
+  if (host !== '0.0.0.0' && host !== '::') return address;
+  const all = Object.values(networkInterfaces()).flatMap((some) => some ?? []);
+  const own = all.find(({ family, internal }) => family === 'IPv4' && !internal);
+  return formatHostAndPort({ host: own?.address ?? '127.0.0.1', port });
+}
+
+type Parts = Parameters<typeof openReads>[1] &
+  Pick<Parameters<typeof addActorMetrics>[1], 'notices' | 'measurements'> & {
+    readonly id: string;
+    readonly cluster: string;
+    readonly database: Database;
+    readonly worker: Worker;
+    readonly router: Router;
+    readonly transport: Awaited<ReturnType<typeof openTcp>>;
+  };
+
+function backendOf(parts: Parts): OpenBackend {
+  const { cluster, database, worker, router, transport, types } = parts;
+  return ({ timers, keepAliveMs }) => {
+    const reads = openReads(database, parts);
+    const streams = new StepStreams(database, timers, keepAliveMs);
+    worker.events.subscribe((event) => {
+      if (event.type === 'committed' && streams.size > 0)
+        for (const { name } of event.changes) streams.wake(name);
+    });
+    router.forwarded.subscribe((name) => streams.wake(name));
+    return {
+      actors: {
+        ...reads,
+        types,
+        request: (op) => router.request(op),
+        watch: (type, id, after) => streams.prepare(type, id, after),
+      },
+      addRoutes(routes) {
+        addWorkerRoutes(routes, parts);
+        addBackupRoutes(routes, backupStore(database, cluster));
+      },
+      addMetrics(registry) {
+        const { gauge, counter, latencies } = metricsIn(registry);
+        const counts = async (type: string) =>
+          worker.hasLease ? (await reads.counts(type, {}, null)).groups : null;
+        addActorMetrics(registry, { ...parts, counts, backlog: () => worker.owner?.backlog ?? null });
+        addPeerMetrics(registry, () => transport.peers());
+        gauge('healthy', '0 if the node has failed', () => (worker.failure === null ? 1 : 0));
+        gauge('open_requests', 'Requests of clients that have no answer yet', () => router.openRequests);
+        gauge('watchers', 'Clients that watch changes', () => streams.size);
+        gauge('worker_has_lease', '1 if this worker has a session in the database', () =>
+          worker.hasLease ? 1 : 0,
+        );
+        gauge('worker_partitions', 'Partitions that this worker owns', () => worker.partitions);
+        counter(
+          'worker_lost_sessions_total',
+          'Sessions that have ended against the will of this worker',
+          () => worker.counts.lostSessions,
+        );
+        counter(
+          'database_rollbacks_total',
+          'How often the database has lost commits that it had confirmed',
+          () => worker.counts.rollbacks,
+        );
+        latencies('database_commit_duration_seconds', 'Time of a group commit', worker.commitTimes);
+      },
+      closeStreams: () => streams.close(),
+    };
+  };
+}
+
+function addWorkerRoutes(routes: RouteContext, { id, worker, router }: Parts): void {
+  const everybody = { GET: null } as const;
+  const health = () => {
+    if (worker.failure !== null) throw unavailable(worker.failure);
+    return { node: id, store: 'postgres', partitions: worker.partitions };
+  };
+  const ready = () => {
+    if (routes.closing.aborted || worker.isStopping) throw unavailable('this node is shutting down');
+    if (!worker.hasLease || worker.trouble !== null)
+      throw unavailable(worker.trouble ?? 'this worker has no lease');
+    return health();
+  };
+  const members = async () => {
+    const { sessions, owners } = await router.refresh().catch(asUnavailable);
+    const workers = sessions.map(({ session, worker: name, address }) => ({
+      id: name,
+      address,
+      partitions: owners.filter((owner) => owner === session).length,
+    }));
+    return { store: 'postgres', workers, partitions: PARTITIONS };
+  };
+  addResource(routes, '/health', { GET: health }, everybody);
+  addResource(routes, '/ready', { GET: ready }, everybody);
+  addResource(routes, '/members', { GET: members });
+  const lacking = (what: string) => () => {
+    throw new HttpError(
+      400,
+      ERROR.notSupported,
+      `${what} of the Raft store, and this worker keeps only actors in PostgreSQL`,
+    );
+  };
+  const keys = lacking('keys are a feature');
+  for (const url of ['/kv', '/kv/*']) addResource(routes, url, { GET: keys, PUT: keys, DELETE: keys });
+  const raft = lacking('this is a route');
+  for (const url of ['/leader', '/peers', '/trace']) addResource(routes, url, { GET: raft, POST: raft });
+}

@@ -1,0 +1,362 @@
+import { LRUCache } from 'lru-cache';
+import { type ActorChange, bytesOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { Claim } from '../../../machines/durable/ownership.machine.ts';
+import type { Once, Outcome } from '../../../machines/operations.ts';
+import { DueTimers } from '../../actors/due-timers.ts';
+import { nameOf } from '../../actors/record.ts';
+import type { ActorStore, Loaded } from '../../actors/store.ts';
+import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
+import {
+  type ActorColumns,
+  fromText,
+  keyOf,
+  partitionOf,
+  type Stored,
+  storedIn,
+  toText,
+  Writes,
+} from './rows.ts';
+import type { Session } from './session.ts';
+
+/** What a store needs of its worker. */
+export type StoreHost = {
+  /** These changes are committed, by a call that has taken so long. */
+  onCommit(changes: readonly ActorChange[], ms: number): void;
+  /** Messages for these partitions of other workers are committed. */
+  onSent(partitions: ReadonlySet<number>): void;
+  isFull(name: string): boolean;
+};
+
+type Partition = {
+  readonly number: number;
+  readonly epoch: number;
+  readonly token: string;
+  isDraining: boolean;
+};
+/** An actor after all changes that the owner has passed on; undefined until it is loaded. */
+type Entry = { readonly partition: Partition; stored: Stored | null | undefined };
+type Load = {
+  readonly name: string;
+  readonly entry: Entry;
+  readonly once: Once | null;
+  done(loaded: Loaded): void;
+};
+
+/** Changes that one transaction commits. Their indexes follow each other. */
+type Batch = {
+  readonly writes: Writes;
+  readonly partitions: Set<Partition>;
+  readonly changes: ActorChange[];
+  readonly callbacks: ((index: number) => void)[];
+  readonly firstIndex: number;
+  bytes: number;
+  /** A call for it may have reached the database. */
+  isInDoubt: boolean;
+};
+
+const BATCH = { changes: 2000, bytes: 4 * 1024 * 1024 } as const;
+const MAX_LOADS = 500;
+const MAX_FETCHED = 1000;
+/** The memory for actors that have no work. */
+const CACHE_BYTES = 32 * 1024 * 1024;
+const ENTRY_BYTES = 500;
+
+/**
+ * The actors of one session on PostgreSQL. One transaction commits the changes of all its partitions (group commit), while
+ * the next batch collects. Commits, timers and messages use the database in turns, so each sees all that the others have done.
+ */
+export class PostgresStore implements ActorStore {
+  readonly #session: Session;
+  readonly #host: StoreHost;
+  readonly #partitions = new Map<number, Partition>();
+  /** The actors that the owner works on. */
+  readonly #open = new Map<string, Entry>();
+  readonly #cache = new LRUCache<string, Entry>({
+    maxSize: CACHE_BYTES,
+    sizeCalculation: ({ stored }) => ENTRY_BYTES + (stored ? stored.row[0].length + stored.row[1].length : 0),
+  });
+  #loads: Load[] = [];
+  /** The first batch may be under way. The last one takes further changes, unless it is. */
+  readonly #batches: Batch[] = [];
+  #latestIndex: number;
+  #turn: Promise<void> = Promise.resolve();
+  #timers = new DueTimers<readonly [dueMs: number, name: string]>();
+  #onScan: Parameters<ActorStore['scan']>[0] = () => {};
+  /** The messages of the latest fetch, which the database has not marked yet. */
+  #unmarked: readonly { readonly id: string; readonly epoch: number }[] = [];
+  #isFetchDue = false;
+  /** The floors of idempotency keys that the database does not have yet, by their series. */
+  readonly floors = new Map<string, number>();
+
+  constructor(session: Session, host: StoreHost) {
+    this.#session = session;
+    this.#host = host;
+    this.#latestIndex = session.confirmedIndex;
+  }
+
+  readonly share = {
+    holds: (name: string) => this.#partitions.get(partitionOf(name))?.isDraining === false,
+    forget: (name: string) => {
+      this.#cache.set(name, this.#open.get(name));
+      this.#open.delete(name);
+    },
+    isFull: (name: string) => this.#host.isFull(name),
+  };
+
+  epochOf(name: string): string {
+    return this.#partitions.get(partitionOf(name))?.token ?? this.#session.id;
+  }
+
+  /** The actors with changes that may or may not be committed. */
+  get inDoubt(): ReadonlySet<string> {
+    const [batch] = this.#batches;
+    return new Set(batch?.isInDoubt ? batch.changes.map(({ name }) => name) : []);
+  }
+
+  /** Gives later changes higher indexes than this one. Call it with the highest of the earlier owners, before `adopt`. */
+  skipTo(index: number): void {
+    this.#latestIndex = Math.max(this.#latestIndex, index);
+  }
+
+  /** Begins to serve partitions. */
+  adopt(claims: readonly Claim[]): void {
+    const { id, database } = this.#session;
+    for (const [number, epoch] of claims)
+      this.#partitions.set(number, { number, epoch, token: id + epoch.toString(36), isDraining: false });
+    this.#inTurn(async () => {
+      this.#timers = new DueTimers();
+      const text =
+        'select name from $schema.actor_rows where needs_recovery and partition = any($1) order by name';
+      const rows = await this.#session.insist(() =>
+        database.read<{ name: string }>(text, [claims.map(([one]) => one)]),
+      );
+      this.#onScan(
+        rows.map(({ name }) => fromText(name)),
+        [],
+      );
+    });
+    this.fetchMessages();
+  }
+
+  drain(claims: readonly Claim[]): void {
+    for (const [number] of claims) (this.#partitions.get(number) as Partition).isDraining = true;
+  }
+
+  /** Forgets the partitions that are drained. Their entries in the cache belong to an earlier epoch from now on. */
+  drop(): void {
+    for (const { number, isDraining } of this.#partitions.values())
+      if (isDraining) this.#partitions.delete(number);
+  }
+
+  load(name: string, once: Once | null, done: (loaded: Loaded) => void): void {
+    let entry = this.#open.get(name);
+    if (entry === undefined) {
+      const [cached, partition] = [
+        this.#cache.get(name),
+        this.#partitions.get(partitionOf(name)) as Partition,
+      ];
+      entry = cached?.partition === partition ? cached : { partition, stored: undefined };
+      if (cached !== undefined) this.#cache.delete(name);
+      this.#open.set(name, entry);
+    }
+    if (entry.stored !== undefined && once === null && this.#loads.length === 0)
+      return done(loadedOf(entry, null));
+    if (this.#loads.push({ name, entry, once, done }) === 1)
+      afterThisTurn(() => this.#session.run(() => this.#loadAll()));
+  }
+
+  commit(changes: readonly ActorChange[], done: (index: number) => void): void {
+    for (const change of changes) {
+      const entry = this.#open.get(change.name) as Entry;
+      const index = ++this.#latestIndex;
+      const batch = this.#batchFor(index);
+      entry.stored = batch.writes.apply(change, index, entry.stored as Stored | null);
+      batch.partitions.add(entry.partition);
+      batch.changes.push(change);
+      batch.callbacks.push(done);
+      batch.bytes += bytesOf(change);
+    }
+  }
+
+  scan(done: Parameters<ActorStore['scan']>[0]): void {
+    this.#onScan = done;
+  }
+
+  dueTimers(nowMs: number, limit: number, done: Parameters<ActorStore['dueTimers']>[2]): void {
+    this.#inTurn(async () => {
+      const held = this.#held.map(({ number }) => number);
+      const values = [held, ...(this.#timers.position ?? ['-Infinity', '']), nowMs, limit];
+      const rows = await this.#rows<Pick<ActorColumns, 'name'> & { due_ms: number }>('due_timers', values);
+      const index = rows.map(({ name, due_ms: dueMs }) => ({
+        name: fromText(name),
+        dueMs,
+        position: [dueMs, name] as const,
+      }));
+      done(...this.#timers.take(nowMs, limit, index));
+    });
+  }
+
+  finished(type: string, beforeMs: number, limit: number, done: Parameters<ActorStore['finished']>[3]): void {
+    // A backup of an earlier format does not say when its actors have finished, so they stay.
+    const text = `
+      select a.name, a.index
+      from (select distinct summary from $schema.summaries where type = $1 and status = 'done') s, lateral (
+        select name, index from $schema.actor_rows
+        where summary = s.summary and since_ms between 1 and $2 and partition = any($3) order by since_ms limit $4) a
+      limit $4`;
+    const values = [
+      toText(nameOf(type, '')),
+      Math.max(0, Math.floor(beforeMs)),
+      this.#held.map(({ number }) => number),
+      limit,
+    ];
+    this.#session.run(async () => {
+      // The owner asks again soon.
+      const rows = await this.#session.attempt(() => this.#session.database.read<ActorColumns>(text, values));
+      if (rows !== undefined) done(rows.map(({ name, index }) => [fromText(name), index]));
+    });
+  }
+
+  /** Passes on the messages for its partitions that the owner does not have yet. */
+  fetchMessages(): void {
+    if (this.#isFetchDue) return;
+    this.#isFetchDue = true;
+    this.#inTurn(async () => {
+      this.#isFetchDue = false;
+      const [held, known] = [this.#held, this.#unmarked];
+      const rows = await this.#rows<{ id: string; partition: number; message: string }>('fetch_messages', [
+        held.map(({ number }) => number),
+        held.map(({ epoch }) => epoch),
+        known.map(({ id }) => id),
+        known.map(({ epoch }) => epoch),
+        MAX_FETCHED,
+      ]);
+      // A partition may have left, and come back, meanwhile.
+      const kept = rows.flatMap(({ id, partition, message }) => {
+        const home = this.#partitions.get(partition);
+        return home !== undefined && !home.isDraining && held.includes(home)
+          ? { id, epoch: home.epoch, message }
+          : [];
+      });
+      this.#unmarked = kept;
+      if (kept.length > 0)
+        this.#onScan(
+          [],
+          kept.map(({ message }) => JSON.parse(message) as OutboxMessage),
+        );
+      if (rows.length === MAX_FETCHED) this.fetchMessages();
+    });
+  }
+
+  get #held(): readonly Partition[] {
+    return [...this.#partitions.values()].filter(({ isDraining }) => !isDraining);
+  }
+
+  #rows<Row>(name: string, values: readonly unknown[]): Promise<Row[]> {
+    return this.#session.insist(() => this.#session.database.rows<Row>(name, values));
+  }
+
+  #inTurn(work: () => Promise<void>): void {
+    this.#turn = this.#turn.then(() => this.#session.run(work));
+  }
+
+  #batchFor(index: number): Batch {
+    const last = this.#batches.at(-1);
+    const isFull = last === undefined || last.changes.length >= BATCH.changes || last.bytes >= BATCH.bytes;
+    if (!isFull && last.firstIndex + last.changes.length === index) return last;
+    const batch: Batch = {
+      writes: new Writes(),
+      partitions: new Set(),
+      changes: [],
+      callbacks: [],
+      firstIndex: index,
+      bytes: 0,
+      isInDoubt: false,
+    };
+    this.#batches.push(batch);
+    this.#inTurn(() => this.#flush(batch));
+    return batch;
+  }
+
+  async #flush(batch: Batch): Promise<void> {
+    const { changes, callbacks, firstIndex } = batch;
+    batch.bytes = Number.POSITIVE_INFINITY;
+    const claims = [...batch.partitions].map(({ number, epoch }) => [number, epoch] as const);
+    // No other session has this partition, so none counts in its shard.
+    const [shard = 0] = this.#partitions.keys();
+    const beganMs = monotonicMs();
+    await this.#session.commit(firstIndex + changes.length - 1, claims, batch.writes.lists(shard), batch);
+    const ms = monotonicMs() - beganMs;
+    this.#batches.shift();
+    const receivers = new Set<number>();
+    for (const [place, { name, row, sent, request }] of changes.entries()) {
+      if (row !== undefined) this.#timers.follow(name, row?.[2] ?? null);
+      if (sent !== undefined) for (const { to } of sent) receivers.add(partitionOf(to));
+      if (request !== undefined && request.once.floor > (this.floors.get(request.once.series) ?? 0))
+        this.floors.set(request.once.series, request.once.floor);
+      callbacks[place]?.(firstIndex + place);
+    }
+    for (const number of receivers) {
+      if (!this.#partitions.has(number)) continue;
+      receivers.delete(number);
+      this.fetchMessages();
+    }
+    if (receivers.size > 0) this.#host.onSent(receivers);
+    this.#host.onCommit(changes, ms);
+  }
+
+  /** Serves the loads that wait, in order. A load stays in the queue until it is answered, so no later one overtakes it. */
+  async #loadAll(): Promise<void> {
+    while (this.#loads.length > 0) {
+      const loads = this.#loads.slice(0, MAX_LOADS);
+      const [firsts] = await Promise.all([this.#firstsOf(loads), this.#fill(loads)]);
+      for (const load of loads) load.done(loadedOf(load.entry, firsts.get(load) ?? null));
+      this.#loads = this.#loads.slice(loads.length);
+    }
+  }
+
+  async #fill(loads: readonly Load[]): Promise<void> {
+    const missing = new Map(
+      loads.flatMap(({ name, entry }) => (entry.stored === undefined ? [[toText(name), entry]] : [])),
+    );
+    if (missing.size === 0) return;
+    const rows = await this.#rows<ActorColumns>('load_actors', [[...missing.keys()]]);
+    for (const entry of missing.values()) entry.stored = null;
+    for (const columns of rows) (missing.get(columns.name) as Entry).stored = storedIn(columns);
+  }
+
+  async #firstsOf(loads: readonly Load[]): Promise<ReadonlyMap<Load, Loaded['first']>> {
+    const keyed = loads.filter((load): load is Load & { once: Once } => load.once !== null);
+    const firsts = new Map<Load, Loaded['first']>();
+    if (keyed.length === 0) return firsts;
+    const rows = await this.#rows<{ place: number; index: number; hash: number; outcome: string | null }>(
+      'load_requests',
+      [keyed.map(({ once }) => keyOf(once.series).key), keyed.map(({ once }) => once.number)],
+    );
+    for (const { place, index, hash, outcome } of rows) {
+      const load = keyed[place - 1] as Load;
+      if (outcome !== null)
+        firsts.set(load, {
+          index,
+          hash,
+          outcome: await this.#withView(load.name, index, JSON.parse(outcome)),
+        });
+      else if (!firsts.has(load)) firsts.set(load, 'expired');
+    }
+    return firsts;
+  }
+
+  /** The record of a large actor lacks its state. The history may still have it. */
+  async #withView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
+    if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
+    const text = 'select view from $schema.steps where name = $1 and index = $2';
+    const [step] = await this.#session.insist(() =>
+      this.#session.database.query<{ view: string }>(text, [toText(name), index]),
+    );
+    return { ...outcome, view: fromText(step?.view ?? '') };
+  }
+}
+
+function loadedOf({ stored }: Entry, first: Loaded['first']): Loaded {
+  return { row: stored?.row ?? null, index: stored?.index ?? 0, first };
+}

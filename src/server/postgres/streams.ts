@@ -1,0 +1,204 @@
+import { answerText, nameOf } from '../../actors/record.ts';
+import { monotonicMs } from '../../host/clock.ts';
+import type { Timers } from '../../runtime/ports.ts';
+import type { ChangeSink, PreparedStream } from '../actor-service.ts';
+import { changesGone, unavailable } from '../errors.ts';
+import { type Database, DatabaseFailure } from './database.ts';
+import { asUnavailable } from './reads.ts';
+import { fromText, partitionOf, toText } from './rows.ts';
+
+type Stream = {
+  readonly name: string;
+  readonly sink: ChangeSink;
+  /** The client has all steps up to this index. */
+  index: number;
+  /** The client must read before it gets more. */
+  isBehind: boolean;
+  /** The client has read nothing since the last keep-alive. */
+  isStuck: boolean;
+};
+type Step = { place: number; index: number; before: number; view: string; emitted: string };
+type Check = { position: number; is_complete: boolean; is_current: boolean };
+
+/** Steps of other workers reach a stream within this time, unless polls take long. */
+const POLL_MS = 50;
+/** The pause after a poll is at least so many times as long as the poll. */
+const REST = 3;
+/** One statement serves so many streams. */
+const CHUNK = 500;
+
+/**
+ * The streams of one worker. They read the table of steps, so no change of an owner can make them skip one. They poll, because
+ * LISTEN does not pass PgBouncer in transaction mode. A step that this worker commits or forwards needs no poll.
+ */
+export class StepStreams {
+  readonly #database: Database;
+  readonly #timers: Timers;
+  readonly #byName = new Map<string, Set<Stream>>();
+  /** The actors that may have new steps. */
+  readonly #due = new Set<string>();
+  /** Changes with each commit of any worker. */
+  #mark = '';
+  #isReading = false;
+  #isClosed = false;
+  size = 0;
+
+  constructor(database: Database, timers: Timers, keepAliveMs: number) {
+    this.#database = database;
+    this.#timers = timers;
+    this.#pollAfter(POLL_MS);
+    this.#keepAliveAfter(keepAliveMs);
+  }
+
+  /** @see ActorService.watch */
+  async prepare(type: string, id: string, after: number | null): Promise<PreparedStream> {
+    const name = nameOf(type, id);
+    const [check] = await this.#check([{ name, index: after ?? 0 }]).catch(asUnavailable);
+    const index = after ?? (check as Check).position;
+    if (this.#isClosed) throw unavailable('this node is shutting down');
+    if (after !== null && !check?.is_complete) throw changesGone(index);
+    return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false, isStuck: false }) };
+  }
+
+  /** An actor has had a step. */
+  wake(name: string): void {
+    if (!this.#byName.has(name)) return;
+    this.#due.add(name);
+    this.#timers.set('stream steps', 0, () => this.#readDue());
+  }
+
+  /** Ends all streams, and opens no more. */
+  close(): void {
+    this.#isClosed = true;
+    for (const timer of ['stream steps', 'stream poll', 'stream keep-alive']) this.#timers.clear(timer);
+    for (const stream of this.#all()) this.#end(stream);
+  }
+
+  #open(stream: Stream): void {
+    const { name, sink } = stream;
+    if (this.#isClosed) return void sink.end();
+    this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(stream));
+    this.size += 1;
+    sink.on('close', () => this.#remove(stream));
+    sink.on('drain', () => {
+      Object.assign(stream, { isBehind: false, isStuck: false });
+      this.wake(name);
+    });
+    stream.isBehind = !sink.progress(stream.index);
+    this.wake(name);
+  }
+
+  #remove(stream: Stream): void {
+    const streams = this.#byName.get(stream.name);
+    if (streams?.delete(stream)) this.size -= 1;
+    if (streams?.size === 0) this.#byName.delete(stream.name);
+  }
+
+  #end(stream: Stream): void {
+    this.#remove(stream);
+    // A client that does not read would never see the end.
+    if (stream.isBehind) stream.sink.destroy();
+    else stream.sink.end();
+  }
+
+  #all(): readonly Stream[] {
+    return [...this.#byName.values()].flatMap((streams) => [...streams]);
+  }
+
+  #isReady(stream: Stream): boolean {
+    return !stream.isBehind && this.#byName.get(stream.name)?.has(stream) === true;
+  }
+
+  #pollAfter(delayMs: number): void {
+    const poll = async () => {
+      const beganMs = monotonicMs();
+      if (this.size > 0) {
+        const text = 'select sum(last_index)::text as mark from $schema.sessions';
+        const [{ mark = this.#mark } = {}] = await this.#database
+          .read<{ mark: string }>(text)
+          .catch(orNothing);
+        if (mark !== this.#mark) for (const name of this.#byName.keys()) this.#due.add(name);
+        this.#mark = mark;
+        await this.#readDue();
+      }
+      this.#pollAfter(Math.min(20 * POLL_MS, Math.max(POLL_MS, REST * (monotonicMs() - beganMs))));
+    };
+    if (!this.#isClosed) this.#timers.set('stream poll', delayMs, poll);
+  }
+
+  async #readDue(): Promise<void> {
+    if (this.#isReading) return;
+    this.#isReading = true;
+    try {
+      while (this.#due.size > 0) {
+        const names = [...this.#due].slice(0, CHUNK);
+        for (const name of names) this.#due.delete(name);
+        await this.#read(
+          names.flatMap((name) => [...(this.#byName.get(name) ?? [])]).filter((one) => !one.isBehind),
+        );
+      }
+    } catch (error) {
+      orNothing(error);
+      // The next poll looks at all streams.
+      this.#mark = '';
+    }
+    this.#isReading = false;
+  }
+
+  async #read(streams: readonly Stream[]): Promise<void> {
+    // Streams of one actor are usually at the same index, and share its rows.
+    const alike = new Map<string, Stream[]>();
+    for (const stream of streams) {
+      const key = `${stream.index} ${stream.name}`;
+      if (alike.get(key)?.push(stream) === undefined) alike.set(key, [stream]);
+    }
+    const groups = [...alike.values()] as [Stream, ...Stream[]][];
+    if (groups.length === 0) return;
+    const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
+    for (const step of await this.#database.rows<Step>('next_steps', values, this.#database.read)) {
+      const text = answerText(step.index, fromText(step.view), 'emitted', fromText(step.emitted));
+      for (const stream of groups[step.place - 1] ?? []) {
+        if (!this.#isReady(stream)) continue;
+        // The steps in between are gone. The client resumes, and gets 410.
+        if (step.before > stream.index) this.#end(stream);
+        else Object.assign(stream, { index: step.index, isBehind: !stream.sink.change(step.index, text) });
+        this.#due.add(stream.name);
+      }
+    }
+  }
+
+  /** A keep-alive shows the clients that their connections work. Without the database, the streams end. */
+  #keepAliveAfter(delayMs: number): void {
+    const keepAlive = async () => {
+      const all = this.#all();
+      for (let start = 0; start < all.length; start += CHUNK) {
+        const chunk = all.slice(start, start + CHUNK).map((stream) => ({ ...stream, stream }));
+        const checks = await this.#check(chunk).catch(orNothing);
+        for (const [place, { stream, index }] of chunk.entries()) {
+          const check = checks[place];
+          if (stream.isStuck || !check?.is_complete) this.#end(stream);
+          else if (stream.isBehind) stream.isStuck = true;
+          else if (this.#isReady(stream)) {
+            // With this index, the client can resume later, even if its actor has not changed for long.
+            if (check.is_current && stream.index === index) stream.index = Math.max(index, check.position);
+            stream.isBehind = !stream.sink.progress(stream.index);
+          }
+        }
+      }
+      this.#keepAliveAfter(delayMs);
+    };
+    if (!this.#isClosed) this.#timers.set('stream keep-alive', delayMs, keepAlive);
+  }
+
+  #check(streams: readonly Pick<Stream, 'name' | 'index'>[]): Promise<Check[]> {
+    const names = streams.map(({ name }) => name);
+    const values = [names.map(toText), names.map(partitionOf), streams.map(({ index }) => index)];
+    return this.#database.rows<Check>('check_streams', values, this.#database.read);
+  }
+}
+
+/** No rows, in place of a fault of the database. The worker logs those. */
+function orNothing(error: unknown): never[] {
+  if (error instanceof DatabaseFailure) return [];
+  throw error;
+}

@@ -1,0 +1,350 @@
+import { ReplaySubject, Subject } from 'rxjs';
+import type { ActorChange } from '../../../machines/durable/changes.ts';
+import {
+  type Claim,
+  type OwnershipEffect,
+  type OwnershipEvent,
+  ownershipMachine,
+} from '../../../machines/durable/ownership.machine.ts';
+import { Owner } from '../../actors/owner.ts';
+import type { OwnerHost } from '../../actors/ports.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
+import { randomId } from '../../host/entropy.ts';
+import type { Logger } from '../../host/log.ts';
+import { ChartActor, listen } from '../../runtime/chart-actor.ts';
+import { createStepper } from '../../runtime/step.ts';
+import { counted } from '../../util/format.ts';
+import { type Database, DatabaseFailure } from './database.ts';
+import { keyOf, PARTITIONS } from './rows.ts';
+import { columnsOf, Session } from './session.ts';
+import { PostgresStore } from './store.ts';
+
+/** The sessions of all workers, oldest first, and the session of each partition. */
+export type Topology = {
+  readonly version: number;
+  readonly sessions: readonly {
+    readonly session: string;
+    /** The name of the process, and where other workers reach it. */
+    readonly process: string;
+    readonly address: string;
+    /** Its `--id`. */
+    readonly worker: string;
+    /** Its actors for which too many messages wait. */
+    readonly full: readonly string[];
+  }[];
+  readonly owners: readonly (string | null)[];
+};
+
+export type WorkerOptions = Pick<OwnerHost, 'types' | 'sandbox' | 'maxPromises' | 'monitor' | 'notify'> & {
+  readonly id: string;
+  readonly process: string;
+  readonly address: string;
+  readonly database: Database;
+  readonly leaseMs: number;
+  readonly log: Logger;
+};
+
+/** What the other parts of a worker learn from it. */
+export type WorkerEvent =
+  | { readonly type: 'topology'; readonly topology: Topology }
+  /** It has joined or has released partitions, so the other workers should look at their shares. */
+  | { readonly type: 'rebalance' }
+  | { readonly type: 'adopted' }
+  /** Its requests get no answer. Only those for the actors `inDoubt` may have been applied. */
+  | { readonly type: 'abandoned'; readonly inDoubt: ReadonlySet<string> }
+  | { readonly type: 'committed'; readonly changes: readonly ActorChange[] }
+  /** Messages for these partitions of other workers are committed. */
+  | { readonly type: 'sent'; readonly partitions: ReadonlySet<number> };
+
+/** All that belongs to one session. */
+type Ownership = { readonly session: Session; readonly store: PostgresStore; readonly owner: Owner };
+
+const RENEWALS_PER_LEASE = 6;
+const LONGEST_TICK_MS = 500;
+const DRAIN_POLL_MS = 2;
+const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
+/** An outage is logged when statements have failed for so long. */
+const OUTAGE_MS = 500;
+
+const stepper = createStepper(ownershipMachine);
+
+/** Runs the ownership chart of one process against the database, and the actors of the partitions that it gets. */
+export class Worker {
+  readonly events = new Subject<WorkerEvent>();
+  /** Emits once when the worker cannot go on, with what to do. */
+  readonly failures = new ReplaySubject<string>(1);
+  failure: string | null = null;
+  /** Why the database cannot be used at the moment; null if it can. */
+  trouble: string | null = null;
+  /** For the metrics: lost sessions, and how often the database has lost confirmed commits. */
+  readonly counts = { lostSessions: 0, rollbacks: 0 };
+  /** How long each commit has taken, in milliseconds. */
+  readonly commitTimes = new Subject<number>();
+  readonly #options: WorkerOptions;
+  readonly #chart = new ChartActor('ownership', stepper);
+  readonly #timers = new NamedTimers();
+  readonly #stopped = new ReplaySubject<void>(1);
+  #ownership: Ownership | null = null;
+  /** The latest session with a commit, until the database has shown that it still has that commit. */
+  #unverified: Session | null = null;
+  #fullMailboxes: ReadonlySet<string> = new Set();
+  #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
+  #isAwake = false;
+
+  constructor(options: WorkerOptions) {
+    this.#options = options;
+    listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
+    this.#chart.start(undefined);
+  }
+
+  /** Null without a session. */
+  get owner(): Owner | null {
+    return this.#ownership?.owner ?? null;
+  }
+
+  get hasLease(): boolean {
+    return this.#ownership?.session.isLive === true;
+  }
+
+  get partitions(): number {
+    return this.#chart.snapshot.context.held.length;
+  }
+
+  get isStopping(): boolean {
+    return this.#chart.snapshot.context.isStopping;
+  }
+
+  /** Whether requests for this actor go to `owner`. */
+  holds(name: string): boolean {
+    return this.#ownership?.store.share.holds(name) === true;
+  }
+
+  /** Looks at the share of this worker now. */
+  rebalance(): void {
+    this.#tell({ type: 'tick' });
+  }
+
+  fetchMessages(): void {
+    this.#ownership?.store.fetchMessages();
+  }
+
+  /** Commits the open steps, gives up all partitions, and stops all invocations. */
+  stop(): Promise<void> {
+    this.#tell({ type: 'stop' });
+    return new Promise((resolve) => this.#stopped.subscribe(resolve));
+  }
+
+  #tell(event: OwnershipEvent): void {
+    if (this.#chart.snapshot.status === 'active') this.#chart.inbox.next(event);
+    if (this.#chart.snapshot.status === 'active') return;
+    this.#timers.clearAll();
+    this.#stopped.next();
+  }
+
+  #carryOut(effect: OwnershipEffect): void {
+    if (effect.type === 'join') return void this.#join();
+    if (effect.type === 'wait') {
+      const ms = Math.min(LONGEST_TICK_MS, this.#options.leaseMs / RENEWALS_PER_LEASE);
+      return this.#timers.set('tick', ms, () => this.rebalance());
+    }
+    const ownership = this.#ownership as Ownership;
+    if (effect.type === 'abandon') this.#abandon(ownership);
+    else if (effect.type === 'drain') this.#drain(ownership, effect.claims);
+    else if (effect.type === 'renew') ownership.session.run(() => this.#renew(ownership));
+    else if (effect.type === 'acquire') ownership.session.run(() => this.#acquire(ownership, effect.share));
+    else if (effect.type === 'release') ownership.session.run(() => this.#release(ownership, effect));
+    else if (effect.claims.length > 0) {
+      ownership.store.adopt(effect.claims);
+      ownership.owner.pollTimers();
+      this.events.next({ type: 'adopted' });
+    }
+  }
+
+  async #join(): Promise<void> {
+    const { id, process, address, database, leaseMs, log } = this.#options;
+    const [own, sentMs, earlier] = [randomId(), monotonicMs(), this.#unverified];
+    const values = [own, process, id, address, leaseMs, earlier?.id, earlier?.confirmedIndex ?? 0];
+    const joined = await database
+      .call<{ index: number; hasLost: boolean } | null>('join_cluster', ...values)
+      .then(
+        (answer) => {
+          this.#onStatement(null);
+          if (answer === null) this.trouble = 'the cluster is restoring a backup';
+          return answer;
+        },
+        (error) => {
+          if (!(error instanceof DatabaseFailure)) throw error;
+          this.#onStatement(error);
+          return null;
+        },
+      );
+    if (joined === null) return this.#tell({ type: 'join.failed' });
+    this.#unverified = null;
+    if (joined.hasLost) {
+      this.counts.rollbacks += 1;
+      log.error(
+        `${database.title} has gone back in time: it lacks commits that it had confirmed to this worker. Actors go on ` +
+          'from their earlier states. A restore or a failover to an asynchronous standby does that; see docs/postgres.md',
+      );
+    }
+    this.#ownership = this.#own(own, joined.index, sentMs);
+    this.#sweepAfter(this.#ownership, SWEEP.idleMs);
+    this.#tell({ type: 'joined' });
+  }
+
+  #own(id: string, index: number, sentMs: number): Ownership {
+    const { database, leaseMs, log } = this.#options;
+    const session = new Session(id, index, sentMs, {
+      database,
+      leaseMs,
+      onStatement: (failure) => this.#onStatement(failure),
+      onLost: (reason) => {
+        log.warn(`this worker has lost its ${counted(this.partitions, 'partition')}: ${reason}`);
+        this.counts.lostSessions += 1;
+        this.#tell({ type: 'lost' });
+      },
+    });
+    const store = new PostgresStore(session, {
+      onCommit: (changes, ms) => {
+        this.commitTimes.next(ms);
+        this.events.next({ type: 'committed', changes });
+      },
+      onSent: (partitions) => this.events.next({ type: 'sent', partitions }),
+      isFull: (name) => this.#fullMailboxes.has(name),
+    });
+    const host = {
+      ...this.#options,
+      timers: session.timers,
+      wallMs,
+      observer: () => null,
+      wake: () => this.#wake(),
+    };
+    return { session, store, owner: new Owner(store, host) };
+  }
+
+  #wake(): void {
+    if (this.#isAwake) return;
+    this.#isAwake = true;
+    afterThisTurn(() => {
+      this.#isAwake = false;
+      // A process that was frozen runs no step before the timer of its lease fires.
+      if (this.hasLease) this.owner?.work();
+    });
+  }
+
+  async #renew({ session, store, owner }: Ownership): Promise<void> {
+    const { database, leaseMs } = this.#options;
+    const topology = await session.extending(() =>
+      database.call<Topology | null>(
+        'renew',
+        session.id,
+        leaseMs,
+        session.confirmedIndex,
+        JSON.stringify(owner.fullMailboxes),
+      ),
+    );
+    const { version, sessions, owners } = topology;
+    const fault = database.faultOf(version);
+    if (fault !== null && this.failure === null) {
+      this.failure = `${fault.message}; ${fault.hint}`;
+      this.failures.next(this.failure);
+      this.#tell({ type: 'stop' });
+    }
+    this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
+    this.events.next({ type: 'topology', topology });
+    if (this.partitions === 0) this.events.next({ type: 'rebalance' });
+    // The notice of a sender may have been lost.
+    store.fetchMessages();
+    this.#wake();
+    this.#tell({
+      type: 'renewed',
+      total: PARTITIONS,
+      free: owners.filter((one) => one === null).length,
+      sessions: sessions.length,
+      rank: sessions.findIndex((one) => one.session === session.id),
+      owned: owners.flatMap((one, partition) => (one === session.id ? partition : [])),
+    });
+  }
+
+  async #acquire({ session, store }: Ownership, share: number): Promise<void> {
+    const { database, log } = this.#options;
+    const answer = await session.insist(() =>
+      database.call<{ index: number; claims: Claim[] } | null>('acquire', session.id, share),
+    );
+    if (answer === null) return session.refused();
+    if (answer.claims.length !== this.partitions)
+      log.info(`this worker owns ${answer.claims.length} of ${PARTITIONS} partitions`);
+    store.skipTo(answer.index);
+    this.#tell({ type: 'acquired', claims: answer.claims });
+  }
+
+  #drain({ session, store, owner }: Ownership, claims: readonly Claim[]): void {
+    store.drain(claims);
+    owner.drain();
+    const poll = () =>
+      owner.isDrained ? this.#tell({ type: 'drained' }) : session.timers.set('drain', DRAIN_POLL_MS, poll);
+    poll();
+  }
+
+  async #release(
+    { session, store, owner }: Ownership,
+    { claims, isLast }: Extract<OwnershipEffect, { type: 'release' }>,
+  ): Promise<void> {
+    const { database, log } = this.#options;
+    owner.drop();
+    store.drop();
+    await session.insist(() =>
+      isLast
+        ? database.call('end_sessions', [session.id])
+        : database.call('release', session.id, ...columnsOf(claims)),
+    );
+    log.info(`this worker owns ${this.partitions} of ${PARTITIONS} partitions`);
+    this.events.next({ type: 'rebalance' });
+    this.#tell({ type: 'released' });
+  }
+
+  #abandon({ session, store, owner }: Ownership): void {
+    this.#ownership = null;
+    if (session.hasCommitted) this.#unverified = session;
+    const invocations = owner.close();
+    while (invocations.hasWork) invocations.work();
+    session.close();
+    this.events.next({ type: 'abandoned', inDoubt: store.inDoubt });
+  }
+
+  /** Deletes old steps and idempotency records, a part at a time. */
+  #sweepAfter(ownership: Ownership, delayMs: number): void {
+    const { session, store } = ownership;
+    const sweep = async () => {
+      const floors = [...store.floors].map(([series, floor]) => ({ ...keyOf(series), floor }));
+      store.floors.clear();
+      const values = [
+        floors.map(({ key }) => key),
+        floors.map(({ series }) => series),
+        floors.map(({ floor }) => floor),
+        SWEEP.rows,
+      ];
+      const { database } = session;
+      const rows = await session.attempt(() =>
+        database.rows<{ sweep: boolean }>('sweep', values, database.read),
+      );
+      this.#sweepAfter(ownership, rows?.[0]?.sweep ? SWEEP.busyMs : SWEEP.idleMs);
+    };
+    session.timers.set('sweep', delayMs, () => session.run(sweep));
+  }
+
+  #onStatement(failure: DatabaseFailure | null): void {
+    const { database, log } = this.#options;
+    if (failure === null) {
+      if (this.#outage?.isLogged) log.warn(`${database.title} answers again`);
+      [this.#outage, this.trouble] = [null, null];
+      return;
+    }
+    this.trouble = `the database does not answer: ${failure.message}`;
+    this.#outage ??= { sinceMs: monotonicMs(), isLogged: false };
+    if (this.#outage.isLogged || monotonicMs() < this.#outage.sinceMs + OUTAGE_MS)
+      return log.debug(this.trouble);
+    this.#outage.isLogged = true;
+    log.warn(`cannot use ${database.title}: ${failure.message}; this worker keeps trying`);
+  }
+}

@@ -1,0 +1,44 @@
+import type { Observable } from 'rxjs';
+import { partsOf } from '../actors/record.ts';
+import type { Logger } from '../host/log.ts';
+import type { Notice } from '../replica/notices.ts';
+import { UsageError } from '../util/usage.ts';
+import { type HttpServer, openHttp } from './http.ts';
+import type { NetworkNode } from './network-node.ts';
+import type { ServeOptions } from './options.ts';
+import type { OpenBackend } from './route-context.ts';
+
+/** What a node of the Raft store and a worker on PostgreSQL have in common. */
+
+/** A node with its HTTP server. */
+export type Serving = Omit<HttpServer, 'close'> & {
+  readonly id: string;
+  /** Where it keeps its data, for people. */
+  readonly store: string;
+  /** Left out on PostgreSQL. */
+  readonly node?: NetworkNode;
+  /** Emits why the node cannot go on. */
+  readonly failures: Observable<string>;
+  /** Resolves with null when the node can serve requests, or with the reason why it never will. */
+  ready(): Promise<string | null>;
+  /** Hands its actors over, finishes the open requests, and stops. */
+  close(): Promise<void>;
+};
+
+/** @throws UsageError when the address cannot be used */
+export function openInterface(options: ServeOptions, backend: OpenBackend, log: Logger): Promise<HttpServer> {
+  const { http, tls, tokens, rateLimit, nameOf } = options;
+  const limits = { requestsPerSecond: rateLimit };
+  return openHttp({ backend, ...http, log, tls, tokens, ...options.access, limits }).catch((error: Error) => {
+    throw new UsageError(
+      `${nameOf('http')} ${http.host}:${http.port}: ${error.message}`,
+      'choose another address',
+    );
+  });
+}
+
+export function logNotice(log: Logger, { kind, text, actor }: Notice): void {
+  const [type, id] = actor === undefined ? [] : partsOf(actor);
+  const fields = type === undefined ? {} : { type, id: id as string };
+  (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text, fields);
+}

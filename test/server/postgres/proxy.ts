@@ -1,0 +1,61 @@
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+
+/** A TCP proxy between workers and their database, which can do harm to commits. */
+export class DatabaseProxy {
+  /** The port of the server. A failover changes it. */
+  target: number;
+  /**
+   * What becomes of the next commit. `cut` passes it on and breaks the connection. `drop` breaks the connection before.
+   * `hold` keeps it back until `release`, even if its worker gives up.
+   */
+  onCommit: () => 'pass' | 'cut' | 'drop' | 'hold' = () => 'pass';
+  readonly #server = createServer((client) => this.#serve(client));
+  readonly #sockets = new Set<Socket>();
+  readonly #held: (() => Promise<unknown>)[] = [];
+
+  private constructor(target: number) {
+    this.target = target;
+  }
+
+  static async start(target: number): Promise<DatabaseProxy> {
+    const proxy = new DatabaseProxy(target);
+    await once(proxy.#server.listen(0, '127.0.0.1'), 'listening');
+    return proxy;
+  }
+
+  get url(): string {
+    return `postgres://app@127.0.0.1:${(this.#server.address() as AddressInfo).port}/postgres`;
+  }
+
+  /** Passes the held commits on, and waits for the answers of the database. @returns their number */
+  async release(): Promise<number> {
+    return (await Promise.all(this.#held.splice(0).map((send) => send()))).length;
+  }
+
+  end(): void {
+    this.#server.close();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #serve(client: Socket): void {
+    const server = connect({ port: this.target, host: '127.0.0.1', noDelay: true });
+    let kept: Buffer[] | null = null;
+    for (const socket of [client.setNoDelay(), server]) {
+      this.#sockets.add(socket.on('error', () => {}));
+      socket.on('close', () => this.#sockets.delete(socket));
+    }
+    server.on('data', (chunk) => client.write(chunk)).on('close', () => client.destroy());
+    client.on('close', () => kept ?? server.end());
+    client.on('data', (chunk: Buffer) => {
+      if (kept !== null) return void kept.push(chunk);
+      const harm = chunk.includes('commit_changes') ? this.onCommit() : 'pass';
+      if (harm === 'pass' || harm === 'cut') server.write(chunk);
+      if (harm === 'cut' || harm === 'drop') client.destroy();
+      if (harm !== 'hold') return;
+      const chunks = [chunk];
+      kept = chunks;
+      this.#held.push(async () => server.destroyed || once(server.end(Buffer.concat(chunks)), 'close'));
+    });
+  }
+}

@@ -1,0 +1,515 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { connect as connectTcp } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import pg from 'pg';
+import { firstValueFrom, take, toArray } from 'rxjs';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
+import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
+import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
+import { createAuthority } from '../../support/certificates.ts';
+import {
+  hasPgBouncer,
+  hasPostgres,
+  newSchema,
+  PostgresServer,
+  startPgBouncer,
+  sweep,
+} from '../../support/postgres.ts';
+import { ownNodes } from '../own-nodes.ts';
+import { alarm, listener, register } from './machines.ts';
+import { DatabaseProxy } from './proxy.ts';
+
+const PATIENT = { timeout: 60_000, interval: 20 };
+const ACTORS = { register, alarm, listener };
+const range = (count: number) => Array.from({ length: count }, (_, place) => place);
+const write = (value: unknown) => ({ type: 'WRITE', value });
+
+/** Workers on a new schema of the shared server. */
+async function workers(count = 1, actors: NodeOptions['actors'] = ACTORS, more: NodeOptions = {}) {
+  const { server, store, storeSchema } = await newSchema();
+  const nodes = await ownNodes(actors, count, { store, storeSchema, ...more });
+  const shares = async () =>
+    (await nodes.ask('GET', '/members')).body.workers.map((one: { partitions: number }) =>
+      Math.round(256 / one.partitions),
+    );
+  await expect.poll(shares, PATIENT).toEqual(range(count).map(() => count));
+  const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
+  return { ...nodes, server, store, storeSchema, sql };
+}
+
+/** One more worker, until the end of the test. */
+async function worker(options: NodeOptions): Promise<EmbeddedNode> {
+  const node = await startNode({
+    http: '127.0.0.1:0',
+    actors: ACTORS,
+    logLevel: 'silent',
+    leaseMs: 20_000,
+    ...options,
+  });
+  onTestFinished(() => node.stop());
+  return node;
+}
+
+/** What the process writes to a stream, until the end of the test. */
+function captured(stream = process.stderr): string[] {
+  const lines: string[] = [];
+  const spy = vi.spyOn(stream, 'write').mockImplementation((line) => lines.push(String(line)) > 0);
+  onTestFinished(() => spy.mockRestore());
+  return lines;
+}
+
+it('keeps the partitions of names, which databases have stored', () => {
+  expect(['order/o-17', 'a/', 'counter/😀'].map(partitionOf)).toEqual([104, 106, 118]);
+});
+
+it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', () => {
+  const units = fc.constantFrom('\0', '\x01', '\x02', '0', '1', 'd800', '\ud800', '\udc00', 'é', '\uffff');
+  const texts = fc.string({ unit: units });
+  const order = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
+  const isWellFormed = (text: string) => Buffer.from(text).toString() === text;
+  fc.assert(
+    fc.property(texts, texts, (a, b) => {
+      expect([fromText(toText(a)), isWellFormed(toText(a)), toText(a).includes('\0')]).toEqual([
+        a,
+        true,
+        false,
+      ]);
+      if (isWellFormed(a) && isWellFormed(b)) expect(order(toText(a), toText(b))).toBe(order(a, b));
+    }),
+  );
+});
+
+describe.skipIf(!hasPostgres)('a worker', () => {
+  it('stores what PostgreSQL cannot hold as it is, in one batch with others, and its views stay readable', async () => {
+    const { store, storeSchema, sql } = await workers();
+    const odd = createMachine({
+      id: 'a/b%\0',
+      version: '\0',
+      initial: 'x\0'.repeat(3000),
+      states: { ['x\0'.repeat(3000)]: {} },
+    });
+    const node = await worker({
+      store,
+      storeSchema: `${storeSchema}_b`,
+      actors: { ...ACTORS, [odd.id]: odd },
+    });
+    const ids = ['\0', '\x01'.repeat(1024), '\ud800', '\udc00', '\ufffd', "'; --", '{"a",NULL}', '\\u0000'];
+    const held = (id: string) => ({ [id]: id, big: 1e308, when: new Date(0) });
+    const sendAll = () =>
+      Promise.all(
+        ids.map((id) => node.send('register', id, write(held(id)), { idempotencyKey: id.slice(0, 255) })),
+      );
+    const [first] = await Promise.all([
+      sendAll(),
+      node.create(odd.id, '\x01'.repeat(1024)),
+      node.send('alarm', 'a', { type: 'ARM', number: 1, ms: 1e300 }),
+    ]);
+    await node.stop();
+    const next = await worker({ store, storeSchema: `${storeSchema}_b` });
+    for (const [place, id] of ids.entries()) {
+      expect(await next.send('register', id, write(held(id)), { idempotencyKey: id.slice(0, 255) })).toEqual(
+        first[place],
+      );
+      await expect(next.create('register', id)).rejects.toMatchObject({ status: 409 });
+    }
+    const rows = await sql('select type, id, context, next_timer from $schema_b.actors');
+    expect(rows.filter(({ context }) => context !== null)).toHaveLength(ids.length + 2);
+    expect(rows.find(({ id }) => id === '\\u0000')?.context.value['\\u0000']).toBe('\\u0000');
+    expect(await sql('select from $schema_b.history where event is not null')).toHaveLength(ids.length + 2);
+  });
+
+  it('shows actors and their histories to SQL', async () => {
+    const { client, sql } = await workers();
+    const { index } = await client.actor('register', 'a/b').send(write({ total: 5 }));
+    expect(await sql("select * from $schema.actors where (context -> 'value' ->> 'total')::int > 3")).toEqual(
+      [
+        {
+          type: 'register',
+          id: 'a/b',
+          state: {},
+          status: 'active',
+          context: { value: { total: 5 } },
+          output: null,
+          version: null,
+          since: expect.any(Date),
+          next_timer: null,
+          index: `${index}`,
+        },
+      ],
+    );
+    expect(await sql('select id, cause, event, time from $schema.history')).toEqual([
+      { id: 'a/b', cause: 'send', event: write({ total: 5 }), time: expect.any(Date) },
+    ]);
+  });
+
+  it('keeps its tables from growing', async () => {
+    const short = register.provide({});
+    const { client, ask, sql, storeSchema } = await workers(1, {
+      short: createMachine({ ...(short.config as object), meta: { history: 4 } }),
+    });
+    for (const value of range(30)) await client.actor('short', 'a').send(write(value));
+    await ask('POST', '/actors/short/gone', write(1), { 'idempotency-key': 'k' });
+    await ask('DELETE', '/actors/short/gone');
+    const sizes = async () =>
+      (
+        await sql(
+          'select (select count(*) from $schema.steps)::int as steps, (select count(*) from $schema.requests)::int as requests',
+        )
+      )[0];
+    await sweep(storeSchema);
+    // The latest record of the client, its floor, and the record of the key.
+    await expect.poll(sizes, PATIENT).toEqual({ steps: 4, requests: 3 });
+    await sql("update $schema.requests set time = time - interval '61 minutes'");
+    await expect.poll(sizes, PATIENT).toEqual({ steps: 4, requests: 0 });
+  });
+
+  it('does not apply a numbered request again after its client has declared it answered', async () => {
+    const { ask, sql } = await workers();
+    const send = (number: number) =>
+      ask(
+        'POST',
+        '/actors/listener/a',
+        { type: 'HEAR', number },
+        { 'idempotency-key': `c-${number}`, 'idempotency-floor': `${number}` },
+      );
+    await send(1);
+    await send(2);
+    await expect.poll(() => sql('select from $schema.requests where number = 1'), PATIENT).toEqual([]);
+    expect([(await send(1)).status, (await send(2)).body.context.heard]).toEqual([504, [1, 2]]);
+  });
+
+  it('says that keys belong to the Raft store, and has metrics', async () => {
+    const { ask, urls, client } = await workers();
+    await expect(client.get('a')).rejects.toMatchObject({
+      status: 400,
+      message: expect.stringContaining('feature of the Raft store'),
+    });
+    await ask('POST', '/actors/register/a', write(1));
+    const text = await (await fetch(`${urls[0]}/metrics`)).text();
+    for (const line of [
+      'actors{type="register",status="active"} 1',
+      'worker_partitions 256',
+      'database_commit_duration_seconds_count 1',
+    ])
+      expect(text).toContain(`actorum_${line}\n`);
+    const documented = readFileSync('docs/postgres.md', 'utf8');
+    expect(
+      text.match(/(?<=# TYPE )actorum_(worker|database)\w+/g)?.filter((name) => !documented.includes(name)),
+    ).toEqual([]);
+  });
+
+  it('uses the pool of the application with its own parsers and isolation level, and leaves it open', async () => {
+    const { store, storeSchema } = await newSchema();
+    const types = { getTypeParser: () => () => 'mine' };
+    const pool = new pg.Pool({
+      connectionString: store,
+      max: 2,
+      types,
+      options: '-c default_transaction_isolation=serializable',
+    });
+    onTestFinished(() => pool.end());
+    const node = await worker({ store: pool, storeSchema });
+    const answers = await Promise.all(
+      range(50).map((number) => node.send('listener', 'a', { type: 'HEAR', number })),
+    );
+    expect(answers.at(-1)?.context).toEqual({ heard: range(50) });
+    await node.stop();
+    expect((await pool.query('select 1 as one')).rows).toEqual([{ one: 'mine' }]);
+  });
+
+  it('repeats a commit whose connection breaks, and applies it once', async () => {
+    const { server, storeSchema } = await newSchema();
+    const proxy = await DatabaseProxy.start(server.port);
+    const node = await worker({ store: proxy.url, storeSchema });
+    const harms = ['cut', 'cut', 'pass', 'drop', 'pass'] as const;
+    let commits = 0;
+    proxy.onCommit = () => harms[commits++] ?? 'pass';
+    for (const number of range(3)) await node.send('listener', 'a', { type: 'HEAR', number });
+    expect(await server.sql(`select context from ${storeSchema}.history`)).toEqual(
+      [[0], [0, 1], [0, 1, 2]].map((heard) => ({ context: { heard } })),
+    );
+    await node.stop();
+    proxy.end();
+  });
+
+  it('is fenced: a commit that arrives after its lease overwrites nothing', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    const proxy = await DatabaseProxy.start(server.port);
+    const slow = await worker({ store: proxy.url, storeSchema, leaseMs: 2000 });
+    await slow.send('register', 'a', write('first'));
+    proxy.onCommit = () => 'hold';
+    await expect(slow.send('register', 'a', write('late'))).rejects.toMatchObject({
+      status: 504,
+      applied: 'unknown',
+    });
+    await slow.stop();
+    const next = await worker({ store, storeSchema });
+    await next.create('register', 'other');
+    await next.send('register', 'a', write('acknowledged'), { idempotencyKey: 'k' });
+    expect(await proxy.release()).toBeGreaterThan(0);
+    proxy.end();
+    expect(await (await fetch(`${next.url}/actors/register/a`)).json()).toMatchObject({
+      context: { value: 'acknowledged' },
+    });
+  });
+});
+
+describe.skipIf(!hasPostgres)('several workers', () => {
+  it('start together on an empty database, and each serves and streams every actor', async () => {
+    const { client, urls, ask } = await workers(3);
+    const ids = range(12).map(String);
+    const streams = ids.map((id) =>
+      firstValueFrom(client.actor('register', id, { since: 0 }).pipe(take(4), toArray())),
+    );
+    for (const [value, url] of urls.entries())
+      for (const id of ids)
+        await fetch(`${url}/actors/register/${id}`, { method: 'POST', body: JSON.stringify(write(value)) });
+    for (const id of ids) await ask('DELETE', `/actors/register/${id}`);
+    for (const steps of await Promise.all(streams))
+      expect(steps.map(({ context }) => context?.value)).toEqual([0, 1, 2, undefined]);
+  });
+
+  it('move only the invocations of the partitions that change owners, and fire the timers of all', async () => {
+    const [running, starts] = [new Set<string>(), [] as string[]];
+    const src = fromCallback(({ self }) => {
+      starts.push(self.id);
+      running.add(`${self.id} ${starts.length}`);
+      const own = `${self.id} ${starts.length}`;
+      return () => running.delete(own);
+    });
+    const actors = { ...ACTORS, job: createMachine({ invoke: { src } }) };
+    const { client, store, storeSchema } = await workers(1, actors);
+    const ids = range(40);
+    await Promise.all(ids.map((id) => client.actor('job', `${id}`).create()));
+    await Promise.all(
+      ids.map((number) =>
+        client.actor('alarm', `${number}`).send({ type: 'ARM', number: 3 * number, ms: 40 * number }),
+      ),
+    );
+    const other = await worker({ store, storeSchema, actors });
+    const moved = ids.filter((id) => partitionOf(`job/${id}`) >= 128).length;
+    await expect.poll(() => [starts.length, running.size], PATIENT).toEqual([40 + moved, 40]);
+    await other.stop();
+    await expect.poll(() => [starts.length, running.size], PATIENT).toEqual([40 + 2 * moved, 40]);
+    const heard = async () =>
+      (await client.actor('listener', '0').getSnapshot())?.context.heard.toSorted(
+        (a: number, b: number) => a - b,
+      );
+    await expect.poll(heard, PATIENT).toEqual(ids.map((number) => 3 * number));
+  });
+
+  it('take no request from a stranger on their peer port', async () => {
+    const { ask } = await workers(1, ACTORS, { logLevel: 'silent' });
+    const [host, port] = (await ask('GET', '/members')).body.workers[0].address.split(':');
+    const op = { type: 'send', actor: 'register', id: 'a', event: JSON.stringify(write(1)) };
+    const socket = connectTcp({ host, port }).on('error', () => {});
+    socket.resume().write(`${JSON.stringify({ type: 'request', number: 1, op })}\n`);
+    await new Promise((resolve) => socket.on('close', resolve));
+    expect((await ask('GET', '/actors/register/a')).status).toBe(404);
+  });
+
+  it.skipIf(!hasPgBouncer)('work behind PgBouncer in transaction mode', async () => {
+    const bouncer = await startPgBouncer((await newSchema()).server);
+    onTestFinished(bouncer.end);
+    const { client, urls } = await workers(2, ACTORS, { store: bouncer.url });
+    const stream = firstValueFrom(client.actor('listener', '0', { since: 0 }).pipe(take(10), toArray()));
+    await Promise.all(
+      range(10).map((id) => client.actor('alarm', `${id}`).send({ type: 'ARM', number: 3 * id })),
+    );
+    expect((await stream).at(-1)?.context.heard).toHaveLength(10);
+    expect((await client.actors('alarm').count()).count).toBe(10);
+    expect(await (await fetch(`${urls[1]}/backup`)).text()).toContain('"sha256"');
+  });
+});
+
+it.skipIf(!hasPostgres)(
+  'moves actors from Raft to PostgreSQL and back, with all that they wait for',
+  async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'actorum-move-'));
+    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+    const teller = createMachine({
+      on: {
+        TELL: {
+          actions: sendTo(
+            ({ system }) => system.get('listener/paused'),
+            ({ event }) => ({ type: 'HEAR', number: (event as AnyEventObject).number }),
+          ),
+        },
+      },
+    });
+    const actors = { ...ACTORS, teller };
+    const [first, second, third] = [await ownNodes(actors), await workers(2, actors), await ownNodes(actors)];
+    const large = 'x'.repeat(5000);
+    const repeat = async ({ ask }: typeof first) => [
+      await ask('POST', '/actors/register/a', write(large), { 'idempotency-key': 'k'.repeat(255) }),
+      await ask('POST', '/actors/register/a', write(2), {
+        'idempotency-key': 'c-5',
+        'idempotency-floor': '4',
+      }),
+      await ask(
+        'POST',
+        '/actors/register/a',
+        { type: large },
+        { 'idempotency-key': 'c-6', 'idempotency-floor': '4' },
+      ),
+    ];
+    const answers = await repeat(first);
+    await first.client.put('key', 1);
+    await first.client.actor('listener', 'paused').create();
+    await first.client.actor('listener', 'paused').pause();
+    await first.client.actor('alarm', 'a').send({ type: 'ARM', number: 1, ms: 3_600_000 });
+    const tell = async ({ client }: typeof first, numbers: number[]) => {
+      for (const number of numbers) await client.actor('teller', `${number}`).send({ type: 'TELL', number });
+    };
+    await tell(first, [9, 8, 7]);
+    const picture = ({ ask }: typeof first) =>
+      Promise.all(
+        ['register/a', 'alarm/a', 'register/a/history', 'alarm?count=true'].map(async (path) => ({
+          ...(await ask('GET', `/actors/${path}`)).body,
+          index: 0,
+        })),
+      );
+    const before = await picture(first);
+    const [file, errors] = [join(directory, 'backup.jsonl'), captured()];
+    captured(process.stdout as never);
+    const move = async (from: typeof first, to: typeof first, ...options: string[]) => [
+      await backupCommand([from.urls[0] as string, file]),
+      await restoreCommand([to.urls[0] as string, file, ...options]),
+    ];
+
+    expect([await move(first, second), errors.join()]).toEqual([
+      [0, 1],
+      expect.stringContaining('--without-keys'),
+    ]);
+    expect(await move(first, second, '--without-keys')).toEqual([0, 0]);
+    expect([await picture(second), await repeat(second)]).toEqual([before, answers]);
+    expect([await move(first, second, '--without-keys'), errors.at(-1)]).toEqual([
+      [0, 1],
+      expect.stringContaining('not empty'),
+    ]);
+    await tell(second, [6, 5, 4]);
+    expect(await move(second, third)).toEqual([0, 0]);
+    expect([await picture(third), await repeat(third)]).toEqual([before, answers]);
+    for (const { client } of [second, third]) {
+      await client.actor('listener', 'paused').resume();
+      await expect
+        .poll(async () => (await client.actor('listener', 'paused').getSnapshot())?.context.heard, PATIENT)
+        .toEqual([9, 8, 7, 6, 5, 4]);
+    }
+  },
+);
+
+describe.skipIf(!hasPostgres)('trouble', () => {
+  it('gets one line with what to do, and without the password', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    await server.sql(
+      `create user ${storeSchema} password 'right'; create schema ${storeSchema}_own authorization ${storeSchema}`,
+    );
+    await server.sql(`create database ${storeSchema} encoding 'LATIN1' template template0`);
+    await server.authenticate(`host all ${storeSchema} 127.0.0.1/32 scram-sha-256`);
+    await (await worker({ store, storeSchema })).stop();
+    await server.sql(`update ${storeSchema}.store set version = 99`);
+    const as = (password: string) => server.urlOf(`${storeSchema}:${password}`);
+    for (const [options, text] of [
+      [{ store: as('s3cret') }, /password authentication failed.*check the user and the password/],
+      [
+        { store: 'postgres://me:s3cret@127.0.0.1:1/shop' },
+        /database shop at 127.0.0.1:1: .*ECONNREFUSED.*that the server runs/,
+      ],
+      [{ store: 'postgres://me:s3cret@host:port/shop' }, /store: it is no URL/],
+      [{ store: 'mysql://me:s3cret@host/shop' }, /store is not for PostgreSQL; it takes a URL/],
+      [{ store: server.urlOf('app:s3cret', 'none') }, /"none" does not exist; create it/],
+      [{ store: server.urlOf('app', storeSchema) }, /encoding is LATIN1/],
+      [{ store: as('right'), storeSchema: 'more' }, /permission denied.*CREATE SCHEMA more AUTHORIZATION/],
+      [{ store, storeSchema }, /has version 99, and this program knows 1; a newer actorum/],
+      [{ store, dataDir: 'data' }, /dataDir is for the Raft store/],
+      [{ leaseMs: 1000 }, /leaseMs is for PostgreSQL/],
+    ] as const) {
+      const { message } = await worker(options).then(
+        () => expect.fail(`${text}`),
+        (error: Error) => error,
+      );
+      expect(message).toMatch(text);
+      expect(message).not.toMatch(/s3cret|\n/);
+    }
+    // A schema of its own is enough, and the PG variables fill in what the URL leaves out.
+    for (const [name, value] of Object.entries({
+      PGHOST: '127.0.0.1',
+      PGPORT: `${server.port}`,
+      PGUSER: storeSchema,
+      PGPASSWORD: 'right',
+    }))
+      vi.stubEnv(name, value);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await worker({ store: 'postgres:///postgres', storeSchema: `${storeSchema}_own` });
+  });
+
+  it('with TLS is explained, and the PG variables name the CA', async () => {
+    const { cert, key, ca } = createAuthority()('database');
+    const server = await PostgresServer.start();
+    onTestFinished(() => server.end());
+    server.write('server.crt', cert);
+    server.write('server.key', key);
+    await server.sql('alter system set ssl = on');
+    await server.authenticate('hostnossl all app 127.0.0.1/32 reject');
+    await expect.poll(() => server.sql('show ssl'), PATIENT).toEqual([{ ssl: 'on' }]);
+    await expect(worker({ store: server.url })).rejects.toThrow(/no encryption.*sslmode/);
+    await expect(worker({ store: `${server.url}?sslmode=verify-full` })).rejects.toThrow(/sslrootcert=FILE/);
+    await (await worker({ store: `${server.url}?sslmode=require` })).stop();
+    vi.stubEnv('PGSSLROOTCERT', server.write('ca.crt', ca));
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await (await worker({ store: `${server.url}?sslmode=verify-full` })).send('register', 'a', write(1));
+  });
+
+  it('stops a worker when a newer one migrates the schema', async () => {
+    const { ask, sql } = await workers(1, ACTORS, { logLevel: 'silent' });
+    await sql('update $schema.store set version = 2');
+    await expect
+      .poll(() => ask('GET', '/health'), PATIENT)
+      .toMatchObject({ status: 503, body: { text: expect.stringContaining('a newer actorum') } });
+    await expect
+      .poll(() => sql('select from $schema.partitions where session is not null'), PATIENT)
+      .toEqual([]);
+  });
+
+  it('is survived: an outage gives 503, and a database that went back in time is noticed', async () => {
+    const server = await PostgresServer.start('synchronous_commit=off');
+    const proxy = await DatabaseProxy.start(server.port);
+    const log = captured();
+    const node = await worker({ store: proxy.url, logLevel: 'warn', leaseMs: 2000 });
+    expect(log.join()).toContain('synchronous_commit=off');
+    const read = () => fetch(`${node.url}/actors/register/a`);
+    await node.send('register', 'a', write('kept'));
+    const earlier = await server.copy(false);
+    onTestFinished(() => {
+      for (const part of [proxy, server, earlier]) part.end();
+    });
+    const { index } = await node.send('register', 'a', write('durable'));
+    await server.crash();
+    await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(503);
+    expect((await read()).status).toBe(503);
+    await expect(node.send('register', 'a', write('refused'))).rejects.toMatchObject({
+      status: 503,
+      applied: false,
+    });
+    await server.run();
+    expect(await (await read()).json()).toMatchObject({ context: { value: 'durable' } });
+    const { index: latest } = await node.send('register', 'b', write(1), { idempotencyKey: 'k' });
+    expect(log.join()).not.toContain('back in time');
+
+    proxy.target = earlier.port;
+    await server.crash();
+    await expect.poll(() => log.join(), PATIENT).toContain('has gone back in time');
+    // The worker does not go on from its cache, and uses no index twice.
+    const after = await node.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });
+    expect(after.index).toBeGreaterThan(latest);
+    const stream = await fetch(`${node.url}/actors/register/a?since=${index}`, {
+      headers: { accept: 'text/event-stream' },
+    });
+    expect(stream.status).toBe(410);
+  });
+});

@@ -1,0 +1,223 @@
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import pg from 'pg';
+import { freePorts } from './served-cluster.ts';
+
+/** Real PostgreSQL servers and PgBouncer, in temporary folders. Each ends with the process that has started it. */
+
+const DEBIAN = '/usr/lib/postgresql';
+const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).sort((a, b) => Number(b) - Number(a)) : [];
+const FOLDERS = [
+  ...(process.env.PATH ?? '').split(delimiter),
+  ...versions.map((one) => join(DEBIAN, one, 'bin')),
+  '/usr/sbin',
+];
+const find = (...names: string[]) =>
+  FOLDERS.find((folder) => names.every((name) => existsSync(join(folder, name))));
+const [BIN = '', BOUNCER = ''] = [find('initdb', 'postgres', 'pg_basebackup'), find('pgbouncer')];
+
+export const hasPostgres = BIN !== '';
+export const hasPgBouncer = hasPostgres && BOUNCER !== '';
+if (!hasPgBouncer)
+  process.stderr.write(
+    `${hasPostgres ? 'pgbouncer' : 'PostgreSQL'} is not installed: the tests that need it are skipped\n`,
+  );
+
+/** Neither runs as root. */
+const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
+const run = (program: string, ...args: string[]) =>
+  promisify(execFile)(join(BIN, program), args, { ...USER, cwd: '/' });
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'actorum-pg-'));
+  if (USER.uid !== undefined) chownSync(folder, USER.uid, USER.gid);
+  return folder;
+}
+
+/** A process that stops the server of a folder and removes the folder, when its input ends. */
+function guard(folder: string): ChildProcess {
+  const script = 'cat; kill -QUIT $(head -qn 1 "$0"/*.pid); sleep 0.3; rm -rf "$0"';
+  const child = spawn('sh', ['-c', script, folder], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
+  child.unref();
+  (child.stdin as Socket).unref();
+  return child;
+}
+
+export class PostgresServer {
+  readonly folder: string;
+  readonly port: number;
+  readonly #guard: ChildProcess;
+  #process: ChildProcess | null = null;
+
+  private constructor(folder: string, port: number) {
+    this.folder = folder;
+    this.port = port;
+    this.#guard = guard(folder);
+  }
+
+  /** Starts a new server. Its superuser is `admin`. The user `app` may create schemas in the database `postgres`. */
+  static async start(...settings: string[]): Promise<PostgresServer> {
+    const server = new PostgresServer(newFolder(), (await freePorts(1))[0] as number);
+    await run(
+      'initdb',
+      '-D',
+      server.folder,
+      '-U',
+      'admin',
+      '-A',
+      'trust',
+      '--no-locale',
+      '-E',
+      'UTF8',
+      '--no-sync',
+    );
+    await server.run(...settings);
+    await server.sql('create user app; grant create on database postgres to app');
+    return server;
+  }
+
+  /** A copy of this server that follows it. With `isFollowing` false, it is a server of its own. */
+  async copy(isFollowing = true): Promise<PostgresServer> {
+    const copy = new PostgresServer(newFolder(), (await freePorts(1))[0] as number);
+    await run(
+      'pg_basebackup',
+      '-d',
+      this.urlOf('admin'),
+      '-D',
+      copy.folder,
+      '-c',
+      'fast',
+      '--no-sync',
+      ...(isFollowing ? ['-R'] : []),
+    );
+    await copy.run();
+    return copy;
+  }
+
+  get url(): string {
+    return this.urlOf('app');
+  }
+
+  urlOf(user: string, database = 'postgres'): string {
+    return `postgres://${user}@127.0.0.1:${this.port}/${database}`;
+  }
+
+  /** Starts the server, also again. */
+  async run(...settings: string[]): Promise<void> {
+    const options = ['-D', this.folder, '-h', '127.0.0.1', '-p', String(this.port), '-k', ''];
+    const all = ['shared_buffers=32MB', ...settings].map((setting) => `--${setting}`);
+    this.#process = spawn(join(BIN, 'postgres'), [...options, ...all], {
+      ...USER,
+      cwd: '/',
+      stdio: 'ignore',
+    });
+    this.#process.unref();
+    await answers(this.urlOf('admin'), this.#process);
+  }
+
+  /** The immediate shutdown: no checkpoint, and the next start recovers from the log. */
+  async crash(): Promise<void> {
+    const child = this.#process as ChildProcess;
+    child.ref();
+    child.kill('SIGQUIT');
+    await once(child, 'exit');
+  }
+
+  /** Runs statements as the superuser. */
+  // biome-ignore lint/suspicious/noExplicitAny: tests compare the rows
+  async sql(text: string, values: unknown[] = []): Promise<any[]> {
+    const client = new pg.Client(this.urlOf('admin'));
+    await client.connect();
+    try {
+      return (await client.query(text, values)).rows;
+    } finally {
+      await client.end();
+    }
+  }
+
+  /** Writes a file into the folder of the server. @returns its path */
+  write(name: string, text: string): string {
+    const file = join(this.folder, name);
+    writeFileSync(file, text, { mode: 0o600 });
+    if (USER.uid !== undefined) chownSync(file, USER.uid, USER.gid);
+    return file;
+  }
+
+  /** Puts a line in front of the rules for connections. */
+  async authenticate(line: string): Promise<void> {
+    this.write('pg_hba.conf', `${line}\n${readFileSync(join(this.folder, 'pg_hba.conf'), 'utf8')}`);
+    await this.sql('select pg_reload_conf()');
+  }
+
+  end(): void {
+    this.#guard.stdin?.end();
+  }
+}
+
+async function answers(url: string, server: ChildProcess): Promise<void> {
+  for (;;) {
+    const client = new pg.Client(url).on('error', () => {});
+    try {
+      await client.connect();
+      return await client.end();
+    } catch (error) {
+      if (server.exitCode !== null)
+        throw new Error(`the server has ended with ${server.exitCode}`, { cause: error });
+      await setTimeout(30);
+    }
+  }
+}
+
+let shared: Promise<PostgresServer> | undefined;
+let schemas = 0;
+
+/** One server for all tests of this process that do it no harm, and a schema that none has used. */
+export async function newSchema(): Promise<{ server: PostgresServer; store: string; storeSchema: string }> {
+  shared ??= PostgresServer.start();
+  const server = await shared;
+  return { server, store: server.url, storeSchema: `test_${++schemas}` };
+}
+
+/** Lets an hour pass for the old steps of a schema of the shared server, and waits until a worker has deleted them. */
+export async function sweep(schema: string): Promise<void> {
+  const server = await (shared as Promise<PostgresServer>);
+  await server.sql(`update ${schema}.garbage set due = due - interval '1 hour'`);
+  while ((await server.sql(`select from ${schema}.garbage limit 1`)).length > 0) await setTimeout(50);
+}
+
+/** PgBouncer in transaction mode, with two connections to the server for all its clients. */
+export async function startPgBouncer({
+  port: target,
+}: PostgresServer): Promise<{ url: string; end(): void }> {
+  const [folder, [port]] = [newFolder(), await freePorts(1)];
+  const { stdin } = guard(folder);
+  const settings = `[databases]
+postgres = host=127.0.0.1 port=${target} user=app
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = ${port}
+unix_socket_dir =
+auth_type = any
+pool_mode = transaction
+default_pool_size = 2
+server_round_robin = 1
+server_reset_query_always = 1
+pidfile = ${folder}/pgbouncer.pid
+`;
+  writeFileSync(join(folder, 'pgbouncer.ini'), settings);
+  const child = spawn(join(BOUNCER, 'pgbouncer'), ['pgbouncer.ini'], {
+    ...USER,
+    cwd: folder,
+    stdio: 'ignore',
+  });
+  child.unref();
+  const url = `postgres://app@127.0.0.1:${port}/postgres`;
+  await answers(url, child);
+  return { url, end: () => stdin?.end() };
+}
