@@ -56,6 +56,8 @@ export type ActorOperation = Change &
     | { readonly type: 'send'; readonly event: string }
     | { readonly type: 'create'; readonly input?: string }
     | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }
+    /** `timer` is the key of a timer; without it, the next one fires. */
+    | { readonly type: 'fire'; readonly timer?: string }
     /** `state` is `{ value, context }`; one of them may be left out. */
     | { readonly type: 'replace'; readonly state: string }
   );
@@ -190,6 +192,7 @@ const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>([
   'pause',
   'resume',
   'replace',
+  'fire',
   'remove',
 ]);
 

@@ -1,9 +1,11 @@
-// The pages of the live view and of `actorum play`, each one self-contained HTML file, and the script of every report.
+// The pages of the live view, of the console and of `actorum play`, each one self-contained HTML file, and the script of every report.
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { gzipSync } from 'node:zlib';
 
 const PAGE = 'src/ui/inspect/page';
 const PLAY = 'src/ui/play/page';
+const CONSOLE = 'src/ui/console';
 const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
 
@@ -16,10 +18,13 @@ export async function buildPages(build) {
   writeFileSync('dist/report-page.js', await bundleOf(build, 'src/testing/report/page/main.ts', {}));
   const script = await bundleOf(build, `${PAGE}/main.tsx`, { CHART_DRAWINGS: JSON.stringify(drawings()) });
   const drawing = await bundleOf(build, `${PAGE}/draw.ts`, {});
-  const page = pageOf(PAGE, script, drawing);
+  const page = pageOf([PAGE], script, drawing);
   const [start, end] = page.split('/*DRAWING*/');
   writeFileSync('dist/inspect-page.js', `export default ${JSON.stringify([start, drawing, end])};\n`);
   await buildPlayPage(build);
+  const own = await bundleOf(build, `${CONSOLE}/main.tsx`, { CHART_DRAWINGS: JSON.stringify(drawings()) });
+  // Nodes send this file as it is.
+  writeFileSync('dist/console.html.gz', gzipSync(pageOf([PAGE, CONSOLE], own)));
 }
 
 /** Builds dist/play/index.html. It contains the source of Raft, so that it can show the code of a transition. */
@@ -34,23 +39,28 @@ async function buildPlayPage(build) {
   // The page is also published without the package.
   const script = await bundleOf(build, `${PLAY}/main.tsx`, define, true);
   mkdirSync('dist/play', { recursive: true });
-  const page = pageOf(PLAY, script).replace(
+  const page = pageOf([PLAY], script).replace(
     '>',
     '><!-- Generated from src/ui/play/page by `npm run play`. -->',
   );
   writeFileSync('dist/play/index.html', page);
 }
 
-/** Fills the template of a folder with its style and its script. */
-function pageOf(folder, script, ...laterScripts) {
+/** Fills the template of the last folder with the styles of all folders, and with the script. */
+function pageOf(folders, script, ...laterScripts) {
+  const sheets = [`${PAGE}/shared.css`, ...folders.map((folder) => `${folder}/style.css`)];
+  const style = sheets.map((file) => readFileSync(file, 'utf8')).join('');
+  // All drawings of charts contain the same style.
+  const [, drawingStyle] = /<style>([^<]*)</.exec(drawings().raft);
   const parts = {
-    // The content security policy of the page allows only these scripts, by their hashes.
+    // The content security policy of the page allows only these scripts and styles, by their hashes.
     'SCRIPT-HASHES': [script, ...laterScripts].map(hashOf).join(' '),
-    '/*STYLE*/': readFileSync(`${PAGE}/shared.css`, 'utf8') + readFileSync(`${folder}/style.css`, 'utf8'),
+    'STYLE-HASHES': [style, drawingStyle].map(hashOf).join(' '),
+    '/*STYLE*/': style,
     '/*SCRIPT*/': script,
   };
-  const template = readFileSync(`${folder}/index.html`, 'utf8');
-  return template.replace(/SCRIPT-HASHES|\/\*STYLE\*\/|\/\*SCRIPT\*\//g, (part) => parts[part]);
+  const template = readFileSync(`${folders.at(-1)}/index.html`, 'utf8');
+  return template.replace(/(SCRIPT|STYLE)-HASHES|\/\*(STYLE|SCRIPT)\*\//g, (part) => parts[part]);
 }
 
 function hashOf(script) {

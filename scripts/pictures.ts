@@ -4,13 +4,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Page } from 'playwright-core';
+import { fromPromise } from 'xstate';
+import { order } from '../examples/order/order.ts';
+import { sleep } from '../src/host/clock.ts';
+import { startNode } from '../src/server/index.ts';
 import type { TraceRecord } from '../src/trace/format.ts';
 import { findBrowser, NO_BROWSER, startBrowser } from '../test/support/browser.ts';
 
 /**
  * Creates the pictures in docs/report and docs/learn, and of the live view from runs of the built program:
  * `npm run pictures`. The reports show real processes, so they differ slightly each time. The live view shows
- * a simulation. `npm run pictures -- learn` creates only those in docs/learn.
+ * a simulation. `npm run pictures -- learn` creates only those in docs/learn, and `-- console` those of the console.
  */
 
 const RUN =
@@ -44,8 +48,10 @@ if (executable === null) throw new Error(NO_BROWSER);
 const folder = mkdtempSync(join(tmpdir(), 'pictures-'));
 const browser = await startBrowser(executable);
 try {
-  await shootLessons();
-  if (process.argv[2] !== 'learn') {
+  const only = process.argv[2];
+  if (only !== 'console') await shootLessons();
+  if (only !== 'learn') await shootConsole();
+  if (only === undefined) {
     const run = await open(reportOf(RUN), 1040, 1);
     await shoot(run, '[data-panel="elections"]', 'run.png');
     await shootViolation();
@@ -132,6 +138,52 @@ async function shootActors(): Promise<void> {
   await page.keyboard.press('Space');
   await shootTop(page, 'docs/inspector.png');
   form.kill();
+}
+
+/** Orders of three days. The payment provider gives no receipt for some, and the machine then throws. */
+async function shootConsole(): Promise<void> {
+  const charge = fromPromise(async ({ input }: { input: { amount: number } }) => {
+    if (input.amount > 2000) throw new Error('the card allows at most 2000');
+    return (input.amount % 397 === 0 ? null : { receipt: `r-${input.amount}` }) as { receipt: string };
+  });
+  const actors = { order: order.provide({ actors: { charge } }) };
+  const node = await startNode({
+    actors,
+    dataDir: join(folder, 'orders'),
+    http: '127.0.0.1:0',
+    logLevel: 'error',
+  });
+  const send = async (type: 'PAY' | 'SHIP' | 'RETURN', applies: (number: number) => unknown) => {
+    const numbers = Array.from({ length: 2048 }, (_, place) => place + 1).filter(applies);
+    const sent = numbers.map((amount) =>
+      node.send('order', `o-${amount}`, type === 'PAY' ? { type, amount } : { type }),
+    );
+    await Promise.allSettled(sent);
+    for (const state of ['charging', 'refunding'])
+      while (
+        (
+          await fetch(`${node.url}/actors/order?status=active&state=${state}`).then((answer) => answer.text())
+        ).includes('"id"')
+      )
+        await sleep(100);
+  };
+  const { now } = Date;
+  Date.now = () => now() - 3 * 86_400_000;
+  await send('PAY', (number) => number <= 2000);
+  Date.now = now;
+  await send('PAY', (number) => number > 2000);
+  await send('SHIP', (number) => number % 6);
+  await send('RETURN', (number) => number % 19 === 0);
+  for (const [hash, name] of [
+    ['', 'console'],
+    ['actors/order/o-17', 'console-actor'],
+  ]) {
+    const page = await open(`${node.url}/ui/#/${hash}`, 1040, 1.5);
+    await page.waitForSelector('.marks a, .chart .active');
+    await page.setViewportSize({ width: 1040, height: 600 });
+    await page.screenshot({ path: `docs/${name}.png`, fullPage: true });
+  }
+  await node.stop();
 }
 
 /** The page of `actorum play`, while a write is on its way in a damaged cluster. */

@@ -15,6 +15,7 @@ export type CauseType =
   | 'pause'
   | 'resume'
   | 'replace'
+  | 'fire'
   | 'remove'
   /** An event of another actor. It stays in the outbox until this actor can take it. */
   | 'message'
@@ -41,6 +42,8 @@ export type DurableActorEvent =
   | { readonly type: 'pause' }
   | { readonly type: 'resume' }
   | { readonly type: 'replace' }
+  /** An operator fires a timer before it is due. */
+  | { readonly type: 'fire' }
   | { readonly type: 'remove' }
   | { readonly type: 'message' }
   | { readonly type: 'timer' }
@@ -77,7 +80,7 @@ const { update, effects, guard } = chartActions<DurableActorContext, DurableActo
 const begin = (from: Resting) =>
   update((_context, { type }) => ({ step: { cause: type as CauseType, from } }));
 const cameFrom = (from: Resting) => guard(({ step }) => step?.from === from);
-const REQUESTS: readonly (CauseType | undefined)[] = ['create', 'send', 'retry', 'resume', 'replace'];
+const REQUESTS: readonly (CauseType | undefined)[] = ['create', 'send', 'retry', 'resume', 'replace', 'fire'];
 
 export const durableActorMachine = setup({
   types: {
@@ -127,6 +130,7 @@ export const durableActorMachine = setup({
     pause: { actions: 'refuse' },
     resume: { actions: 'refuse' },
     replace: { actions: 'refuse' },
+    fire: { actions: 'refuse' },
     remove: { target: '.absent', actions: 'erase' },
   },
   states: {
@@ -152,6 +156,7 @@ export const durableActorMachine = setup({
         pause: { target: 'paused', actions: 'pause' },
         resume: { target: 'stepping', actions: 'beginStep' },
         replace: { target: 'stepping', actions: 'beginStep' },
+        fire: { target: 'stepping', actions: 'beginStep' },
       },
     },
     paused: {

@@ -82,7 +82,12 @@ export type StandIns = {
   isolate<T>(nowMs: number, seed: () => string, run: () => T): T;
 };
 
-type Named = { readonly name: string; readonly machine: AnyStateMachine; readonly authorize?: unknown };
+type Named = {
+  readonly name: string;
+  readonly machine: AnyStateMachine;
+  readonly authorize?: unknown;
+  readonly file?: string;
+};
 
 /** A deletion removes a whole history in one turn. */
 const MAX_HISTORY = 100_000;
@@ -98,6 +103,8 @@ export class ActorTypes {
   readonly standIns: StandIns | null;
   /** The export `authorize` of the machines' modules, for the HTTP interface. It travels with the code that it guards. */
   readonly authorize: unknown;
+  /** The modules that export the machines, as far as they are known. */
+  readonly files: readonly string[];
   readonly #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
@@ -107,6 +114,7 @@ export class ActorTypes {
    */
   constructor(machines: readonly Named[], standIns: StandIns | null = null) {
     this.standIns = standIns;
+    this.files = [...new Set(machines.flatMap(({ file }) => file ?? []))];
     this.authorize = machines[0]?.authorize;
     for (const { name, machine } of machines) checkXStateVersion(machine, name);
     for (const name of new Set(machines.map((one) => one.name))) {

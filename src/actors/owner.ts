@@ -165,11 +165,9 @@ export class Owner {
     const copies = this.#copies.get(id);
     if (copies !== undefined) return void copies.push(() => this.request(op, once, reply));
     this.#copies.set(id, []);
-    const content =
-      op.type === 'send' ? op.event : op.type === 'create' ? op.input : op.type === 'replace' ? op.state : '';
     this.#submit(name, op, {
       once,
-      hash: hash(0, `${op.type} ${ifIndex} ${name} ${content}`),
+      hash: hash(0, `${op.type} ${ifIndex} ${name} ${contentOf(op)}`),
       ifIndex,
       first: null,
       reply: (outcome, index) => {
@@ -537,4 +535,11 @@ export class Owner {
 /** The answer to a request that is refused, or deletes its actor. */
 function outcomeWithoutStep(cause: Cause | Edit, { refusal }: StepResult): Outcome | undefined {
   return refusal ?? (cause.type === 'remove' ? { type: 'delete_ok' } : undefined);
+}
+
+/** What distinguishes two requests of the same type for the same actor. */
+function contentOf(op: ActorOperation): string | undefined {
+  if (op.type === 'send') return op.event;
+  if (op.type === 'create') return op.input;
+  return op.type === 'replace' ? op.state : op.type === 'fire' ? op.timer : '';
 }

@@ -41,6 +41,8 @@ export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' | 'recover' }
   /** `state` is an encoded `Replacement`. */
   | { readonly type: 'replace'; readonly state: string }
+  /** Fires the timer with this key, or else the next one, although it is not due. */
+  | { readonly type: 'fire'; readonly timer?: string | undefined }
   | { readonly type: 'message'; readonly message: OutboxMessage }
   | { readonly type: 'timer'; readonly key: string }
   /** @see StepContext.sendLater */
@@ -261,6 +263,10 @@ function deliveryOf(
     if (timer === undefined) return { event: { type: 'xstate.after' }, run: () => true };
     return { event: timer.event, run: () => live.fire(timer) };
   }
+  if (cause.type === 'fire') {
+    const timer = live.timers.find(({ key }) => key === (cause.timer ?? key));
+    return timer === undefined ? null : { event: timer.event, run: () => live.fire(timer) };
+  }
   if (cause.type === 'invocation') {
     const { from, to, event } = cause;
     const source = live.actorOf(from ?? undefined);
@@ -368,6 +374,7 @@ function refusalOf(
     return refused(
       `${viewOf(shown as ActorRow).output}. It is suspended until it is retried, replaced or deleted`,
     );
+  if (cause === 'fire') return refused(`${title} has no such timer; it may have fired or been cancelled`);
   const event = String(ran?.event?.type);
   const where = status === 'active' ? stateText(value) || status : status;
   const why = takes.includes(event)

@@ -74,10 +74,11 @@ const ACTORS = command(
       ['send TYPE ID EVENT', 'send an event: its type, or JSON'],
       [
         'retry TYPE [ID]',
-        'let suspended actors go on. Without an id, this and the next four change all that match',
+        'let suspended actors go on. Without an id, this and the next five change all that match',
       ],
       ['pause TYPE [ID]', 'stop actors: they refuse events, and their timers, invocations and messages wait'],
       ['resume TYPE [ID]', 'let paused actors go on'],
+      ['fire TYPE [ID]', 'fire the next timer now'],
       ['replace TYPE [ID]', 'set --value, --context or both. No action runs'],
       ['delete TYPE [ID]', 'delete actors with their histories'],
       [
@@ -126,6 +127,7 @@ const DONE = {
   retry: 'retried',
   pause: 'paused',
   resume: 'resumed',
+  fire: 'fired a timer of',
   replace: 'replaced',
   delete: 'deleted',
 } as const;
@@ -148,6 +150,7 @@ const ACTIONS: { readonly [name: string]: Action } = {
   retry: repair('retry'),
   pause: repair('pause'),
   resume: repair('resume'),
+  fire: repair('fire'),
   replace: repair('replace', 'value', 'context'),
   delete: repair('delete'),
   'check-upgrade': { operands: 'FILE...', options: ['limit', 'stepTimeoutMs'], run: checkUpgrade },

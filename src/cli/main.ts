@@ -15,9 +15,20 @@ const nodeCommand = async (args: readonly string[]) => (await import('./node.ts'
 
 /** All commands, under the headings of the help. command.ts shows how to write one. */
 const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } } = {
+  'Develop:': {
+    new: {
+      summary: 'write a web application with a machine ("new app"), or a minimal Maelstrom node',
+      load: async () => (await import('./new.ts')).newCommand,
+    },
+    dev: {
+      summary: 'run the XState machines of a file with the console, and reload them on save',
+      load: async () => (await import('./dev.ts')).devCommand,
+      exits: true,
+    },
+  },
   'Run actors:': {
     serve: {
-      summary: 'run your statecharts as durable actors, and a key-value store, on one or several machines',
+      summary: 'run XState machines as durable actors, on a Raft cluster or on PostgreSQL',
       load: async () => (await import('./serve.ts')).serveCommand,
       exits: true,
     },
@@ -92,10 +103,6 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       summary: 'run one Maelstrom node on stdin and stdout (the default when stdin is not a terminal)',
       load: async () => nodeCommand,
     },
-    new: {
-      summary: 'write a minimal Maelstrom node in TypeScript, JavaScript, Python or Go',
-      load: async () => (await import('./new.ts')).newCommand,
-    },
   },
 };
 
@@ -104,7 +111,7 @@ const COMMANDS = new Map(Object.values(GROUPS).flatMap((group) => Object.entries
 function printHelp(): void {
   const program = command(
     '',
-    'Runs XState statecharts as durable actors on a cluster. Simulates, tests and draws them, and replays every failure.',
+    'Runs XState statecharts as durable actors, on a Raft cluster or on PostgreSQL. A console shows each actor on its chart. A simulator, a model checker and a Maelstrom harness test them.',
   )
     .usage('<command> [options]')
     .option('--version', 'print the version');
@@ -117,7 +124,8 @@ function printHelp(): void {
       'after',
       `
 Try:
-  npx actorum serve --actors order.ts                  run the machines of a module as durable actors, over HTTP
+  npx actorum new app                                  write a small web application
+  npx actorum dev order.ts                             run the machines of a module, and see them in the console
   npx actorum sim --actors order.ts --test-count 1000  test them under 1,000 random fault schedules
   npx actorum charts order.ts --out .                  draw them
   npx actorum play                                     break a Raft cluster by hand, in your browser

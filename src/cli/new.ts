@@ -1,8 +1,8 @@
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { basename, isAbsolute, join, resolve } from 'node:path';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { makeDirectory } from '../host/make-directory.ts';
-import { packageRoot } from '../host/package.ts';
+import { packageRoot, packageVersion } from '../host/package.ts';
 import { isUsageError, UsageError, unwritable } from '../util/usage.ts';
 import { choice, command, parse } from './command.ts';
 
@@ -41,34 +41,121 @@ const LANGUAGES: { readonly [name: string]: Language } = {
 
 const NEW = command(
   'new',
-  'Writes a minimal Maelstrom node, and prints the command that checks it. The node passes the workload echo and needs no libraries. It has the functions send, reply and rpc for the other workloads.',
+  `"new app" writes a web application with Vite and React: a shared to-do list, with its machine, its properties and a test.
+
+With any other name, it writes a minimal Maelstrom node into that directory, and prints the command that checks it. The node passes the workload echo and needs no libraries. It has the functions send, reply and rpc for the other workloads.`,
 )
+  .usage('app [directory] | <directory> [--lang <language>]')
   .argument('<directory>')
+  .argument('[name]')
   .option(
     '--lang <language>',
-    'ts, js, python (3.9 or later) or go (1.19 or later)',
+    'of a node: ts, js, python (3.9 or later) or go (1.19 or later) (default: ts)',
     choice(Object.keys(LANGUAGES)),
-    'ts',
   )
   .addHelpText(
     'after',
     `
 Examples:
+  npx actorum new app
+  npx actorum new app my-shop
   npx actorum new my-node --lang python
   npx actorum test -w echo --bin my-node/node.py --time-limit 5`,
   );
 
-/** Writes a new node into a directory. Resolves with the exit code. */
+/** Writes a new application or node into a directory. Resolves with the exit code. */
 export async function newCommand(args: readonly string[]): Promise<number> {
   const given = parse(NEW, args);
-  if (given !== null) process.stdout.write(create(given.operands[0], LANGUAGES[given.lang] as Language));
+  if (given === null) return 0;
+  const [first, second] = given.operands;
+  if (first === '' || second === '')
+    throw new UsageError('the name of the directory is empty', 'try: npx actorum new app my-app');
+  if (first === 'app' && given.lang !== undefined)
+    throw new UsageError('"new app" takes no --lang', 'for a node in the directory app, write ./app');
+  if (first !== 'app' && second !== undefined)
+    throw new UsageError(
+      `a node needs one directory, not "${first}" and "${second}"`,
+      'try: npx actorum new app my-app',
+    );
+  const language = LANGUAGES[given.lang ?? 'ts'] as Language;
+  process.stdout.write(first === 'app' ? createApp(second ?? 'app') : create(first, language));
   return 0;
 }
 
 /** @returns the text to print */
+function createApp(directory: string): string {
+  const root = packageRoot(fileURLToPath(import.meta.url));
+  const template = join(root, 'examples', 'app');
+  const sources = readdirSync(template, { recursive: true, encoding: 'utf8' })
+    .filter((name) => statSync(join(template, name)).isFile())
+    .map((name) => [name, readFileSync(join(template, name), 'utf8')]);
+  // As files of examples/app, these would take the example out of this package.
+  const settings = {
+    'package.json': json({
+      ...PACKAGE,
+      scripts: {
+        dev: 'concurrently --raw --kill-others "actorum dev src/list.ts --allow-origin http://localhost:5173" vite',
+        build: 'tsc && vite build',
+        test: 'vitest run',
+      },
+      dependencies: {
+        '@xstate/react': '^6.1.0',
+        actorum: ownSpecifier(root, directory),
+        react: '^19.0.0',
+        'react-dom': '^19.0.0',
+        xstate: '^5.31.0',
+      },
+      devDependencies: {
+        '@types/node': '^20.19.0',
+        '@types/react': '^19.0.0',
+        '@types/react-dom': '^19.0.0',
+        '@vitejs/plugin-react': '^6.0.0',
+        concurrently: '^9.2.0',
+        typescript: '^5.9.0',
+        vite: '^8.0.0',
+        vitest: '^4.0.0',
+      },
+    }),
+    'tsconfig.json': json({
+      compilerOptions: {
+        target: 'ES2023',
+        module: 'ESNext',
+        moduleResolution: 'bundler',
+        jsx: 'react-jsx',
+        types: ['vite/client', 'node'],
+        strict: true,
+        allowImportingTsExtensions: true,
+        verbatimModuleSyntax: true,
+        skipLibCheck: true,
+        noEmit: true,
+      },
+    }),
+    '.gitignore': 'node_modules\ndist\nactorum-data\n',
+  };
+  write(directory, { ...Object.fromEntries(sources), ...settings });
+  return `Wrote a shared to-do list into ${directory}. Its machine is ${join(directory, 'src', 'list.ts')}. Run it:
+
+    cd ${quoted(directory)}
+    npm install
+    npm run dev
+`;
+}
+
+/** How a project in `directory` depends on this very package: on its clone, on the file that it came from, or on its version. */
+function ownSpecifier(root: string, directory: string): string {
+  const local = (path: string) => `file:${relative(directory, path).replaceAll(sep, '/')}`;
+  const place = root.indexOf(`${sep}node_modules${sep}`);
+  if (place < 0) return local(root);
+  const project = join(root.slice(0, place), 'package.json');
+  const { dependencies, devDependencies } = JSON.parse(
+    existsSync(project) ? readFileSync(project, 'utf8') : '{}',
+  );
+  const given: string = dependencies?.actorum ?? devDependencies?.actorum ?? `^${packageVersion()}`;
+  return given.startsWith('file:') ? local(resolve(dirname(project), given.slice('file:'.length))) : given;
+}
+
+/** @returns the text to print */
 function create(directory: string, language: Language): string {
-  if (directory === '')
-    throw new UsageError('the name of the directory is empty', 'try: npx actorum new my-node');
   const { source, files } = language;
   const root = packageRoot(fileURLToPath(import.meta.url));
   const readme = `# ${basename(resolve(directory))}
@@ -108,8 +195,8 @@ function write(directory: string, files: Files): void {
     if (existsSync(directory) && readdirSync(directory).some((name) => !name.startsWith('.'))) {
       throw new UsageError(`the directory "${directory}" is not empty`, 'name a new or an empty one');
     }
-    makeDirectory(directory);
     for (const [name, text] of Object.entries(files)) {
+      makeDirectory(dirname(join(directory, name)));
       writeFileSync(join(directory, name), text, { mode: text.startsWith('#!') ? 0o777 : 0o666 });
     }
   } catch (error) {

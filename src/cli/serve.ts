@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { ActorTypes } from '../actors/actor-types.ts';
 import { tuneHeapForActors } from '../host/heap.ts';
-import { createLogger, LOG_FORMATS, LOG_LEVELS } from '../host/log.ts';
+import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
 import type { Serving } from '../server/running-node.ts';
 import { serve } from '../server/serving.ts';
@@ -178,15 +178,28 @@ function argument(name: string, value: string): string[] {
   return value === 'true' || value === '1' ? [`--${name}`] : [];
 }
 
+/** What `actorum dev` adds to its node. */
+export type Supervisor = {
+  /** Called when the machines are loaded. The node starts when it resolves. */
+  onLoaded(types: ActorTypes): Promise<void>;
+  /** Called in place of the welcome, when the node listens. */
+  onListening(url: string): void;
+  filter(log: Logger): Logger;
+};
+
 /** Runs a node until SIGTERM or SIGINT. Resolves with the exit code. */
-export async function serveCommand(args: readonly string[]): Promise<number> {
+export async function serveCommand(args: readonly string[], supervisor?: Supervisor): Promise<number> {
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
   if (options.actors.length > 0) tuneHeapForActors();
-  const log = createLogger(options.logLevel, undefined, options.logFormat);
-  const serving = await serve(options, new ActorTypes(await loadMachines(options.actors)), log);
+  const logger = createLogger(options.logLevel, undefined, options.logFormat);
+  const log = supervisor?.filter(logger) ?? logger;
+  const types = new ActorTypes(await loadMachines(options.actors));
+  await supervisor?.onLoaded(types);
+  const serving = await serve(options, types, log);
   if (serving === null) return 1;
-  void printWelcome(options, serving);
+  if (supervisor === undefined) void printWelcome(options, serving);
+  else supervisor.onListening(serving.url);
   const code = await new Promise<number>((resolve) => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
       process.once(signal, () => {
@@ -223,6 +236,7 @@ async function printWelcome(options: ServeOptions, serving: Serving): Promise<vo
     .join('');
   const keys = `\n  ${curl} -X PUT ${url}/kv/greeting -d '"hello"'\n  ${curl} ${url}/kv/greeting`;
   process.stdout.write(`${id} is ready at ${url} and keeps its data in ${store}
+The console is at ${url}/ui/
 
 Try:${actors}${node === undefined ? `\n  ${curl} ${url}/members` : keys}
 

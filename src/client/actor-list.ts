@@ -111,6 +111,11 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     return this.#change('pause', {}, options);
   }
 
+  /** Fires the next timer of each. @see ClusterActor.fire */
+  fire(options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('fire', {}, options);
+  }
+
   /** @see ClusterActor.resume */
   resume(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('resume', {}, options);

@@ -157,6 +157,17 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
+   * Fires a timer before it is due: the one whose `key` is `timer`, or else the next one.
+   * @throws RequestFailed with status 409 if it has no such timer, or is not active
+   */
+  async fire({
+    timer,
+    ...options
+  }: SendOptions & { readonly timer?: string } = {}): Promise<ActorSnapshot<M>> {
+    return await this.#repair('fire', { timer }, options);
+  }
+
+  /**
    * Gives the actor another state value, another context, or both. No action runs. The states that it leaves lose their
    * timers and invocations, and those that it enters start theirs.
    *

@@ -40,7 +40,17 @@ export class RequestFailed extends Error {
     const { type, key, applied, node, attempts } = details;
     const where = node === undefined ? '' : ` at ${node}`;
     const tries = attempts === 1 ? '1 attempt' : `${attempts} attempts`;
-    const isWrite = ['put', 'delete', 'send', 'create', 'retry', 'pause', 'resume', 'replace'].includes(type);
+    const isWrite = [
+      'put',
+      'delete',
+      'send',
+      'create',
+      'retry',
+      'pause',
+      'resume',
+      'fire',
+      'replace',
+    ].includes(type);
     const meaning = applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';
     super(
       `${type} ${inBrief(key)} failed${where} after ${tries}: ${reason}.${isWrite ? ` ${meaning}` : ''}`,

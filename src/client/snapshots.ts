@@ -91,6 +91,8 @@ export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
 
 /** A delayed event that has not fired yet. */
 export type PendingTimer = {
+  /** Names it for `fire`. */
+  readonly key: string;
   /** The type of the event; null if it is not known. */
   readonly event: string | null;
   /** In milliseconds since 1970. */
@@ -149,7 +151,7 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
   readonly time: number;
   readonly cause:
     | ('create' | 'send' | 'message' | 'timer' | 'invocation')
-    | ('retry' | 'pause' | 'resume' | 'replace' | 'recover' | 'suspend');
+    | ('retry' | 'pause' | 'resume' | 'fire' | 'replace' | 'recover' | 'suspend');
   /** The sender of a `message`, as `type/id`. */
   readonly from: string | undefined;
   readonly event:

@@ -24,6 +24,11 @@ export function playPageFile(): string {
   return join(packageRoot(fileURLToPath(import.meta.url)), 'dist/play/index.html');
 }
 
+/** The built page of the console, compressed with gzip. */
+export function consolePageFile(): string {
+  return join(packageRoot(fileURLToPath(import.meta.url)), 'dist/console.html.gz');
+}
+
 /**
  * Loads or uses a part of the package that is not in the executable file.
  * @throws UsageError when that part is missing, because only the executable file was copied

@@ -209,6 +209,7 @@ function isOwnerRequest(value: unknown, src: string): boolean {
   if (!isCount(value.number) || !isFields(op) || !isActor(op) || !hasValidConditions(op)) return false;
   if (op.type === 'send') return isText(op.event);
   if (op.type === 'create') return isText(op.input ?? '');
+  if (op.type === 'fire') return isText(op.timer ?? '');
   if (op.type === 'replace') return isText(op.state);
   return op.type === 'retry' || op.type === 'pause' || op.type === 'resume' || op.type === 'remove';
 }

@@ -83,7 +83,7 @@ function limitedText(text: string, { context: select, show = [] }: Limited): str
   else shown.output = show.includes('output') ? all.output : null;
   if ('timers' in all && !hasDetails) {
     const error = all.error && { message: HIDDEN_ERROR, stack: null };
-    Object.assign(shown, { timers: [], invocations: [], error });
+    Object.assign(shown, { timers: [], invocations: [], children: [], error });
   }
   // An event has its own `$types`, which must be removable, too.
   const eventText = (event: { readonly type: string }, isWhole: boolean) =>

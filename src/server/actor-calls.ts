@@ -38,6 +38,7 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
     | { readonly type: 'send'; readonly event: unknown }
     | { readonly type: 'create'; readonly input?: unknown }
     | { readonly type: 'replace'; readonly state: unknown }
+    | { readonly type: 'fire'; readonly timer?: string }
     | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }
   );
 

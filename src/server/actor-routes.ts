@@ -28,7 +28,7 @@ import { QUERIES } from './route-schemas.ts';
 
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
-const REPAIRS = ['retry', 'pause', 'resume', 'replace'] as const;
+const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire'] as const;
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 /** A thousand actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
@@ -131,9 +131,13 @@ function actorIn(request: FastifyRequest, suffix: string | null = null): Target 
 
 function repairOf(type: (typeof REPAIRS)[number] | 'remove', target: Target, fields: object): ActorCall {
   if (type === 'replace') return { type, ...target, state: fields };
+  if (type === 'fire' && 'timer' in fields && Object.keys(fields).length === 1) {
+    if (typeof fields.timer === 'string') return { type, ...target, timer: fields.timer };
+    throw malformed('timer must be the key of one of the timers that a GET of the actor lists');
+  }
   const [field] = Object.keys(fields);
   if (field === undefined) return { type, ...target };
-  throw malformed(`only replace takes more fields, and the body has ${JSON.stringify(field)}`);
+  throw malformed(`only replace and fire take more fields, and the body has ${JSON.stringify(field)}`);
 }
 
 async function change(

@@ -17,6 +17,7 @@ import { addActorRoutes } from './actor-routes.ts';
 import type { ActorService } from './actor-service.ts';
 import { type Authorize, askerOf } from './authorization.ts';
 import { addBatchRoute } from './batch-route.ts';
+import { addConsoleRoutes } from './console-routes.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
 import { createMetrics } from './metrics.ts';
@@ -145,7 +146,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   });
   app.setErrorHandler((error, request, reply) => send(reply, failureOf(error, request, reply)));
   app.setNotFoundHandler(({ url }) => {
-    const text = `there is no ${url.slice(0, 100)}; try /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
+    const text = `there is no ${url.slice(0, 100)}; try /ui/, /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
     throw new HttpError(404, ERROR.notSupported, text);
   });
   const routes: RouteContext = {
@@ -158,6 +159,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   };
   const all = addRoutes(routes, () => {
     addActorRoutes(routes);
+    addConsoleRoutes(routes);
     backend.addRoutes(routes);
     addBatchRoute(routes, { admit, failureOf, answered: metrics.answered });
     addResource(routes, '/metrics', {

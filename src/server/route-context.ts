@@ -60,6 +60,8 @@ const ACTIONS: {
   '/backup': 'backup',
   '/trace': 'trace',
   '/openapi.json': 'types',
+  '/charts': 'types',
+  '/charts/:type': 'types',
 };
 
 /**

@@ -94,7 +94,8 @@ export const COMPONENTS = {
     emitted: EMITTED,
     version: orNull(TEXT),
     since: orNull(NUMBER),
-    timers: listOf(fields({ event: orNull(TEXT), due: NUMBER }, { child: TEXT })),
+    timers: listOf(fields({ key: TEXT, event: orNull(TEXT), due: NUMBER }, { child: TEXT })),
+    children: listOf(fields({ id: TEXT, src: TEXT, value: STATE_VALUE, ended: FLAG }, { parent: TEXT })),
     invocations: listOf(
       fields({ id: TEXT, src: TEXT, key: TEXT, since: NUMBER, attempts: INDEX, waiting: FLAG }),
     ),
@@ -170,6 +171,7 @@ export const OPERATIONS: { readonly [route: string]: readonly Operation[] } = {
     repair('retry', 'Lets a suspended actor go on'),
     repair('pause', 'Pauses an actor'),
     repair('resume', 'Lets a paused or suspended actor go on'),
+    repair('fire', 'Fires the timer with this key now, or else the next one', fields({}, { timer: TEXT })),
     repair('replace', 'Gives an actor another state', fields({}, REPLACEMENT)),
   ],
   'PUT /actors/:type/*': [
@@ -205,7 +207,10 @@ export const OPERATIONS: { readonly [route: string]: readonly Operation[] } = {
       summary: 'Repairs or deletes a page of actors',
       query: QUERIES.bulk,
       headers: ['Idempotency-Key'],
-      body: fields({ action: { enum: ['retry', 'pause', 'resume', 'replace', 'delete'] } }, REPLACEMENT),
+      body: fields(
+        { action: { enum: ['retry', 'pause', 'resume', 'fire', 'replace', 'delete'] } },
+        REPLACEMENT,
+      ),
       answer: fields({
         changed: INDEX,
         refused: listOf(fields({ id: TEXT, text: TEXT })),
@@ -223,6 +228,19 @@ export const OPERATIONS: { readonly [route: string]: readonly Operation[] } = {
       media: EVENTS,
     },
   ],
+  'GET /charts': [
+    {
+      id: 'listCharts',
+      summary: 'The charts of the types, and the modules that export them',
+      answer: fields({
+        items: listOf(fields({ type: TEXT, version: orNull(TEXT), hash: TEXT })),
+        files: NAMES,
+      }),
+    },
+  ],
+  'GET /charts/:type': [{ id: 'getChart', summary: 'The states and transitions of a type', answer: OBJECT }],
+  'GET /ui': [{ id: 'findConsole', summary: 'Redirects to the console', status: 302 }],
+  'GET /ui/': [{ id: 'getConsole', summary: 'The console', media: 'text/html' }],
   'POST /batch': [
     {
       id: 'batch',

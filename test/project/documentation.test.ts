@@ -7,6 +7,7 @@ import { adminCommand } from '../../src/cli/admin.ts';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
 import { chartsCommand } from '../../src/cli/charts.ts';
 import { checkCommand } from '../../src/cli/check.ts';
+import { devCommand } from '../../src/cli/dev.ts';
 import { inspectCommand } from '../../src/cli/inspect.ts';
 import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
 import { labCommand } from '../../src/cli/lab.ts';
@@ -41,6 +42,7 @@ const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<
   backup: backupCommand,
   charts: chartsCommand,
   check: checkCommand,
+  dev: devCommand,
   inspect: inspectCommand,
   'inspect-data': inspectDataCommand,
   lab: labCommand,

@@ -205,7 +205,9 @@ describe.each([
       for (const call of attacks[route] ?? [[method, filled, method === 'GET' ? undefined : {}] as const]) {
         const { status, text, headers } = await ask('bob', call);
         const where = `${call[0]} ${call[1]}`;
-        expect(text + headers, where).not.toMatch(/the-secret|alice|"open"|etag/i);
+        // The script of the console has all kinds of words.
+        const leak = PUBLIC.test(route) ? /the-secret|alice/i : /the-secret|alice|"open"|etag/i;
+        expect(text + headers, where).not.toMatch(leak);
         if (!(route in attacks) && !PUBLIC.test(route)) expect(status, where).toBe(403);
       }
     }

@@ -157,7 +157,11 @@ describe('replace', () => {
     expect(await actor.replace({ value: 'waiting' })).toMatchObject({ status: 'active' });
     const { timers, since } = (await actor.getSnapshot()) ?? {};
     expect(timers).toEqual([
-      { event: expect.stringContaining('waiting'), due: (since ?? 0) + world.delayMs },
+      {
+        key: expect.any(String),
+        event: expect.stringContaining('waiting'),
+        due: (since ?? 0) + world.delayMs,
+      },
     ]);
     await actor.replace({ context: { amount: 7 } });
     expect(await actor.getSnapshot()).toMatchObject({ value: 'waiting', timers, since });
@@ -370,4 +374,34 @@ it('changes all that match a filter, page by page, and reports those that refuse
   expect((await client.actor('job', 'j0').getSnapshot())?.value).toBe('waiting');
   for (const body of [{}, { type: 'PAY' }, { action: 'pause', value: 'open' }, { action: 'replace' }])
     expect((await ask('POST', '/actors/job?state=open', body)).status).toBe(400);
+});
+
+describe('fire', () => {
+  it('fires a timer before it is due, once, also through a follower', async () => {
+    const { job } = fixture();
+    const { ask, urls } = await ownNodes({ job }, 3);
+    const { leader } = (await ask('GET', '/members')).body;
+    const fire = async (body: object, headers = {}) => {
+      const request = { method: 'POST', body: JSON.stringify(body), headers };
+      const answer = await fetch(`${urls[leader === 'n1' ? 2 : 1]}/actors/job/a/fire`, request);
+      return [answer.status, await answer.json()];
+    };
+    expect(await fire({})).toMatchObject([404, {}]);
+    await ask('POST', '/actors/job/a', { type: 'WAIT' });
+    const [{ key, event }] = (await ask('GET', '/actors/job/a')).body.timers;
+    expect(await fire({ timer: 5 })).toMatchObject([400, {}]);
+    expect(await fire({ timer: 'other' })).toMatchObject([
+      409,
+      { text: expect.stringContaining('no such timer') },
+    ]);
+    await ask('POST', '/actors/job/a/pause', {});
+    expect(await fire({})).toMatchObject([409, { text: 'job a is paused; resume it first' }]);
+    await ask('POST', '/actors/job/a/resume', {});
+    const first = await fire({ timer: key }, { 'idempotency-key': 'k' });
+    expect(first).toMatchObject([200, { value: { paid: 'new' }, context: { hasEntered: true } }]);
+    expect(await fire({ timer: key }, { 'idempotency-key': 'k' })).toEqual(first);
+    expect(await fire({ timer: key })).toMatchObject([409, {}]);
+    const { items } = (await ask('GET', '/actors/job/a/history')).body;
+    expect(items.at(-1)).toMatchObject({ cause: 'fire', event: { type: event } });
+  });
 });

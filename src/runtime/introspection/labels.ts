@@ -140,14 +140,16 @@ function delayText({ machine }: AnyStateNode, delay: unknown): string {
   return typeof known === 'number' ? `${delay} (${durationText(known)})` : String(delay);
 }
 
+const DAY_MS = 86_400_000;
 const UNITS = [
   ['h', 3_600_000],
   ['min', 60_000],
   ['s', 1000],
 ] as const;
 
-/** A duration in its largest unit that needs at most one decimal: `250 ms`, `1.5 s`, `90 s`, `2 min`. */
+/** A duration in its largest unit that needs at most one decimal: `250 ms`, `1.5 s`, `90 s`, `2 min`, `14 days`. */
 export function durationText(ms: number): string {
+  if (ms > DAY_MS && ms % DAY_MS === 0) return `${ms / DAY_MS} days`;
   const [unit, size] = UNITS.find(([, one]) => ms >= one && (ms * 10) % one === 0) ?? ['ms', 1];
   return `${ms / size} ${unit}`;
 }

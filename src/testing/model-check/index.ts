@@ -11,6 +11,7 @@
  * @module
  */
 
+export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
 export type { Past, ScenarioOptions, UnderWay } from '../scenario/scenario.ts';
 export { type CheckResult, check } from './check.ts';
 export type { ActorOptions } from './machine-actor.ts';

@@ -1,7 +1,7 @@
 import { Console } from 'node:console';
 import crypto from 'node:crypto';
 import { createRequire, syncBuiltinESMExports } from 'node:module';
-import { basename, resolve } from 'node:path';
+import { basename, relative, resolve } from 'node:path';
 import { MODULE_MACHINES } from '../../actors/actor-types.ts';
 import { watchMachines } from '../../actors/xstate-internals.ts';
 import { loadModule } from '../../host/load-module.ts';
@@ -30,7 +30,8 @@ export async function loadMachines(
     if (isHook && typeof hook !== 'function')
       throw new UsageError(`the export "authorize" of ${file} is no function`, 'see docs/access.md');
     if (isHook) hooks.set(hook, file);
-    if (!isHook || machinesIn(exported, file).length > 0) all.push(...machinesOf(exported, file));
+    if (!isHook || machinesIn(exported, file).length > 0)
+      all.push(...machinesOf(exported, file).map((one) => ({ ...one, file: relative('.', file) })));
   }
   if (hooks.size > 1)
     throw new UsageError(

@@ -19,6 +19,7 @@ const CAUSES: readonly DurableActorEvent[] = [
       'pause',
       'resume',
       'replace',
+      'fire',
       'remove',
       'message',
       'timer',
@@ -51,12 +52,14 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
   return ({ event, after, effects }) => {
     const { type } = event;
     const cause = running ?? type;
-    const isRequest = ['create', 'send', 'retry', 'pause', 'resume', 'replace'].includes(cause);
+    const isRequest = ['create', 'send', 'retry', 'pause', 'resume', 'replace', 'fire'].includes(cause);
     const said: string[] = [];
     if (running === null) {
       const runs = {
         absent: type === 'create' || (!isExplicit && (type === 'send' || type === 'message')),
-        active: ['send', 'message', 'timer', 'invocation', 'recover', 'resume', 'replace'].includes(type),
+        active: ['send', 'message', 'timer', 'invocation', 'recover', 'resume', 'replace', 'fire'].includes(
+          type,
+        ),
         paused: type === 'resume' || type === 'replace',
         suspended:
           ['retry', 'resume', 'replace'].includes(type) || (event.type === 'recover' && event.isOutdated),
@@ -88,9 +91,9 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
 
 export const durableActorTests = chartTests<Machine>({
   machine: durableActorMachine,
-  // Five resting states for each input. A step begins with seven causes in active, two in paused, four in suspended, one
+  // Five resting states for each input. A step begins with eight causes in active, two in paused, four in suspended, one
   // in done, and three or one in absent.
-  worlds: [{ model, states: 2 * (5 + 7 + 2 + 4 + 1) + 3 + 1 }],
+  worlds: [{ model, states: 2 * (5 + 8 + 2 + 4 + 1) + 3 + 1 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
 });

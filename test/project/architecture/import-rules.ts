@@ -33,13 +33,13 @@ const TESTING = [
 ];
 
 /** The folders of src/ui/, in the same kind of order. */
-const UI = ['charts', 'lab', 'inspect', 'play'];
+const UI = ['charts', 'lab', 'inspect', 'console', 'play'];
 
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
   '^src/(util|runtime|protocol|client|storage|replica|actors|trace|maelstrom/handlers)/',
   '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
-  '^src/ui/(charts|lab|play|inspect/page)/',
+  '^src/ui/(charts|console|lab|play|inspect/page)/',
 ];
 
 /** Parts of those folders that run only in Node. */

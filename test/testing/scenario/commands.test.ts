@@ -1,12 +1,10 @@
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
-import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
 
 /** The commands that take a module of machines, as users run them. */
 
@@ -88,28 +86,4 @@ it.each([
   [['test', '--actors', ORDER, '--bin', 'x'], '--actors does not work with --bin'],
 ])('wrong usage exits with 2 (%#)', (args, text) => {
   expect(actorum(...args)).toMatchObject({ status: 2, stderr: expect.stringContaining(text) });
-});
-
-it('two windows of the to-do example show the changes of each other', async ({ skip }) => {
-  const browser = await startBrowser(findBrowser() ?? skip(NO_BROWSER));
-  const server = spawn(
-    join(ROOT, 'node_modules/.bin/jiti'),
-    ['examples/todo/server.ts', '0', join(cwd, 'todo')],
-    { cwd: ROOT },
-  );
-  onTestFinished(async () => {
-    server.kill();
-    await Promise.all([once(server, 'exit'), browser.close()]);
-  });
-  const [url = ''] = /http\S+/.exec(String(await once(server.stdout, 'data'))) ?? [];
-  const [ann, ben] = [await browser.newPage(), await browser.newPage()];
-  await Promise.all([ann.goto(url), ben.goto(url)]);
-  await ann.getByLabel('New item').fill('<b>milk');
-  await ann.keyboard.press('Enter');
-  await ben.getByLabel('<b>milk').click();
-  const { errors } = watch(ann);
-  await ann.locator(':checked').waitFor();
-  await ann.getByLabel('Remove').click();
-  await ben.locator('li').waitFor({ state: 'detached' });
-  expect(errors).toEqual([]);
 });

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import * as xstate from 'xstate';
+import todo from '../../../examples/app/src/list.ts';
 import lease from '../../../examples/lease/lease.ts';
 import order from '../../../examples/order/order.ts';
 import limiter from '../../../examples/rate-limiter/rate-limiter.ts';
 import seats from '../../../examples/seats/seats.ts';
-import todo from '../../../examples/todo/todo.ts';
 import { Scenario } from '../../../src/testing/scenario/scenario.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { EVENTS, randomSystem, World } from '../../actors/random-system.ts';

@@ -38,7 +38,28 @@ const odd = setup({
     right: { initial: 'on', states: { on: { on: { flip: 'off' } }, off: { on: { flip: 'on' } } } },
   },
 });
-const whole = [...catalogue, { machine: odd }, { machine: player }].map(modelOf);
+/** A wide state follows narrow ones. */
+const wide = setup({}).createMachine({
+  id: 'wide',
+  initial: 'new',
+  states: {
+    new: { on: { BOOK: 'labelling' } },
+    labelling: { on: { done: 'underway' } },
+    underway: {
+      type: 'parallel',
+      on: { DELIVER: 'delivered' },
+      states: {
+        way: { initial: 'depot', states: { depot: { on: { SCAN: 'van' } }, van: { on: { SCAN: 'depot' } } } },
+        fee: {
+          initial: 'due',
+          states: { due: { on: { PAY: 'paid' }, after: { 1209600000: 'reminded' } }, reminded: {}, paid: {} },
+        },
+      },
+    },
+    delivered: { type: 'final' },
+  },
+});
+const whole = [...catalogue, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);
 const charts = [...whole, ...whole.map(overviewOf)];
 const laidOut = await Promise.all(charts.map(async (chart) => [chart, await layout(chart)] as const));
 

@@ -78,7 +78,10 @@ function widestOf(chart: ChartModel, top: StateModel): number {
 async function layoutPart(elk: ELK, chart: ChartModel, top: StateModel): Promise<Scene> {
   const inner: [StateModel, Scene][] = [];
   for (const state of outermost(top.children, (child) => isSealed(chart, child))) {
-    inner.push([state, await layoutPart(elk, chart, state)]);
+    // Regions in rows may have empty space around their frame, where arrows must not end.
+    const scene = await layoutPart(elk, chart, state);
+    const { width, height } = scene.rects.get(state.id) as Rect;
+    inner.push([state, { ...scene, width, height }]);
   }
   const scenes = [];
   const done = new Map(inner.map(([{ id }, scene]) => [id, scene]));
@@ -156,7 +159,8 @@ function sceneOf(
   }
   const inner: Arrow[] = [];
   for (const [id, scene] of done) {
-    const by = rects.get(id) as Rect;
+    const [at, own] = [rects.get(id), scene.rects.get(id)] as [Rect, Rect];
+    const by = { x: at.x - own.x, y: at.y - own.y };
     for (const [key, rect] of scene.rects) rects.set(key, moved(rect, by));
     for (const [key, line] of scene.lines)
       lines.set(

@@ -1,6 +1,7 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { Cards } from './cards.tsx';
 import { Chart } from './chart.tsx';
+import { whenDrawn } from './charts.ts';
 import { Context, RecordText } from './context.tsx';
 import { Events } from './events.tsx';
 import { Throttled } from './frames.tsx';
@@ -18,16 +19,14 @@ type AppProps = {
   readonly stopListening: () => void;
 };
 
-/** The page: the cluster and the player on the first screen; charts, contexts and events below, on request. */
+/** The page of `actorum inspect`. */
 export function App({ recording, player, stopListening }: AppProps) {
-  const [view, setWholeView] = useState<View>(FIRST_VIEW);
-  const setView = (patch: Partial<View>) => setWholeView((before) => ({ ...before, ...patch }));
+  const props = usePlayback(recording, player);
   const open = (file: File) => {
     stopListening();
-    setView({ node: null, actor: null });
+    props.setView({ node: null, actor: null });
     void readFile(file, recording);
   };
-  const props = { recording, player, view, setView };
   return (
     // biome-ignore lint/a11y/noStaticElementInteractions: a file can also be opened with the button
     <div
@@ -42,6 +41,32 @@ export function App({ recording, player, stopListening }: AppProps) {
       <Throttled player={player} class="top">
         {() => <Bar recording={recording} open={open} />}
       </Throttled>
+      <Run {...props} />
+    </div>
+  );
+}
+
+/** Lets the player run, and keeps the user's selection. */
+export function usePlayback(recording: Recording, player: Player, first = FIRST_VIEW): Props {
+  const [view, setWholeView] = useState<View>(first);
+  useEffect(() => {
+    let frame = requestAnimationFrame(function next(nowMs) {
+      player.tick(nowMs);
+      frame = requestAnimationFrame(next);
+    });
+    whenDrawn(() => {
+      player.version += 1;
+    });
+    return () => cancelAnimationFrame(frame);
+  }, [player]);
+  return { recording, player, view, setView: (patch) => setWholeView((before) => ({ ...before, ...patch })) };
+}
+
+/** The cluster and the player on the first screen; charts, contexts and events below, on request. */
+export function Run(props: Props) {
+  const { recording, player } = props;
+  return (
+    <>
       <Stage {...props} />
       <Throttled player={player} class="cards">
         {() => (hasDetails(props) ? <Cards {...props} /> : null)}
@@ -49,7 +74,7 @@ export function App({ recording, player, stopListening }: AppProps) {
       <Throttled player={player} class="details">
         {() => (recording.header === null || !hasDetails(props) ? null : <Details {...props} />)}
       </Throttled>
-    </div>
+    </>
   );
 }
 

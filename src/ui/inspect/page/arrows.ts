@@ -7,6 +7,7 @@ export type Scene = {
   readonly fromMs: number;
   /** The current moment. Later events are not drawn. */
   readonly toMs: number;
+  readonly showsHeartbeats: boolean;
   readonly xOf: (name: string) => number | undefined;
   readonly yOf: (t: number) => number;
 };
@@ -41,9 +42,10 @@ const STUB = 34;
 
 /** @returns the arrows of the visible messages, or of a sample, and how many messages each stands for */
 export function placedArrows(scene: Scene): { readonly placed: readonly Placed[]; readonly each: number } {
-  const { picture, fromMs, toMs, xOf, yOf } = scene;
+  const { picture, fromMs, toMs, showsHeartbeats, xOf, yOf } = scene;
   const placed: Placed[] = [];
   for (const arrow of picture.arrowsIn(fromMs - LONGEST_MS, toMs)) {
+    if (arrow.isHeartbeat && !arrow.isAck && !showsHeartbeats) continue;
     const start = beganMs(arrow);
     const [x1, x2] = [xOf(arrow.from), xOf(arrow.to)];
     if (x1 === undefined || x2 === undefined) continue;

@@ -1,3 +1,4 @@
+import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { type ActorView, activeIds, type World } from '../../../trace/world.ts';
 import { drawingOf, isBeingDrawn } from './charts.ts';
@@ -22,22 +23,7 @@ type ChartProps = {
 /** The chart of an actor. The active states and the transition of the latest event are highlighted. */
 export function Chart({ world, node, name, actor, setView }: ChartProps) {
   const [zoom, setZoom] = useState(1);
-  const { ref: scroller, size } = useSize<HTMLDivElement>();
   const drawing = actor === undefined ? null : drawingOf(actor.chart, world.charts[actor.chart]);
-  const [, wide = 1, high = 1] = (/width="([\d.]+)" height="([\d.]+)"/.exec(drawing?.svg ?? '') ?? []).map(
-    Number,
-  );
-  const scale =
-    zoom * Math.max(LEAST_SCALE, Math.min(1, (size.width - 2 * PADDING) / wide, size.height / high));
-  const active = actor === undefined ? [] : activeIds(actor.chart, actor.state);
-  const deepest = active.at(-1) ?? '';
-  useLayoutEffect(() => {
-    if (scroller.current !== null && actor !== undefined) light(scroller.current, actor, active);
-  });
-  useLayoutEffect(() => {
-    const element = scroller.current?.querySelector(`[data-state="${CSS.escape(deepest)}"]`);
-    if (scroller.current && element) reveal(scroller.current, element);
-  }, [deepest, drawing, scale]);
   const actors = actorsIn(world);
   const chosen = actors.findIndex((other) => other.node === node && other.name === name);
   return (
@@ -61,22 +47,66 @@ export function Chart({ world, node, name, actor, setView }: ChartProps) {
         </select>
         <span class="quiet">{actor === undefined ? '' : stateText(actor.chart, actor.state)}</span>
         <span class="grow" />
-        <button type="button" title="smaller" onClick={() => setZoom(zoom / ZOOM)}>
-          −
-        </button>
-        <button type="button" title="larger" onClick={() => setZoom(zoom * ZOOM)}>
-          +
-        </button>
+        <Zoom zoom={zoom} setZoom={setZoom} />
       </header>
-      <div class="drawing scroller" ref={scroller} style={{ '--zoom': String(scale) }}>
-        {drawing === null ? (
-          <p class="empty">{absenceText(world, actor)}</p>
-        ) : (
-          // The drawing is safe to embed: it was made from the chart, with all texts escaped.
-          <div key={drawing.svg} dangerouslySetInnerHTML={{ __html: drawing.svg }} />
-        )}
-      </div>
+      {drawing === null ? (
+        <p class="empty">{absenceText(world, actor)}</p>
+      ) : (
+        <Drawing svg={drawing.svg} actor={actor} zoom={zoom} />
+      )}
     </section>
+  );
+}
+
+export function Zoom({ zoom, setZoom }: { readonly zoom: number; readonly setZoom: (zoom: number) => void }) {
+  return (
+    <>
+      <button type="button" title="smaller" onClick={() => setZoom(zoom / ZOOM)}>
+        −
+      </button>
+      <button type="button" title="larger" onClick={() => setZoom(zoom * ZOOM)}>
+        +
+      </button>
+    </>
+  );
+}
+
+type DrawingProps = {
+  /** It is safe to embed: it was made from the chart, with all texts escaped. */
+  readonly svg: string;
+  /** The actor whose states and latest transition are highlighted. */
+  readonly actor?: Pick<ActorView, 'chart' | 'state' | 'from' | 'event'> | undefined;
+  readonly zoom: number;
+  /** The height into which it is made to fit, in pixels; by default that of its element. */
+  readonly height?: number;
+  /** The largest scale at which it fits. */
+  readonly mostScale?: number;
+  /** Placed over the drawing, and scaled with it. */
+  readonly children?: ComponentChildren;
+};
+
+/** The drawing of a chart, made to fit. It scrolls to the innermost active state. */
+export function Drawing({ svg, actor, zoom, height, mostScale = 1, children }: DrawingProps) {
+  const { ref: scroller, size } = useSize<HTMLDivElement>();
+  const [, wide = 1, high = 1] = (/width="([\d.]+)" height="([\d.]+)"/.exec(svg) ?? []).map(Number);
+  const fitting = Math.min(mostScale, (size.width - 2 * PADDING) / wide, (height ?? size.height) / high);
+  const scale = zoom * Math.max(LEAST_SCALE, fitting);
+  const active = actor === undefined ? [] : activeIds(actor.chart, actor.state);
+  const deepest = active.at(-1) ?? '';
+  useLayoutEffect(() => {
+    if (scroller.current !== null && actor !== undefined) light(scroller.current, actor, active);
+  });
+  useLayoutEffect(() => {
+    const element = scroller.current?.querySelector(`[data-state="${CSS.escape(deepest)}"]`);
+    if (scroller.current && element) reveal(scroller.current, element);
+  }, [deepest, svg, scale]);
+  return (
+    <div class="drawing scroller" ref={scroller} style={{ '--zoom': String(scale) }}>
+      <div>
+        <div key={svg} dangerouslySetInnerHTML={{ __html: svg }} />
+        {children}
+      </div>
+    </div>
   );
 }
 

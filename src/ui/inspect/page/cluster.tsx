@@ -20,7 +20,7 @@ export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps)
   const ring = ringOf(nodes, size);
   const showsText = flights.filter(({ arrow }) => arrow.text !== '').length <= MOST_LABELS;
   return (
-    <div class="ring" ref={ref}>
+    <div class="picture" ref={ref}>
       <svg class="cluster" width={size.width} height={size.height} aria-label="the cluster">
         {ring.pairs.map(([a, b]) => (
           <Link key={`${a} ${b}`} {...{ ring, world, a, b }} />

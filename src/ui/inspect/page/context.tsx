@@ -1,7 +1,8 @@
 import type { Json } from '../../../../machines/json.ts';
 import type { TraceRecord } from '../../../trace/format.ts';
 import type { ActorView } from '../../../trace/world.ts';
-import { eventText } from './labels.ts';
+import { truncated } from '../../../util/format.ts';
+import { eventText, valueText } from './labels.ts';
 
 type ContextProps = { readonly actor: ActorView | undefined; readonly changed: readonly string[] };
 
@@ -15,15 +16,29 @@ export function Context({ actor, changed }: ContextProps) {
         <h2>Context</h2>
         <span class="quiet">{actor === undefined ? '' : `latest event: ${eventText(actor.event)}`}</span>
       </header>
-      <dl class="scroller">
-        {Object.entries(settings === undefined ? fields : { ...fields, settings }).map(([name, value]) => (
-          <div key={name} class={`field ${changed.includes(name) ? 'changed' : ''}`} data-field={name}>
-            <dt class="quiet">{name}</dt>
-            <dd>{textOf(value)}</dd>
-          </div>
-        ))}
-      </dl>
+      <Fields fields={settings === undefined ? fields : { ...fields, settings }} changed={changed} />
     </section>
+  );
+}
+
+type FieldsProps = {
+  readonly fields: { readonly [name: string]: Json };
+  readonly changed: readonly string[];
+};
+
+/** A longer value would keep the browser busy. */
+const MAX_CHARACTERS = 20_000;
+
+export function Fields({ fields, changed }: FieldsProps) {
+  return (
+    <dl class="scroller">
+      {Object.entries(fields).map(([name, value]) => (
+        <div key={name} class={`field ${changed.includes(name) ? 'changed' : ''}`} data-field={name}>
+          <dt class="quiet">{name}</dt>
+          <dd>{truncated(valueText(value), MAX_CHARACTERS)}</dd>
+        </div>
+      ))}
+    </dl>
   );
 }
 
@@ -38,12 +53,4 @@ export function RecordText({ record }: { readonly record: TraceRecord | undefine
       <pre class="scroller">{record === undefined ? '' : JSON.stringify(record, null, 1)}</pre>
     </section>
   );
-}
-
-/** JSON without quotes around names, and with spaces for line breaks. */
-function textOf(value: Json): string {
-  if (value === null || typeof value !== 'object') return JSON.stringify(value);
-  if (Array.isArray(value)) return value.length === 0 ? '[]' : `[ ${value.map(textOf).join(', ')} ]`;
-  const fields = Object.entries(value).map(([name, inner]) => `${name}: ${textOf(inner)}`);
-  return fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`;
 }

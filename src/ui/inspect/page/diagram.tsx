@@ -51,7 +51,8 @@ export function Diagram(props: Props) {
   const each = (width - gutter - outside - (picture.isOfActors ? COLUMN / 2 : 0)) / Math.max(1, nodes.length);
   const columns = new Map(nodes.map((node, place) => [node, gutter + outside + each * (place + 0.5)]));
   columns.set(CLIENTS, gutter + outside / 2);
-  const scene = { picture, fromMs, toMs, yOf, xOf: (name: string) => columns.get(picture.columnOf(name)) };
+  const xOf = (name: string) => columns.get(picture.columnOf(name));
+  const scene = { picture, fromMs, toMs, yOf, xOf, showsHeartbeats: props.view.filter.all };
   const { placed, each: sample } = placedArrows(scene);
   const fingersApart = useRef(0);
   return (

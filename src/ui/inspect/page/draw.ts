@@ -1,9 +1,9 @@
 import { createMachine } from 'xstate';
 import { drawChart } from '../../charts/index.ts';
 
-/** Draws charts that are not ours. This is a script of its own, because the library for layouts is large. */
+/** Draws charts that are not ours. In the live view this is a script of its own, because the library for layouts is large. */
 
-globalThis.drawDefinition = (chart, text) => {
+export function drawDefinition(chart: string, text: string): Promise<string> {
   const { id = chart } = JSON.parse(text);
   // Machines with the same id have charts with different ones. Targets may contain the machine's id.
   const definition = JSON.parse(text, (_, value) =>
@@ -12,4 +12,6 @@ globalThis.drawDefinition = (chart, text) => {
       : value,
   );
   return drawChart(createMachine({ ...definition, id: chart }));
-};
+}
+
+globalThis.drawDefinition = drawDefinition;

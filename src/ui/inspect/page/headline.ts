@@ -48,7 +48,8 @@ function leadershipOf(statuses: readonly NodeStatus[]): string {
     return `No leader: ${LIST.format(candidates.map(({ name }) => name))} ${asks} for votes`;
   }
   if (withRole('follower').length > 0) return 'No leader: the followers wait for one';
-  return withRole('other').length > 0 ? 'Every node takes writes' : 'No node runs yet';
+  if (withRole('other').length > 0) return 'Every node takes writes';
+  return withRole('down').length + withRole('paused').length > 0 ? 'No node runs' : 'No node runs yet';
 }
 
 function problemOf(

@@ -1,3 +1,4 @@
+import type { Json } from '../../../../machines/json.ts';
 import { durationText } from '../../../runtime/introspection/labels.ts';
 import type { StateValue } from '../../../trace/format.ts';
 import { activeIds } from '../../../trace/world.ts';
@@ -28,4 +29,12 @@ export function tint(name: string): { readonly [property: string]: string } {
 /** The name of a sender or receiver. Events that come from no actor have none. */
 export function senderText(name: string): string {
   return name === '' ? 'outside' : name;
+}
+
+/** JSON without quotes around names, and with spaces for line breaks. */
+export function valueText(value: Json): string {
+  if (value === null || typeof value !== 'object') return JSON.stringify(value);
+  if (Array.isArray(value)) return value.length === 0 ? '[]' : `[ ${value.map(valueText).join(', ')} ]`;
+  const fields = Object.entries(value).map(([name, inner]) => `${name}: ${valueText(inner)}`);
+  return fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`;
 }

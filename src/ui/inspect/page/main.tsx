@@ -2,7 +2,6 @@ import { render } from 'preact';
 import { Subscription } from 'rxjs';
 import { ActorRecorder, actorsHeader } from '../../../trace/xstate-actors.ts';
 import { App } from './app.tsx';
-import { whenDrawn } from './charts.ts';
 import { Player } from './player.ts';
 import { Recording } from './recording.ts';
 import { LineReader, listenTo, readEmbedded } from './source.ts';
@@ -11,17 +10,11 @@ const recording = new Recording();
 // `run.html#t=4.2` opens a recorded run at 4.2 s.
 const seconds = /^#t=([\d.]+)$/.exec(location.hash)?.[1];
 const player = new Player(recording, seconds === undefined ? null : Number(seconds) * 1000);
-requestAnimationFrame(function next(nowMs) {
-  player.tick(nowMs);
-  requestAnimationFrame(next);
-});
-whenDrawn(() => {
-  player.version += 1;
-});
 const embedded = document.getElementById('trace')?.textContent ?? '';
 const listening = new Subscription();
 if (embedded.trim() !== '') readEmbedded(embedded, recording);
-else if (location.protocol.startsWith('http')) listening.add(listenTo('events', recording));
+else if (location.protocol.startsWith('http'))
+  listening.add(listenTo((signal) => fetch('events', { signal }), recording));
 const other = window.opener ?? (parent === window ? null : parent);
 if (other !== null) hearWindow(other, recording, () => listening.unsubscribe());
 

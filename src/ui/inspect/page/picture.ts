@@ -15,6 +15,8 @@ export type Arrow = {
   readonly text: string;
   /** An append without entries, or the response to any append. */
   readonly isHeartbeat: boolean;
+  /** The response to an append with entries. */
+  readonly isAck: boolean;
   /** When it was sent; null when the trace contains only its arrival. */
   readonly sentMs: number | null;
   /** When it arrived, once for each copy. */
@@ -57,6 +59,8 @@ export class Picture {
   news: News[] = [];
   /** The time of the first step of a durable actor; null if the run has none. */
   firstDurableMs: number | null = null;
+  /** The links on which entries wait for their response, as `follower leader`. */
+  readonly #unanswered = new Set<string>();
   readonly #byId = new Map<number, Arrow>();
 
   constructor(nodes: readonly string[], isOfActors = false) {
@@ -188,6 +192,7 @@ export class Picture {
     times: Pick<Arrow, 'sentMs' | 'receivedMs'>,
   ): void {
     const type = body?.type ?? '';
+    if (type === 'append.request' && !isHeartbeat(body)) this.#unanswered.add(`${to} ${from}`);
     this.arrows.push({
       id,
       from,
@@ -195,6 +200,7 @@ export class Picture {
       type,
       text: messageText(body ?? { type }),
       isHeartbeat: isHeartbeat(body),
+      isAck: type === 'append.response' && this.#unanswered.delete(`${from} ${to}`),
       ...times,
       lost: null,
     });
@@ -227,7 +233,8 @@ export class Picture {
     const label = without(state, last?.state);
     phases.push({ t, role, state, label });
     this.phases.set(node, phases);
-    if (role === 'leader' && last?.role !== 'paused') {
+    // A viewer that attaches to a running cluster meets its leader without an election.
+    if (role === 'leader' && (last?.role === 'follower' || last?.role === 'candidate')) {
       this.news.push({ t, text: `${node} was elected leader of ${state}`, isElection: true });
     } else if (single !== undefined && label !== '') {
       const left = without(last?.state ?? '', state);

@@ -62,7 +62,7 @@ export function useKeys(acts: { readonly [key: string]: (isShifted: boolean) => 
       const { target, key, shiftKey, ctrlKey, metaKey, altKey } = event;
       if (ctrlKey || metaKey || altKey || !Object.hasOwn(acts, key)) return;
       // Space presses the button that has the focus.
-      const own = `input, select, dialog${key === ' ' ? ', button' : ''}`;
+      const own = `input, select, textarea, dialog${key === ' ' ? ', button' : ''}`;
       if (target instanceof Element && target.closest(own) !== null) return;
       acts[key]?.(shiftKey);
       event.preventDefault();

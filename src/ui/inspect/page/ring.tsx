@@ -20,7 +20,7 @@ export type Ring = {
 };
 
 /** The space for a crown above a node, and for texts and a log below and beside it. */
-const [ABOVE, BELOW, BESIDE] = [34, 60, 60];
+const [ABOVE, BELOW, BESIDE] = [34, 60, 72];
 
 /** Places the nodes on an ellipse, the first one at the top. */
 export function ringOf(
@@ -36,7 +36,10 @@ export function ringOf(
   // With an odd number, no node is at the very bottom or side. The ellipse is stretched to use the whole space.
   const high =
     (height - 2 * radius - ABOVE - BELOW) / Math.max(...angles.map((angle) => 1 - Math.cos(angle)), 1);
-  const wide = Math.min((width / 2 - BESIDE) / Math.max(...angles.map(Math.sin), 0.5), high * 1.5);
+  const wide = Math.min(
+    (width / 2 - BESIDE) / Math.max(...angles.map(Math.sin), nodes.length === 2 ? 1 : 0.5),
+    high * 1.5,
+  );
   const centre = { x: width / 2, y: radius + ABOVE + high };
   const places = angles.map((angle) => ({
     x: centre.x + Math.sin(angle) * wide,

@@ -13,9 +13,12 @@ import type { Recording } from './recording.ts';
 const RETRY_MS = 1000;
 
 /** Receives records from the program that served this page. When it has ended and is started again, it continues. */
-export function listenTo(url: string, recording: Recording): Subscription {
+export function listenTo(
+  open: (signal: AbortSignal) => Promise<Response>,
+  recording: Recording,
+): Subscription {
   const read = async (signal: AbortSignal) => {
-    const response = await fetch(url, { signal });
+    const response = await open(signal);
     if (!response.ok || response.body === null) return false;
     await readAll(response.body, new LineReader(recording, 'live')).catch(() => {});
     if (recording.ended || signal.aborted) return true;

@@ -49,7 +49,7 @@ export function Stage(props: Props) {
           />
         )}
         {hasUserCharts(recording) ? (
-          <Throttled player={player} class="ring">
+          <Throttled player={player} class="picture">
             {() => <Chart {...chosenActor(props, recording.worldAt(player.moment))} setView={setView} />}
           </Throttled>
         ) : null}
@@ -85,6 +85,7 @@ function Welcome() {
 /** The colours of messages, and the length of the period in the diagram. */
 function Legend(props: Props) {
   const { picture } = props.recording;
+  const { filter } = props.view;
   const families = [...new Set([...picture.types].map(familyOf)), 'lost'];
   const zoom = (text: string, title: string, factor: number) => (
     <button type="button" title={title} onClick={() => props.setView(zoomed(props, factor))}>
@@ -102,6 +103,16 @@ function Legend(props: Props) {
       <span class="grow" />
       {hasDetails(props) ? (
         <>
+          {picture.isOfActors ? null : (
+            <label>
+              <input
+                type="checkbox"
+                checked={filter.all}
+                onChange={() => props.setView({ filter: { ...filter, all: !filter.all } })}
+              />{' '}
+              heartbeats
+            </label>
+          )}
           {picture.isOfActors ? 'messages' : `the last ${formatMs(spanOf(props))}`}
           {zoom('−', 'more time (−, or Ctrl and the wheel)', 2)}
           {zoom('+', 'less time (+, or Ctrl and the wheel)', 0.5)}

@@ -1,0 +1,117 @@
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { Session } from 'node:inspector';
+import { createRequire } from 'node:module';
+import { isAbsolute } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { sleep } from '../host/clock.ts';
+import { requestJson } from '../host/request-json.ts';
+import { isUsageError } from '../util/usage.ts';
+import { serveCommand } from './serve.ts';
+
+/**
+ * The node of `actorum dev`: a child process for each version of the code. Only a new process forgets the modules and the
+ * timers of the old code. It loads the code first, and opens the store when its parent has stopped the previous one.
+ */
+
+/** Marks the child process. Its arguments are those of `actorum serve`. */
+export const CHILD = 'ACTORUM_DEV_CHILD';
+
+export type Loaded =
+  | { readonly types: readonly string[]; readonly files: readonly string[]; readonly problem?: undefined }
+  | { readonly problem: string };
+
+const READY_POLL_MS = 20;
+
+/** The child, as its parent sees it. */
+export class DevNode {
+  readonly loaded: Promise<Loaded>;
+  readonly ended: Promise<void>;
+  readonly #child: ChildProcess;
+  #hasEnded = false;
+  #isStarted = false;
+
+  constructor(args: readonly string[]) {
+    const env = { ...process.env, [CHILD]: '1' };
+    this.#child = fork(process.argv[1] as string, ['dev', ...args], { env });
+    // A message to a process that has just ended fails. `ended` reports that.
+    this.#child.on('error', () => {});
+    this.ended = new Promise((resolve) =>
+      this.#child.once('close', () => {
+        this.#hasEnded = true;
+        resolve();
+      }),
+    );
+    this.loaded = this.#next<Loaded>().then(
+      (loaded) => loaded ?? { problem: 'the process has ended while it loaded the code' },
+    );
+  }
+
+  /** Lets the node serve. Resolves with its address when it is ready; with null if it has ended, and has said why. */
+  async start(): Promise<string | null> {
+    this.#isStarted = true;
+    this.#child.send('start');
+    const url = await this.#next<string>();
+    while (typeof url === 'string' && !this.#hasEnded) {
+      if ((await requestJson(`${url}/ready`).catch(() => null))?.status === 200) return url;
+      await sleep(READY_POLL_MS);
+    }
+    return null;
+  }
+
+  /** Lets the node finish its open requests. One whose code blocks it is killed, which loses nothing. */
+  async stop(): Promise<void> {
+    this.#child.kill(this.#isStarted ? 'SIGTERM' : 'SIGKILL');
+    const waiting = new AbortController();
+    await Promise.race([this.ended, sleep(5000, waiting.signal)]);
+    waiting.abort();
+    this.#child.kill('SIGKILL');
+    await this.ended;
+  }
+
+  #next<T>(): Promise<T | null> {
+    return new Promise((resolve) => {
+      this.#child.once('message', (message) => resolve(message as T));
+      void this.ended.then(() => resolve(null));
+    });
+  }
+}
+
+/** The child. Resolves with its exit code. */
+export async function runDevNode(args: readonly string[]): Promise<number> {
+  delete process.env[CHILD];
+  process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'));
+  const tell = (message: Loaded | string) => new Promise((resolve) => process.send?.(message, resolve));
+  let isLoaded = false;
+  try {
+    return await serveCommand(args, {
+      async onLoaded({ names }) {
+        isLoaded = true;
+        await Promise.all([once(process, 'message'), tell({ types: names, files: loadedFiles() })]);
+      },
+      onListening: (url) => void tell(url),
+      // Of the routine lines, only the `log` actions of machines remain.
+      filter: (log) => ({ ...log, info: (text, fields) => fields?.type && log.info(text, fields) }),
+    });
+  } catch (error) {
+    if (isLoaded || !isUsageError(error)) throw error;
+    await tell({ problem: error.message });
+    return 2;
+  }
+}
+
+/** The files of all loaded modules outside of packages. Node lists its ES modules only for a debugger. */
+function loadedFiles(): readonly string[] {
+  const files = new Set(Object.keys(createRequire(import.meta.url).cache));
+  const session = new Session();
+  session.connect();
+  session.on('Debugger.scriptParsed', ({ params: { url } }) =>
+    files.add(url.startsWith('file:') ? fileURLToPath(url) : url),
+  );
+  session.post('Debugger.enable');
+  session.disconnect();
+  const own = fileURLToPath(new URL('.', import.meta.url));
+  return [...files].filter(
+    (file) => isAbsolute(file) && !file.includes('node_modules') && !file.startsWith(own),
+  );
+}

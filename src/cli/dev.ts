@@ -1,0 +1,256 @@
+import { once } from 'node:events';
+import { existsSync, type FSWatcher, watch } from 'node:fs';
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { dirname, join, resolve } from 'node:path';
+import { pipeline } from 'node:stream';
+import {
+  BehaviorSubject,
+  concatMap,
+  debounceTime,
+  filter,
+  firstValueFrom,
+  Observable,
+  Subject,
+  switchMap,
+} from 'rxjs';
+import { ERROR } from '../../machines/operations.ts';
+import { openBrowser } from '../host/browser.ts';
+import { monotonicMs } from '../host/clock.ts';
+import { DEFAULTS } from '../server/options.ts';
+import { formatHostAndPort } from '../transport/sockets.ts';
+import { formatMs, shortened } from '../util/format.ts';
+import { UsageError } from '../util/usage.ts';
+import { command, parse, repeated } from './command.ts';
+import { CHILD, DevNode, type Loaded, runDevNode } from './dev-node.ts';
+import { untilInterrupted } from './observers.ts';
+import { readServeOptions } from './serve.ts';
+
+const DEV = command(
+  'dev',
+  'Runs the XState machines of a module as durable actors, with the console. When you save the module or a file that it imports, the new code takes over, and the actors stay. If it cannot be loaded, the old code runs on.',
+)
+  .argument('<file...>')
+  .option('--http <address>', 'the address for applications and the console', DEFAULTS.http)
+  .option(
+    '--data-dir <dir>',
+    'the directory for the actors; delete it to start afresh (default: actorum-data/n1)',
+  )
+  .option('--store <url>', 'keep the actors in PostgreSQL: postgres://…')
+  .option(
+    '--allow-origin <origin>',
+    'pages that may use the node, such as http://localhost:5173; may be repeated',
+    repeated,
+  )
+  .option('--allow-host <name>', 'names under which the node may be reached; may be repeated', repeated)
+  .option('--open', 'open the console in your browser')
+  .addHelpText(
+    'after',
+    `
+Examples:
+  npx actorum dev order.ts
+  npx actorum dev src/list.ts --allow-origin http://localhost:5173`,
+  );
+
+/** Editors write a file in several steps. */
+const SETTLE_MS = 80;
+const SOURCE = /\.([cm]?[jt]sx?|json)$/;
+
+/** Runs until SIGINT or SIGTERM. Resolves with the exit code. */
+export async function devCommand(args: readonly string[]): Promise<number> {
+  if (process.env[CHILD] !== undefined) return runDevNode(args);
+  const given = parse(DEV, args);
+  if (given === null) return 0;
+  const { operands, http, open, ...passed } = given;
+  const [files] = operands;
+  const nodeArgs = Object.entries({ ...passed, actors: files }).flatMap(([name, value]) =>
+    [value].flat().map((one) => `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}=${one}`),
+  );
+  const options = readServeOptions([...nodeArgs, `--http=${http}`], process.env);
+  if (options === null) return 0;
+  const missing = files.find((file) => !existsSync(file));
+  if (missing !== undefined)
+    throw new UsageError(`there is no file "${missing}"`, `looked for ${resolve(missing)}`);
+
+  const reloader = new Reloader([...nodeArgs, '--http=127.0.0.1:0'], files);
+  const server = createServer((asked, answer) => void forward(reloader, asked, answer));
+  await once(server.listen(options.http.port, options.http.host), 'listening').catch((error: Error) => {
+    throw new UsageError(`--http ${http}: ${error.message}`, 'choose another address');
+  });
+  const url = `http://${formatHostAndPort({ ...options.http, port: (server.address() as AddressInfo).port })}`;
+  const interrupted = untilInterrupted(process).then(() => null);
+  try {
+    const types = await Promise.race([reloader.start(), interrupted]);
+    if (types === null) return 0;
+    if (types.length === 0) return 1;
+    process.stdout.write(`Console  ${url}/ui/
+${types.map((type) => `Actors   ${url}/actors/${encodeURIComponent(type)}/ID`).join('\n')}
+
+Save ${files.join(' or ')} to reload; the actors stay. Ctrl-C stops it.
+`);
+    if (open) openBrowser(`${url}/ui/`);
+    await interrupted;
+    return 0;
+  } finally {
+    server.close();
+    await reloader.stop();
+  }
+}
+
+/** Replaces the node whenever its code changes. */
+class Reloader {
+  /** The address of the node; undefined while one takes over, and null without one. */
+  readonly target = new BehaviorSubject<string | null | undefined>(undefined);
+  /** Why the latest code does not run; null if it does. */
+  problem: string | null = null;
+  readonly #args: readonly string[];
+  readonly #entries: readonly string[];
+  readonly #saves = new Subject<void>();
+  readonly #nodes = new Set<DevNode>();
+  readonly #watchers = new Map<string, FSWatcher>();
+  #files = new Set<string>();
+  #current: DevNode | null = null;
+  #isStopped = false;
+
+  constructor(args: readonly string[], entries: readonly string[]) {
+    this.#args = args;
+    this.#entries = entries.map((file) => resolve(file));
+  }
+
+  /**
+   * @returns the types of actors; none if the node has ended, and has said why
+   * @throws UsageError when the code cannot be loaded
+   */
+  async start(): Promise<readonly string[]> {
+    const node = this.#fork();
+    const loaded = await node.loaded;
+    if (loaded.problem !== undefined) throw new UsageError(loaded.problem, 'correct it, and start again');
+    const first = this.#takeOver(node, loaded.files);
+    this.#saves
+      .pipe(
+        debounceTime(SETTLE_MS),
+        filter(() => !this.#isStopped),
+        switchMap(() => this.#load()),
+        concatMap((next) => first.then(() => this.#reload(...next))),
+      )
+      .subscribe();
+    return (await first) ? loaded.types : [];
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all([...this.#nodes].map((node) => node.stop()));
+  }
+
+  #fork(): DevNode {
+    const node = new DevNode(this.#args);
+    this.#nodes.add(node);
+    void node.ended.then(() => {
+      this.#nodes.delete(node);
+      if (node !== this.#current || this.#isStopped) return;
+      this.#lose('the node has ended, and starts again');
+      this.#saves.next();
+    });
+    return node;
+  }
+
+  /** Loads the code in a new process. A later save ends that, if it still loads. */
+  #load(): Observable<readonly [DevNode, Loaded, startMs: number]> {
+    return new Observable((subscriber) => {
+      const [node, startMs] = [this.#fork(), monotonicMs()];
+      let isLoaded = false;
+      void node.loaded.then((loaded) => {
+        isLoaded = true;
+        subscriber.next([node, loaded, startMs]);
+      });
+      return () => void (isLoaded || node.stop());
+    });
+  }
+
+  async #reload(node: DevNode, loaded: Loaded, startMs: number): Promise<void> {
+    if (this.#isStopped) return;
+    if (loaded.problem !== undefined) {
+      this.problem = loaded.problem;
+      // The mistake may be in a file that the old code does not import.
+      const named = [...loaded.problem.matchAll(/([^\s(]+):\d+:\d+/g)].map(([, file = '']) => resolve(file));
+      this.#watch([...this.#files, ...named]);
+      process.stderr.write(
+        `✕ ${loaded.problem}\n${this.#current === null ? '' : '  The previous code runs on.\n'}`,
+      );
+    } else if (await this.#takeOver(node, loaded.files)) {
+      process.stdout.write(`✓ Reloaded ${loaded.types.join(', ')} in ${formatMs(monotonicMs() - startMs)}\n`);
+    }
+  }
+
+  /** Resolves with whether the node serves. */
+  async #takeOver(node: DevNode, files: readonly string[]): Promise<boolean> {
+    this.#watch([...this.#entries, ...files]);
+    this.target.next(undefined);
+    const old = this.#current;
+    this.#current = null;
+    await old?.stop();
+    const url = await node.start();
+    if (url !== null) [this.#current, this.problem] = [node, null];
+    if (url === null && old !== null && !this.#isStopped)
+      this.#lose('the node has not started; save the file to try again');
+    else this.target.next(url);
+    return url !== null;
+  }
+
+  #lose(problem: string): void {
+    this.#current = null;
+    this.problem = problem;
+    this.target.next(null);
+    process.stderr.write(`✕ ${this.problem}\n`);
+  }
+
+  /** Watches directories, because many editors replace a file. */
+  #watch(files: readonly string[]): void {
+    this.#files = new Set(files);
+    for (const directory of files.map((file) => dirname(file))) {
+      if (this.#watchers.has(directory) || !existsSync(directory)) continue;
+      const watcher = watch(directory, (_, name) => {
+        const file = join(directory, name ?? '');
+        // Broken code may lack a file that the user now creates.
+        if (this.#files.has(file) || (this.problem !== null && SOURCE.test(file))) this.#saves.next();
+      });
+      this.#watchers.set(
+        directory,
+        watcher.on('error', () => this.#watchers.delete(directory)),
+      );
+    }
+  }
+}
+
+/** Passes a request to the node. During a reload it waits, so that no client meets a closed port. */
+async function forward(reloader: Reloader, asked: IncomingMessage, answer: ServerResponse): Promise<void> {
+  const target = await firstValueFrom(reloader.target.pipe(filter((url) => url !== undefined)));
+  const fail = (status: number, code: number, applied: false | 'unknown', text: string) => {
+    if (answer.headersSent) return void answer.destroy();
+    answer.writeHead(status, { 'content-type': 'application/json', 'retry-after': '1' });
+    answer.end(JSON.stringify({ code, text, applied }));
+  };
+  if (asked.socket.destroyed) return;
+  if (target === null)
+    return fail(503, ERROR.temporarilyUnavailable, false, 'the node has ended; its terminal says why');
+  const { method, url: path } = asked;
+  const passed = request(
+    target,
+    { method, path, headers: { ...asked.headers, connection: 'close' } },
+    (got) => {
+      const { connection: _, ...headers } = got.headers;
+      // The console shows it.
+      if (path === '/charts' && got.statusCode === 200 && reloader.problem !== null)
+        headers['actorum-problem'] = encodeURIComponent(
+          String(Buffer.from(shortened(reloader.problem, 1000))),
+        );
+      answer.writeHead(got.statusCode ?? 502, headers).flushHeaders();
+      pipeline(got, answer, () => {});
+    },
+  );
+  passed.on('error', ({ message }) =>
+    fail(504, ERROR.timeout, 'unknown', `the node does not answer: ${message}`),
+  );
+  answer.on('close', () => passed.destroy());
+  asked.pipe(passed);
+}

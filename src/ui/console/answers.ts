@@ -1,0 +1,69 @@
+import type { Json } from '../../../machines/json.ts';
+import type { StateValue } from '../../trace/format.ts';
+
+/** The answers of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
+
+export type Chart = { readonly type: string; readonly version: string | null; readonly hash: string };
+export type Charts = { readonly items: readonly Chart[]; readonly files: readonly string[] };
+
+export type Summary = {
+  readonly value: StateValue;
+  readonly status: string;
+  readonly version: string | null;
+  readonly since: number | null;
+};
+export type Group = Summary & { readonly count: number };
+export type Page<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
+
+export type Step = {
+  readonly index: number;
+  readonly time: number;
+  readonly cause: string;
+  readonly from?: string;
+  readonly event: { readonly type: string; readonly [field: string]: Json };
+  readonly value: StateValue;
+  readonly context: Json;
+  readonly status: string;
+  readonly output: Json;
+  /** Only in the richer encoding. */
+  readonly $types?: readonly (readonly Json[])[];
+};
+
+export type Actor = Summary &
+  Pick<Step, 'index' | 'context' | 'output'> & {
+    readonly takes: readonly string[];
+    readonly timers: readonly { key: string; event: string | null; due: number; child?: string }[];
+    readonly invocations: readonly {
+      id: string;
+      src: string;
+      key: string;
+      kind: string;
+      since: number;
+      attempts: number;
+      waiting: boolean;
+      error: string | null;
+      retryAt: number | null;
+    }[];
+    readonly children: readonly {
+      id: string;
+      src: string;
+      value: StateValue;
+      parent?: string;
+      ended: boolean;
+    }[];
+    readonly error: { readonly message: Json; readonly stack: string | null } | null;
+  };
+
+export type RaftMembers = {
+  readonly store?: undefined;
+  readonly leader: string | null;
+  readonly voters: readonly string[];
+  readonly learners: readonly string[];
+  readonly match?: { readonly [node: string]: number };
+  readonly unreachable?: readonly string[];
+};
+export type Workers = {
+  readonly store: 'postgres';
+  readonly workers: readonly { id: string; address: string; partitions: number }[];
+  readonly partitions: number;
+};

@@ -1,0 +1,31 @@
+import { activeIds } from '../../trace/world.ts';
+import type { Group } from './answers.ts';
+
+/** The actors of a state, with those of the states inside it. */
+export type Count = {
+  total: number;
+  failed: number;
+  paused: number;
+  done: number;
+  /** When the active actor that has waited longest got its state; null without one. */
+  oldestMs: number | null;
+};
+
+export const NO_ACTORS: Readonly<Count> = { total: 0, failed: 0, paused: 0, done: 0, oldestMs: null };
+
+/** The counts by the path of each state. The empty path has all actors. */
+export function countsOf(groups: readonly Group[]): ReadonlyMap<string, Count> {
+  const counts = new Map<string, Count>();
+  for (const { value, status, count, since } of groups) {
+    for (const id of activeIds('', value ?? {})) {
+      const sum = counts.get(id.slice(1)) ?? { ...NO_ACTORS };
+      counts.set(id.slice(1), sum);
+      sum.total += count;
+      if (status === 'error') sum.failed += count;
+      else if (status === 'paused') sum.paused += count;
+      else if (status !== 'active') sum.done += count;
+      else if (since !== null) sum.oldestMs = Math.min(sum.oldestMs ?? since, since);
+    }
+  }
+  return counts;
+}

@@ -1,0 +1,132 @@
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { messageOf } from '../../util/format.ts';
+import type { Actor, Step } from './answers.ts';
+import { change, useAction } from './api.ts';
+import { isSame } from './history.ts';
+import { Problem, Sheet } from './parts.tsx';
+
+/** The forms that change an actor. */
+
+type FormProps = {
+  readonly label: string;
+  readonly verb: string;
+  readonly text: string;
+  readonly setText: (text: string) => void;
+  readonly submit: (value: unknown) => Promise<unknown>;
+  readonly children?: ComponentChildren;
+};
+
+function JsonForm({ label, verb, text, setText, submit, children }: FormProps) {
+  const action = useAction();
+  const parsed = () => {
+    try {
+      return JSON.parse(text);
+    } catch (error) {
+      throw new Error(`The ${label} must be JSON: ${messageOf(error)}`);
+    }
+  };
+  return (
+    <form
+      class="form"
+      onSubmit={(event) => {
+        event.preventDefault();
+        void action.run(async () => submit(parsed()));
+      }}
+    >
+      {children}
+      <textarea
+        aria-label={label}
+        spellcheck={false}
+        rows={Math.min(16, Math.max(2, text.split('\n').length))}
+        value={text}
+        onInput={({ currentTarget }) => setText(currentTarget.value)}
+      />
+      <Problem text={action.problem} />
+      <button type="submit" class="main" disabled={action.isBusy}>
+        {verb}
+      </button>
+    </form>
+  );
+}
+
+type SendProps = {
+  readonly path: string;
+  readonly takes: readonly string[];
+  readonly steps: readonly Step[];
+};
+
+export function Send({ path, takes, steps }: SendProps) {
+  const [typed, setText] = useState<string | null>(null);
+  // The latest event of a type shows which fields it needs.
+  const example = (type: string) =>
+    JSON.stringify(steps.findLast(({ event }) => event.type === type)?.event ?? { type });
+  return (
+    <Sheet title="Send an event">
+      <JsonForm
+        label="event"
+        verb="Send"
+        text={typed ?? example(takes[0] ?? '')}
+        setText={setText}
+        submit={(event) => change('POST', path, event)}
+      >
+        <div class="row">
+          {takes.length === 0 ? <i>Its state takes no events.</i> : null}
+          {takes.map((type) => (
+            <button key={type} type="button" class="tag" onClick={() => setText(example(type))}>
+              {type}
+            </button>
+          ))}
+        </div>
+      </JsonForm>
+    </Sheet>
+  );
+}
+
+export function Create({ path, id }: { readonly path: string; readonly id: string }) {
+  const [text, setText] = useState(JSON.stringify({ id }));
+  return (
+    <Sheet title="Or create it with an input">
+      <JsonForm
+        label="input"
+        verb="Create"
+        text={text}
+        setText={setText}
+        submit={(input) => change('PUT', path, { input })}
+      />
+    </Sheet>
+  );
+}
+
+export function Replace({ path, actor }: { readonly path: string; readonly actor: Actor }) {
+  /** The actor as it was when the form was opened. A later step must not be overwritten. */
+  const [base, setBase] = useState<Actor | null>(null);
+  const [text, setText] = useState('');
+  const toggle = () => {
+    setBase(base === null ? actor : null);
+    setText(JSON.stringify({ value: actor.value, context: actor.context }, null, 2));
+  };
+  const submit = async (given: unknown) => {
+    // JSON shows a date as a string. So a context that was not edited is not sent.
+    const edited = Object.entries(given ?? {}).filter(
+      ([name, part]) => !isSame(part, base?.[name as keyof Actor]),
+    );
+    if (edited.length === 0) throw new Error('Edit the value or the context first.');
+    await change('POST', `${path}/replace`, Object.fromEntries(edited), base?.index);
+    setBase(null);
+  };
+  const tools = (
+    <button type="button" onClick={toggle}>
+      {base === null ? 'Edit…' : 'Cancel'}
+    </button>
+  );
+  return (
+    <Sheet title="Replace the state" tools={tools}>
+      {base === null ? null : (
+        <JsonForm label="state" verb="Replace" text={text} setText={setText} submit={submit}>
+          <i>No action runs. An edited context becomes exactly this JSON, without dates, maps and refs.</i>
+        </JsonForm>
+      )}
+    </Sheet>
+  );
+}

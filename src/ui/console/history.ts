@@ -1,0 +1,122 @@
+import type { Json } from '../../../machines/json.ts';
+import type { Step } from './answers.ts';
+
+/** What the console makes of a history: the changes of the context, and a test. */
+
+/** `before` or `after` is undefined for a value that was added or removed. */
+export type Change = {
+  readonly path: readonly (string | number)[];
+  readonly before: Json | undefined;
+  readonly after: Json | undefined;
+};
+
+const MAX_CHANGES = 50;
+const MAX_DEPTH = 8;
+
+/** The innermost values that differ, at most 50. */
+export function changesOf(before: Json | undefined, after: Json | undefined): readonly Change[] {
+  const changes: Change[] = [];
+  const visit = (path: Change['path'], old: Json | undefined, next: Json | undefined): void => {
+    if (changes.length >= MAX_CHANGES || isSame(old, next)) return;
+    if (path.length < MAX_DEPTH && Array.isArray(old) && Array.isArray(next)) {
+      // Without the common end, an item that is removed or inserted does not move all later ones.
+      let end = 0;
+      while (end < Math.min(old.length, next.length) && isSame(old.at(-1 - end), next.at(-1 - end))) end += 1;
+      const [olds, nexts] = [old.slice(0, old.length - end), next.slice(0, next.length - end)];
+      for (let place = 0; place < Math.max(olds.length, nexts.length); place += 1)
+        visit([...path, place], olds[place], nexts[place]);
+    } else if (path.length < MAX_DEPTH && isObject(old) && isObject(next)) {
+      const [olds, nexts] = [new Map(Object.entries(old)), new Map(Object.entries(next))];
+      for (const name of new Set([...olds.keys(), ...nexts.keys()]))
+        visit([...path, name], olds.get(name), nexts.get(name));
+    } else changes.push({ path, before: old, after: next });
+  };
+  visit([], before, after);
+  return changes;
+}
+
+export function isSame(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b);
+}
+
+export function isObject(value: Json | undefined): value is { readonly [name: string]: Json } {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** `items[2].done` */
+export function pathText(path: Change['path']): string {
+  const parts = path.map((part, place) =>
+    typeof part === 'number' ? `[${part}]` : place === 0 ? part : `.${part}`,
+  );
+  return parts.join('') || 'context';
+}
+
+type Recorded = {
+  readonly type: string;
+  readonly id: string;
+  /** The modules of the machines, from the node's working directory. */
+  readonly files: readonly string[];
+  readonly steps: readonly Step[];
+  /** The history has lost its first steps. */
+  readonly isTruncated: boolean;
+};
+
+/** Steps with these causes run no event. */
+const SILENT = ['pause', 'resume', 'retry', 'suspend', 'recover'];
+
+/** The source of a vitest test that replays a history. Data of the actor appears only in literals, never in comments. */
+export function testOf({ type, id, files, steps, isTruncated }: Recorded): string {
+  const paths = (files.length === 0 ? [`${type}.ts`] : files).map(
+    (file) => `./${file.replaceAll('\\', '/')}`,
+  );
+  const [first] = steps;
+  const from = isTruncated && first ? `, ${literal({ from: stateOf(first) })}` : '';
+  const lines = steps.flatMap((item, place) => {
+    const { time, cause, event, value, context, status } = item;
+    if ((isTruncated && place === 0) || SILENT.includes(cause)) return [];
+    // A retry has repeated this step, and the history has it again.
+    if (status === 'error' && steps.slice(place + 1).some((later) => !SILENT.includes(later.cause)))
+      return [];
+    const step = `take(${literal({ time, cause, event, ...(cause === 'replace' && stateOf(item)) })})`;
+    if (status === 'error')
+      return [
+        '',
+        '  // This step has failed on the node. The test passes when the machine is fixed.',
+        `  ${step};`,
+      ];
+    return ['', `  expect(${step})`, `    .toEqual(${literal({ value, context })});`];
+  });
+  return `// The history of a durable actor as a test. Save it in the directory in which the node was started.
+// Guards and actions run. Invocations do not: their results are those of the history.
+import { type RecordedStep, replayHistory } from 'actorum/check';
+import { expect, it } from 'vitest';
+${paths.map((path, place) => `import * as machines${place || ''} from ${literal(path)};`).join('\n')}
+
+it(${literal(`replays ${type} ${id}`)}, () => {
+  const actor = replayHistory({ ${paths.map((_, place) => `...machines${place || ''}`).join(', ')} }, ${literal(type)}, ${literal(id)}${from});
+  const take = (step: RecordedStep) => {
+    const { value, context } = actor.step(step);
+    return { value, context };
+  };
+${lines.join('\n')}
+});
+`;
+}
+
+/** The state after a step, with the types of its dates and maps. */
+function stateOf({ value, context, $types: all = [] }: Step): object {
+  const $types = all.filter(([, field]) => field === 'context');
+  return { value, context, ...($types.length > 0 && { $types }) };
+}
+
+/** JSON as JavaScript. There, a plain key `__proto__` would set the prototype. */
+function literal(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'undefined';
+  if (Array.isArray(value)) return `[${value.map(literal).join(', ')}]`;
+  const fields = Object.entries(value).map(([name, inner]) => {
+    const key =
+      name === '__proto__' ? '["__proto__"]' : /^[a-z_$][\w$]*$/i.test(name) ? name : JSON.stringify(name);
+    return `${key}: ${literal(inner)}`;
+  });
+  return fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`;
+}

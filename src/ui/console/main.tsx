@@ -1,0 +1,199 @@
+import { render } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { counted, formatNumber } from '../../util/format.ts';
+import { drawDefinition } from '../inspect/page/draw.ts';
+import { ActorScreen } from './actor.tsx';
+import type { Charts } from './answers.ts';
+import { codeProblem, hasToken, setToken, useAnswer } from './api.ts';
+import { spanText } from './clock.ts';
+import { ClusterScreen } from './cluster.tsx';
+import { List } from './list.tsx';
+import { Problem } from './parts.tsx';
+import { listLink, type Place, placeOf } from './places.ts';
+import { type Sum, Type } from './type.tsx';
+
+/** The console: the page at `/ui/` of every node and worker. */
+
+const LONG = 'actorum long wait';
+const LONG_CHOICES_MS = [60_000, 600_000, 3_600_000, 86_400_000, 7 * 86_400_000, 30 * 86_400_000];
+
+function Console() {
+  const [hash, setHash] = useState(location.hash);
+  useEffect(() => {
+    const follow = () => setHash(location.hash);
+    addEventListener('hashchange', follow);
+    follow();
+    return () => removeEventListener('hashchange', follow);
+  }, []);
+  const place = placeOf(hash);
+  const { value: charts, error } = useAnswer<Charts>('charts');
+  const title = ['id' in place ? place.id : [], 'type' in place ? place.type : [], 'Actorum']
+    .flat()
+    .join(' · ');
+  useEffect(() => {
+    document.title = title;
+    scrollTo(0, 0);
+  }, [title]);
+  const isRefused = error?.status === 401 || error?.status === 403;
+  const isCluster = place.screen === 'cluster';
+  return (
+    <>
+      <nav class="row bar">
+        <a class="brand" href="#/">
+          Actorum
+        </a>
+        <a href="#/" aria-current={isCluster ? undefined : 'page'}>
+          Actors
+        </a>
+        <a href="#/cluster" aria-current={isCluster ? 'page' : undefined}>
+          Cluster
+        </a>
+        <span class="grow" />
+        {isRefused || (charts ?? error) === undefined ? null : (
+          <span class={error === undefined ? 'status on' : 'status wrong'}>
+            ● {error === undefined ? 'live' : 'offline'}
+          </span>
+        )}
+        {hasToken() && !isRefused ? (
+          <button type="button" onClick={() => setToken(null)}>
+            Sign out
+          </button>
+        ) : null}
+      </nav>
+      <main class="app">
+        {codeProblem.value === null ? null : (
+          <div class="problem" role="alert">
+            <b>The saved code cannot be loaded. The previous code runs on.</b>
+            <pre>{codeProblem.value}</pre>
+          </div>
+        )}
+        {isRefused ? (
+          <SignIn
+            problem={hasToken() || error.status === 403 ? error.message.replace(/;.*/s, '') : undefined}
+          />
+        ) : (
+          <Problem text={error && `${error.message}. The page shows what it knew last, and keeps trying.`} />
+        )}
+        {charts === undefined ? null : isCluster ? (
+          <ClusterScreen />
+        ) : (
+          <Actors place={place} charts={charts} />
+        )}
+      </main>
+    </>
+  );
+}
+
+function Actors({ place, charts: { items, files } }: { readonly place: Place; readonly charts: Charts }) {
+  const [longMs, setLongMs] = useState(Number(localStorage.getItem(LONG)) || 3_600_000);
+  const [sums, setSums] = useState<ReadonlyMap<string, Sum>>(new Map());
+  const onCounted = (sum: Sum) => setSums((before) => new Map(before).set(sum.type, sum));
+  if (items.length === 0)
+    return (
+      <div class="welcome">
+        <h1>This node runs no machines</h1>
+        <p class="quiet">
+          Start it with <code>--actors FILE</code>, or try <code>npx actorum new app</code>.
+        </p>
+      </div>
+    );
+  if ('type' in place) {
+    const chart = items.find(({ type }) => type === place.type);
+    if (chart === undefined)
+      return (
+        <Problem
+          text={`There is no type ${place.type}. The types are ${items.map(({ type }) => type).join(', ')}.`}
+        />
+      );
+    if (place.screen === 'actor')
+      return <ActorScreen key={location.hash} chart={chart} id={place.id} files={files} />;
+    return (
+      <Type key={chart.type} chart={chart} longMs={longMs} filter={place.filter}>
+        <List key={location.hash} type={place.type} filter={place.filter} />
+      </Type>
+    );
+  }
+  return (
+    <>
+      <Headline sums={items.flatMap(({ type }) => sums.get(type) ?? [])} />
+      {items.map((chart) => (
+        <Type key={chart.type} chart={chart} longMs={longMs} onCounted={onCounted} />
+      ))}
+      <p class="row quiet key">
+        <span>
+          <span class="count">12</span> actors in a state
+        </span>
+        <span>
+          <span class="count failed">✕ 3</span> failed
+        </span>
+        <label>
+          <span class="count late">◷ 2 h</span> the longest wait, if it exceeds{' '}
+          <select
+            value={longMs}
+            onChange={({ currentTarget: { value } }) => {
+              localStorage.setItem(LONG, value);
+              setLongMs(Number(value));
+            }}
+          >
+            {LONG_CHOICES_MS.map((ms) => (
+              <option key={ms} value={ms}>
+                {spanText(ms)}
+              </option>
+            ))}
+          </select>
+        </label>
+      </p>
+    </>
+  );
+}
+
+/** All types in one sentence, so that no failure is hidden below the first screen. */
+function Headline({ sums }: { readonly sums: readonly Sum[] }) {
+  const total = sums.reduce((all, sum) => all + sum.total, 0);
+  const failing = sums.filter(({ failed }) => failed > 0);
+  const failed = failing.reduce((all, sum) => all + sum.failed, 0);
+  const verdict =
+    total === 0 ? '' : failed === 0 ? '; none has failed' : `; ${counted(failed, 'has', 'have')} failed`;
+  return (
+    <div class="row heading">
+      <h1>{sums.length === 0 ? 'Counting …' : `${counted(total, 'actor')}${verdict}.`}</h1>
+      {failing.map(({ type, failed }) => (
+        <a key={type} class="count failed" href={listLink(type, { status: 'error' })}>
+          {type} ✕ {formatNumber(failed)}
+        </a>
+      ))}
+    </div>
+  );
+}
+
+function SignIn({ problem }: { readonly problem: string | undefined }) {
+  return (
+    <form
+      class="sheet form sign-in"
+      onSubmit={(event) => {
+        event.preventDefault();
+        setToken(String(new FormData(event.currentTarget).get('token')).trim());
+      }}
+    >
+      <h1>This node needs a token</h1>
+      <p class="quiet">
+        A read token shows the actors, a write token also changes them. Only this tab keeps it.
+      </p>
+      <input
+        name="token"
+        type="password"
+        aria-label="token"
+        required
+        pattern="\s*[!-~]+\s*"
+        autocomplete="off"
+      />
+      <Problem text={problem} />
+      <button type="submit" class="main">
+        Sign in
+      </button>
+    </form>
+  );
+}
+
+globalThis.drawDefinition = drawDefinition;
+render(<Console />, document.getElementById('root') as HTMLElement);

@@ -1,0 +1,91 @@
+import type { ComponentChildren } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { ChartModel } from '../../runtime/introspection/model.ts';
+import type { StateValue } from '../../trace/format.ts';
+import { messageOf } from '../../util/format.ts';
+import { drawModel } from '../charts/draw/index.ts';
+import { overviewOf } from '../charts/overview.ts';
+import { stateText, tint } from '../inspect/page/labels.ts';
+import type { Chart } from './answers.ts';
+import { request } from './api.ts';
+import { encoded } from './places.ts';
+
+/** Parts that several screens use. */
+
+type SheetProps = {
+  readonly title: ComponentChildren;
+  readonly tools?: ComponentChildren;
+  readonly name?: string;
+  readonly children: ComponentChildren;
+};
+
+export function Sheet({ title, tools, name = '', children }: SheetProps) {
+  return (
+    <section class={`sheet ${name}`}>
+      <header class="row">
+        <h2>{title}</h2>
+        <span class="grow" />
+        {tools}
+      </header>
+      {children}
+    </section>
+  );
+}
+
+export function Problem({ text }: { readonly text: string | undefined }) {
+  return text === undefined ? null : (
+    <p class="problem" role="alert">
+      {text}
+    </p>
+  );
+}
+
+const COLOURS = new Map(Object.entries({ active: 'good', error: 'lost', paused: 'paused' }));
+
+export function Status({ status }: { readonly status: string }) {
+  return (
+    <span class="tag" style={tint(COLOURS.get(status) ?? 'soft')} data-status={status}>
+      {status === 'error' ? 'failed' : status}
+    </span>
+  );
+}
+
+/** The innermost states of a state value; empty for a machine without states. */
+export function statesText(value: StateValue): string {
+  return stateText('chart', value ?? {});
+}
+
+export type Drawn = { readonly model: ChartModel; readonly svg: string };
+
+const drawings = new Map<string, Promise<Drawn>>();
+
+async function draw({ type }: Chart, isOverview: boolean): Promise<Drawn> {
+  const model = await request<ChartModel>(`charts/${encoded(type)}`);
+  const overview = overviewOf(model);
+  // An overview without arrows would show nothing of what the machine does.
+  const hasArrows = overview.states.some(({ transitions }) => transitions.length > 0);
+  return { model, svg: await drawModel(isOverview && hasArrows ? overview : model) };
+}
+
+/** The drawing of a type's chart. After a deploy, the old one stays until the new one is drawn. */
+export function useDrawing(chart: Chart, isOverview: boolean): { drawn?: Drawn; problem?: string } {
+  const [state, setState] = useState<{ drawn?: Drawn; problem?: string }>({});
+  const key = `${isOverview} ${chart.hash}`;
+  // Each poll gives a new object, so a failed request is repeated.
+  useEffect(() => {
+    let isCurrent = true;
+    const drawing = drawings.get(key) ?? draw(chart, isOverview);
+    drawings.set(key, drawing);
+    drawing.then(
+      (drawn) => isCurrent && setState((before) => (before.drawn === drawn ? before : { drawn })),
+      (error) => {
+        drawings.delete(key);
+        if (isCurrent) setState({ problem: `The chart cannot be drawn: ${messageOf(error)}` });
+      },
+    );
+    return () => {
+      isCurrent = false;
+    };
+  }, [chart, key]);
+  return state;
+}

@@ -1,0 +1,48 @@
+/** The screens of the console, and their addresses after `#`. */
+
+/** As the parameters of a list. */
+export type Filter = { readonly state?: string; readonly status?: string; readonly olderThan?: string };
+
+export type Place =
+  | { readonly screen: 'types' | 'cluster' }
+  | { readonly screen: 'list'; readonly type: string; readonly filter: Filter }
+  | { readonly screen: 'actor'; readonly type: string; readonly id: string };
+
+/** `#/`, `#/cluster`, `#/actors/TYPE?FILTER` or `#/actors/TYPE/ID`. Slashes in an id need no encoding. */
+export function placeOf(hash: string): Place {
+  if (hash === '#/cluster') return { screen: 'cluster' };
+  const [, type, id, query] = /^#\/actors\/([^/?]+)(?:\/([^?]*))?(?:\?(.*))?$/s.exec(hash) ?? [];
+  if (type === undefined) return { screen: 'types' };
+  if (id) return { screen: 'actor', type: decoded(type), id: decoded(id) };
+  const given = [...new URLSearchParams(query)].filter(([name]) => /^(state|status|olderThan)$/.test(name));
+  return { screen: 'list', type: decoded(type), filter: Object.fromEntries(given) };
+}
+
+export function actorLink(type: string, id: string): string {
+  return `#/actors/${encoded(type)}/${encoded(id)}`;
+}
+
+export function listLink(type: string, filter: Filter = {}): string {
+  return `#/${listPath(type, filter)}`;
+}
+
+/** The path of a list. Empty parameters are left out. */
+export function listPath(type: string, parameters: { readonly [name: string]: string }): string {
+  const query = Object.entries(parameters).flatMap(([name, text]) =>
+    text ? `${name}=${encoded(text)}` : [],
+  );
+  return `actors/${encoded(type)}${query.length === 0 ? '' : `?${query.join('&')}`}`;
+}
+
+/** `encodeURIComponent` throws for half a surrogate pair. */
+export function encoded(text: string): string {
+  return encodeURIComponent(text.replace(/\p{Surrogate}/gu, '\uFFFD'));
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

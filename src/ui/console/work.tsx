@@ -1,0 +1,74 @@
+import { counted } from '../../util/format.ts';
+import { eventText } from '../inspect/page/labels.ts';
+import type { Actor } from './answers.ts';
+import { change, useAction } from './api.ts';
+import { ageText, nowMs, spanText, timeText } from './clock.ts';
+import { Problem, Sheet, statesText } from './parts.tsx';
+
+/** An actor can have 10,000 timers and children. */
+const MAX_SHOWN = 100;
+
+/** The timers, the invocations and the child machines of an actor. */
+export function Work({ path, actor }: { readonly path: string; readonly actor: Actor }) {
+  const { timers, invocations, children, status } = actor;
+  const action = useAction();
+  const number = ({ length }: readonly unknown[]) => (
+    <span class="quiet">{length > MAX_SHOWN ? `the first ${MAX_SHOWN} of ${length}` : length || 'none'}</span>
+  );
+  return (
+    <div class="sheet work">
+      <Sheet title="Timers" tools={number(timers)}>
+        <Problem text={action.problem} />
+        <ul>
+          {timers.slice(0, MAX_SHOWN).map(({ key, event, due, child }) => (
+            <li key={key} class="row">
+              <span class="grow">
+                <b>{eventText(event ?? 'an event')}</b> {child === undefined ? null : <i>of {child} </i>}
+                <i title={timeText(due)}>
+                  {due > nowMs() ? `in ${spanText(due - nowMs())}` : `due for ${ageText(due)}`}
+                </i>
+              </span>
+              <button
+                type="button"
+                disabled={action.isBusy || status !== 'active'}
+                onClick={() => action.run(() => change('POST', `${path}/fire`, { timer: key }))}
+              >
+                Fire now
+              </button>
+            </li>
+          ))}
+        </ul>
+      </Sheet>
+      <Sheet title="Invocations" tools={number(invocations)}>
+        <ul>
+          {invocations
+            .slice(0, MAX_SHOWN)
+            .map(({ id, src, key, kind, since, attempts, waiting, error, retryAt }) => (
+              <li key={key} title={`id ${id}, idempotency key ${key}`}>
+                <b>{src.startsWith('xstate.') ? id : src}</b>{' '}
+                <i>
+                  {kind}, open for {ageText(since)}, {counted(attempts, 'attempt')}
+                  {retryAt !== null && waiting
+                    ? `, the next in ${spanText(retryAt - nowMs())}`
+                    : waiting
+                      ? ', waits for a slot'
+                      : ''}
+                </i>
+                {error === null ? null : <p class="wrong">{error}</p>}
+              </li>
+            ))}
+        </ul>
+      </Sheet>
+      <Sheet title="Children" tools={number(children)}>
+        <ul>
+          {children.slice(0, MAX_SHOWN).map(({ id, value, parent, ended }, place) => (
+            <li key={place}>
+              <b>{id}</b> {parent === undefined ? null : <i>of {parent} </i>}
+              {statesText(value)} {ended ? <i>ended</i> : null}
+            </li>
+          ))}
+        </ul>
+      </Sheet>
+    </div>
+  );
+}

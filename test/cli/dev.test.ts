@@ -1,0 +1,99 @@
+import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { NodeProcess } from '../end-to-end/node-process.ts';
+
+const PATIENT = { timeout: 100_000, interval: 50 };
+
+const machine = (from: string) => `import { assign, createMachine } from 'xstate';
+import { STEP } from '${from}';
+export const counter = createMachine({
+  id: 'counter',
+  context: { total: 0 },
+  initial: 'open',
+  states: {
+    open: { on: { ADD: { actions: assign({ total: ({ context }) => context.total + STEP }) } }, after: { 1209600000: 'closed' } },
+    closed: {},
+  },
+});
+`;
+
+function project() {
+  const folder = mkdtempSync(join(tmpdir(), 'actorum-dev-'));
+  symlinkSync(resolve('node_modules'), join(folder, 'node_modules'));
+  mkdirSync(join(folder, 'lib'));
+  // As editors do.
+  const save = (name: string, text: string) => {
+    writeFileSync(join(folder, 'draft'), text);
+    renameSync(join(folder, 'draft'), join(folder, name));
+  };
+  const start = (file: string) => {
+    const dev = new NodeProcess([
+      'dev',
+      join(folder, file),
+      '--http=127.0.0.1:0',
+      `--data-dir=${folder}/data`,
+    ]);
+    let output = '';
+    dev.child.stdout.on('data', (text) => (output += text));
+    onTestFinished(async () => {
+      dev.child.kill('SIGTERM');
+      await dev.exit();
+      rmSync(folder, { recursive: true, force: true });
+    });
+    return { dev, output: () => output };
+  };
+  return { save, start };
+}
+
+it('reloads when an import changes, keeps actors and timers, and outlasts a syntax error', async () => {
+  const { save, start } = project();
+  // Node loads this file itself, and the loader of TypeScript does not list it.
+  save('lib/step.mjs', 'export const STEP = 1;');
+  save('counter.ts', machine('./lib/step.mjs'));
+  const { dev, output } = start('counter.ts');
+  await expect.poll(output, PATIENT).toContain('Ctrl-C');
+  const [, url] = /Console +(\S+)\/ui\//.exec(output()) ?? [];
+  const post = async (path: string, body: object) => {
+    const answer = await fetch(`${url}/actors/counter/${path}`, {
+      method: 'POST',
+      body: JSON.stringify(body),
+    });
+    expect(answer.status).toBe(200);
+    return (await answer.json()) as { value: string; context: { total: number } };
+  };
+  const add = async () => (await post('a', { type: 'ADD' })).context.total;
+  const problem = async () =>
+    decodeURIComponent((await fetch(`${url}/charts`)).headers.get('actorum-problem') ?? '');
+  expect(await add()).toBe(1);
+
+  save('counter.ts', `${machine('./lib/step.mjs')} const = ;`);
+  await expect.poll(() => dev.log, PATIENT).toMatch(/counter\.ts:12:\d+[\s\S]*The previous code runs on/);
+  expect(await problem()).toContain('counter.ts:12');
+  expect(await add()).toBe(2);
+
+  save('counter.ts', machine('./lib/step.mjs'));
+  await expect.poll(output, PATIENT).toContain('Reloaded counter');
+  expect(await problem()).toBe('');
+
+  // No request fails during a reload, and each counts once.
+  save('lib/step.mjs', 'export const STEP = 1_000_000;');
+  let [total, sent] = [2, 0];
+  for (; total < 1_000_000; sent += 1) {
+    total = await add();
+    await new Promise((resolve) => setTimeout(resolve, 20));
+  }
+  expect(total).toBe(1_000_000 + sent + 1);
+  expect((await post('a/fire', {})).value).toBe('closed');
+  dev.child.kill('SIGINT');
+  expect(await dev.exit()).toBe(0);
+});
+
+it('exits with 2 if there is no old code that could run on', async () => {
+  const { save, start } = project();
+  save('counter.ts', machine('./absent.ts'));
+  const { dev } = start('counter.ts');
+  expect(await dev.exit()).toBe(2);
+  expect(dev.log).toContain('imports "./absent.ts", which was not found');
+});

@@ -1,0 +1,71 @@
+import { expect, it } from 'vitest';
+import type { TraceHeader } from '../../../src/trace/format.ts';
+import { NodeRecording } from '../../../src/ui/console/node-recording.ts';
+import { placedArrows } from '../../../src/ui/inspect/page/arrows.ts';
+import { headlineOf } from '../../../src/ui/inspect/page/headline.ts';
+
+const voters = ['n1', 'n2', 'n3'];
+
+function attached(): NodeRecording {
+  const recording = new NodeRecording('n1');
+  recording.begin({ ran: 'serve', nodes: voters, time: 'real' } as unknown as TraceHeader);
+  const step = {
+    kind: 'step',
+    t: 1,
+    node: 'n1',
+    actor: 'raft',
+    chart: 'raft',
+    event: { type: 'turn.ended' },
+  } as const;
+  recording.append({ ...step, state: { leader: 'serving' }, context: { term: 4, commitIndex: 2 } });
+  recording.showMembers({ leader: 'n1', voters, learners: [], unreachable: ['n3'] });
+  return recording;
+}
+
+it('shows the other nodes as its own node knows them, and reports no election when it attaches', () => {
+  const recording = attached();
+  expect(headlineOf(recording.world)).toBe('n1 leads term 4; n3 is down.');
+  expect(recording.picture.news.map(({ text }) => text)).toEqual(['n3 does not answer n1']);
+  recording.showMembers({ leader: 'n1', voters, learners: [], unreachable: ['n2', 'n3'] });
+  recording.finish();
+  expect(headlineOf(recording.world)).toBe('No node runs; n1, n2 and n3 are down.');
+});
+
+it('draws appends with entries and their responses, and heartbeats only on request', () => {
+  const recording = attached();
+  for (const [t, entries] of [
+    [2, []],
+    [4, [{ term: 4 }]],
+    [6, []],
+  ] as const) {
+    recording.append({
+      kind: 'send',
+      t,
+      id: t,
+      from: 'n1',
+      to: 'n2',
+      body: { type: 'append.request', entries },
+    });
+    recording.append({
+      kind: 'receive',
+      t: t + 1,
+      id: t + 1,
+      from: 'n2',
+      to: 'n1',
+      body: { type: 'append.response' },
+    });
+  }
+  const scene = {
+    picture: recording.picture,
+    fromMs: 0,
+    toMs: 9,
+    xOf: (name: string) => voters.indexOf(name),
+    yOf: Number,
+  };
+  const drawn = (showsHeartbeats: boolean) =>
+    placedArrows({ ...scene, showsHeartbeats }).placed.flatMap(({ arrow, isOpen }) =>
+      isOpen ? [] : arrow.id,
+    );
+  expect(drawn(false)).toEqual([4, 5]);
+  expect(drawn(true)).toEqual([2, 3, 4, 5, 6, 7]);
+});

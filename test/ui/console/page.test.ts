@@ -1,0 +1,174 @@
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Page } from 'playwright-core';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
+import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
+import { parcelFixture } from './parcel.ts';
+
+/** The console of a node with tokens, below a prefix. The tests share one page, and run in this order. */
+
+const PATIENT = { timeout: 60_000, interval: 50 };
+const HOSTILE = '<img src=x onerror=alert(1)>/?#%"';
+const [READER, ADMIN] = ['reader-0123456789abcdef', 'admin-0123456789abcdef'];
+const executable = findBrowser();
+
+describe.skipIf(executable === null)('the console', () => {
+  const { world, parcel } = parcelFixture();
+  let node: EmbeddedNode;
+  let page: Page;
+  let seen: ReturnType<typeof watch>;
+  let home = '';
+  const shows = (selector: string, text: string) =>
+    expect
+      .poll(async () => (await page.locator(selector).allInnerTexts()).join('|'), PATIENT)
+      .toContain(text);
+  const press = (name: string) => page.getByRole('button', { name, exact: true }).first().click();
+  const signIn = async (token: string) => {
+    await page.getByLabel('token').fill(token);
+    await press('Sign in');
+  };
+
+  beforeAll(async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'actorum-console-'));
+    const tokenFile = join(folder, 'tokens');
+    writeFileSync(tokenFile, `${READER} read\n${ADMIN} admin\n`, { mode: 0o600 });
+    const options = { http: '127.0.0.1:0', logLevel: 'error', electionTimeoutMs: 8000 } as const;
+    node = await startNode({ ...options, dataDir: join(folder, 'data'), tokenFile, actors: { parcel } });
+    const proxy = createServer((asked, answer) => {
+      const { url = '', method, headers } = asked;
+      if (!url.startsWith('/ops/')) return void answer.writeHead(404).end();
+      const passed = request(node.url + url.slice('/ops'.length), { method, headers, agent: false }, (got) =>
+        got.on('error', () => {}).pipe(answer.writeHead(got.statusCode as number, got.headers)),
+      );
+      answer.on('close', () => passed.destroy());
+      asked.pipe(passed.on('error', () => answer.destroy()));
+    }).listen(0, '127.0.0.1');
+    await once(proxy, 'listening');
+    home = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/ops/ui`;
+    for (let number = 10; number < 35; number += 1) await node.create('parcel', `p-${number}`);
+    world.isBroken = true;
+    await node.send('parcel', HOSTILE, { type: 'NOTE', text: HOSTILE });
+    await node.send('parcel', HOSTILE, { type: 'BOOK' });
+    const browser = await startBrowser(executable as string);
+    page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    page.setDefaultTimeout(PATIENT.timeout);
+    seen = watch(page);
+    // Every actor counts as long-waiting.
+    await page.addInitScript("localStorage.setItem('actorum long wait', '1')");
+    return async () => {
+      await browser.close();
+      proxy.close();
+      await node.stop();
+      rmSync(folder, { recursive: true });
+    };
+  });
+
+  it('shows nothing without a token, and its charts hold no values of the machine', async () => {
+    await page.goto(home);
+    await signIn('wrong');
+    await shows('.problem', 'the token is unknown');
+    expect((await fetch(`${node.url}/charts/parcel`)).status).toBe(401);
+    const chart = await fetch(`${node.url}/charts/parcel`, {
+      headers: { authorization: `Bearer ${READER}` },
+    });
+    expect(await chart.text()).toMatch(/^(?!.*hunter2).*"labelling"/);
+    await signIn(READER);
+  });
+
+  it('counts the actors of each state live, and marks the failed and the long-waiting ones', async () => {
+    await shows('h1', '26 actors; 1 has failed.');
+    await shows('[data-marks="labelling"] .failed', '1');
+    await shows('[data-marks="new"] .late', ' s');
+    expect(await page.locator('[data-marks="labelling"] .late').count()).toBe(0);
+    await node.create('parcel', 'p-35');
+    await shows('[data-marks="new"]', '26');
+  });
+
+  it('lists the actors of a state, page by page', async () => {
+    await page.click('[data-state="parcel.new"]');
+    await shows('tbody a', 'p-10|p-11');
+    await press('Next');
+    await shows('tbody a', 'p-30|p-31|p-32|p-33|p-34|p-35');
+  });
+
+  it('shows the data of a failed actor as text, and a reader cannot repair it', async () => {
+    await page.click('[data-marks="labelling"] .failed');
+    await page.getByRole('link', { name: HOSTILE }).click();
+    await shows('.problem', '<img src=x onerror=alert(1)> a planted bug');
+    await shows('[data-field="notes"]', '<img src=x');
+    expect(await page.locator('img').count()).toBe(0);
+    await press('Retry');
+    await shows('.problem', 'this token allows "read"');
+    await press('Sign out');
+    await signIn(ADMIN);
+  });
+
+  it('retries, pauses, sends events and fires a timer of 14 days', async () => {
+    world.isBroken = false;
+    await press('Retry');
+    await shows('.work', 'courier driving');
+    await shows('.work', 'in 14 d');
+    await page.waitForSelector('.active[data-state="parcel.underway"]');
+    await press('Pause');
+    await press('Resume');
+    await page.getByLabel('event').fill('{"type": "BOOK"}');
+    await press('Send');
+    await shows('.form .problem', 'not BOOK');
+    await page.getByLabel('event').fill('{"type": "NOTE", "text": "ring twice"}');
+    await press('Send');
+    await shows('[data-change="notes[1]"]', 'ring twice');
+    await page.locator('.work li', { hasText: '14 days' }).getByRole('button').click();
+    await page.waitForSelector('.heading [data-status="done"]');
+  });
+
+  it('steps through the history, and offers it as a test', async () => {
+    await page.locator('.history li', { hasText: 'BOOK' }).getByRole('button').click();
+    await page.waitForSelector('.active[data-state="parcel.labelling"]');
+    await page.waitForSelector('.taken[data-event="BOOK"]');
+    await shows('[data-field="code"]', '""');
+    await page.keyboard.press('ArrowLeft');
+    await page.waitForSelector('.active[data-state="parcel.new"]');
+    const [download] = await Promise.all([page.waitForEvent('download'), press('Download as a test')]);
+    expect(download.suggestedFilename()).toMatch(/^parcel-[\w-]+\.test\.ts$/);
+    expect(readFileSync(await download.path(), 'utf8')).toContain('text: "ring twice"');
+  });
+
+  it('fits a width of 400 pixels, and final states keep their size', async () => {
+    await page.setViewportSize({ width: 400, height: 800 });
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
+    const box = (part: string) => page.locator(`[data-state="parcel.closed"] .${part}`).boundingBox();
+    expect((await box('ring'))?.height).toBeLessThan((await box('box'))?.height ?? 0);
+  });
+
+  it('replaces a state and deletes an actor', async () => {
+    await page.goto(`${home}/#/actors/parcel/p-10`);
+    await press('Edit…');
+    await page.getByLabel('state').fill('{"value": "lost"}');
+    await press('Replace');
+    await page.waitForSelector('[data-now="lost"]');
+    page.once('dialog', (dialog) => void dialog.accept());
+    await press('Delete');
+    await shows('.heading', 'does not exist');
+  });
+
+  it('has the live view of the cluster', async () => {
+    await page.getByRole('link', { name: 'Cluster' }).click();
+    await shows('.headline', 'n1 leads term 1.');
+    await node.send('parcel', 'p-11', { type: 'NOTE', text: '' });
+    await page.waitForSelector('.picture .active[data-state="parcel actor.new"]');
+  });
+
+  it('has asked only its node, and its policy blocks foreign scripts and styles', async () => {
+    expect(seen.requests.filter((url) => !url.startsWith(home.replace(/ui$/, '')))).toEqual([]);
+    expect(seen.errors.filter((text) => !/status of 40[1349]/.test(text))).toEqual([]);
+    await expect(page.addScriptTag({ content: 'window.hacked = true' })).rejects.toThrow(
+      'Content Security Policy',
+    );
+    await expect(page.addStyleTag({ content: 'body { display: none }' })).rejects.toThrow();
+  });
+});
