@@ -11,6 +11,8 @@ import { checkOptions } from '../../src/server/options.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { loadMachines } from '../../src/testing/scenario/load.ts';
+import { newSchema } from '../support/postgres.ts';
+import { ON_POSTGRES } from './own-nodes.ts';
 
 const SECRET = 'the-secret';
 type Context = { owner: string; card: string; since: Map<string, Date> };
@@ -62,7 +64,11 @@ let serving: Serving;
 
 async function start(name: string, more = {}): Promise<Serving> {
   const authorize: Authorize = (request) => hook(request);
-  const options = { dataDir: join(directory, name), http: '127.0.0.1:0', electionTimeoutMs: 8000, authorize };
+  const { store, storeSchema } = ON_POSTGRES ? await newSchema() : {};
+  const own = ON_POSTGRES
+    ? { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 }
+    : { dataDir: join(directory, name), electionTimeoutMs: 8000 };
+  const options = { ...own, http: '127.0.0.1:0', authorize };
   const types = new ActorTypes([{ name: 'account', machine: account }]);
   const log = createLogger('silent');
   const started = (await serve(checkOptions({ ...options, ...more }), types, log, false)) as Serving;
@@ -73,7 +79,7 @@ beforeAll(async () => {
   writeFileSync(join(directory, 'tokens'), 'root admin\nreader read\n');
   [serving, withTokens] = await Promise.all([
     start('a'),
-    start('b', { tokenFile: join(directory, 'tokens') }),
+    ON_POSTGRES ? (undefined as never) : start('b', { tokenFile: join(directory, 'tokens') }),
   ]);
 });
 afterAll(async () => {
@@ -320,7 +326,7 @@ it('ends the stream of an actor that has got another owner, before its next snap
 
 it("keeps a user from spoiling another's numbered requests", async () => {
   const numbered = (n: number) => ({ 'idempotency-key': `client-${n}`, 'idempotency-floor': `${n}` });
-  for (const path of ['/kv/USER/n', '/actors/account/USER/n']) {
+  for (const path of ['/actors/account/USER/n', ...(ON_POSTGRES ? [] : ['/kv/USER/n'])]) {
     await ask('bob', ['PUT', path.replace('USER', 'bob'), {}, numbered(900)]);
     expect((await ask('ida', ['PUT', path.replace('USER', 'ida'), {}, numbered(1)])).status).toBeLessThan(
       300,
@@ -342,30 +348,33 @@ it.each<[string, Authorize, number]>([
   expect((await asOperator(['GET', '/actors/account/never']))[0]).toContain('does not exist');
 });
 
-it('lets administrators pass, and needs a token for all but keys and actors', async () => {
-  const tokens: unknown[] = [];
-  const status = async (user: string, ...call: Call) => (await ask(user, call, withTokens)).status;
-  hook = ({ token }) => tokens.push(token) > 0;
-  expect([await status('bob', 'PUT', '/kv/a', 1), await status('reader', 'GET', '/kv/a')]).toEqual([
-    200, 200,
-  ]);
-  expect(tokens).toEqual([null, 'read']);
-  for (const path of ['/backup', '/metrics', '/actors/account?stored=true'])
-    expect(await status('bob', 'GET', path)).toBe(401);
-  expect(await status('reader', 'PUT', '/kv/a', 1)).toBe(403);
-  const calls = [
-    { method: 'DELETE', path: '/kv/a' },
-    { method: 'GET', path: '/kv/a' },
-  ];
-  const { text } = await ask('reader', ['POST', '/batch', calls], withTokens);
-  expect(JSON.parse(text)).toMatchObject([{ status: 403 }, { status: 200, body: 1 }]);
-  hook = () => false;
-  expect([await status('root', 'GET', '/backup'), await status('reader', 'GET', '/kv/a')]).toEqual([
-    200, 403,
-  ]);
-});
+it.skipIf(ON_POSTGRES)(
+  'lets administrators pass, and needs a token for all but keys and actors',
+  async () => {
+    const tokens: unknown[] = [];
+    const status = async (user: string, ...call: Call) => (await ask(user, call, withTokens)).status;
+    hook = ({ token }) => tokens.push(token) > 0;
+    expect([await status('bob', 'PUT', '/kv/a', 1), await status('reader', 'GET', '/kv/a')]).toEqual([
+      200, 200,
+    ]);
+    expect(tokens).toEqual([null, 'read']);
+    for (const path of ['/backup', '/metrics', '/actors/account?stored=true'])
+      expect(await status('bob', 'GET', path)).toBe(401);
+    expect(await status('reader', 'PUT', '/kv/a', 1)).toBe(403);
+    const calls = [
+      { method: 'DELETE', path: '/kv/a' },
+      { method: 'GET', path: '/kv/a' },
+    ];
+    const { text } = await ask('reader', ['POST', '/batch', calls], withTokens);
+    expect(JSON.parse(text)).toMatchObject([{ status: 403 }, { status: 200, body: 1 }]);
+    hook = () => false;
+    expect([await status('root', 'GET', '/backup'), await status('reader', 'GET', '/kv/a')]).toEqual([
+      200, 403,
+    ]);
+  },
+);
 
-it('takes the hook from a module of --actors', async () => {
+it.skipIf(ON_POSTGRES)('takes the hook from a module of --actors', async () => {
   const file = (name: string, text: string) => {
     writeFileSync(join(directory, name), text);
     return join(directory, name);
