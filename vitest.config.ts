@@ -8,7 +8,7 @@ const ISOLATED = ['test/{runtime/accelerate/catalogue,regressions/two-processes-
 
 /** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
 const CONFORMANCE = [
-  'test/server/{repairs,history-and-lists,applications,authorization}.test.ts',
+  'test/server/{repairs,history-and-lists,authorization}.test.ts',
   'test/{client/ref,cli/actors}.test.ts',
 ];
 

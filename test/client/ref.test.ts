@@ -21,7 +21,7 @@ import { withoutTypes } from '../../machines/json.ts';
 import { type ConnectOptions, connect, type RefusedEvent } from '../../src/client/index.ts';
 import { bodyOf, plainText, revive } from '../../src/client/values.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
-import { ownNodes } from '../server/own-nodes.ts';
+import { ownNodes, sharedStore } from '../server/own-nodes.ts';
 import { MORE } from '../support/more.ts';
 
 const lamp = createMachine({
@@ -84,11 +84,10 @@ const dataDir = mkdtempSync(join(tmpdir(), 'actorum-ref-'));
 let node: EmbeddedNode<typeof actors>;
 beforeAll(async () => {
   node = await startNode({
-    dataDir,
+    ...(await sharedStore(dataDir)),
     http: '127.0.0.1:0',
     actors,
     logLevel: 'silent',
-    electionTimeoutMs: 8000,
   });
 });
 afterAll(async () => {
@@ -318,11 +317,15 @@ test('a ref goes on from the present snapshot when the cluster no longer has the
   const ref = await cluster.actor<typeof notes>('forgetful', 'a').ref();
   cut();
   for (const item of [1, 2]) await own.ask('POST', '/actors/forgetful/a', { type: 'ADD', item });
+  await own.forgetRecentSteps();
   await own.restart();
+  const lengths: number[] = [];
+  ref.subscribe(({ context }) => lengths.push(context.items.length));
   net.isDown = false;
   await waitFor(ref, ({ context }) => context.items.length === 2);
   ref.send({ type: 'ADD', item: 3 });
   await waitFor(ref, ({ context }) => context.items.length === 3);
+  expect(lengths).toEqual([2, 3]);
 });
 
 test('a plain client waits for a state, a tag or the end', async () => {

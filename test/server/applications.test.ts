@@ -14,7 +14,7 @@ import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type Schemas, startNode } from '../../src/server/index.ts';
 import { OPERATIONS } from '../../src/server/route-schemas.ts';
-import { ON_POSTGRES, ownNodes } from './own-nodes.ts';
+import { ownNodes } from './own-nodes.ts';
 import { startServer } from './test-server.ts';
 
 /** What a node offers to an application: schemas, a place in its server, an OpenAPI document, and batches. */
@@ -375,7 +375,7 @@ describe('batches', () => {
   });
 });
 
-it.skipIf(ON_POSTGRES)('a client moves to the leader', async () => {
+it('a client moves to the leader', async () => {
   const own = await ownNodes({ plain: createMachine({}) }, 3);
   const clients = Array.from({ length: 8 }, () => clientOf(own.urls));
   const wrongOnes = async () => {

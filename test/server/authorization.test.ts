@@ -11,8 +11,7 @@ import { checkOptions } from '../../src/server/options.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { loadMachines } from '../../src/testing/scenario/load.ts';
-import { newSchema } from '../support/postgres.ts';
-import { ON_POSTGRES } from './own-nodes.ts';
+import { ON_POSTGRES, sharedStore } from './own-nodes.ts';
 
 const SECRET = 'the-secret';
 type Context = { owner: string; card: string; since: Map<string, Date> };
@@ -64,11 +63,7 @@ let serving: Serving;
 
 async function start(name: string, more = {}): Promise<Serving> {
   const authorize: Authorize = (request) => hook(request);
-  const { store, storeSchema } = ON_POSTGRES ? await newSchema() : {};
-  const own = ON_POSTGRES
-    ? { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 }
-    : { dataDir: join(directory, name), electionTimeoutMs: 8000 };
-  const options = { ...own, http: '127.0.0.1:0', authorize };
+  const options = { ...(await sharedStore(join(directory, name))), http: '127.0.0.1:0', authorize };
   const types = new ActorTypes([{ name: 'account', machine: account }]);
   const log = createLogger('silent');
   const started = (await serve(checkOptions({ ...options, ...more }), types, log, false)) as Serving;

@@ -13,6 +13,13 @@ import { freePorts } from '../support/served-cluster.ts';
  */
 export const ON_POSTGRES = process.env.TEST_STORE === 'postgres';
 
+/** The store of a single node that a whole file shares. A busy machine must not interrupt its steps. */
+export async function sharedStore(dataDir: string): Promise<Omit<NodeOptions, 'actors'>> {
+  if (!ON_POSTGRES) return { dataDir, electionTimeoutMs: 8000 };
+  const { store, storeSchema } = await newSchema();
+  return { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
+}
+
 // biome-ignore lint/suspicious/noExplicitAny: tests compare the body
 type Answer = { readonly status: number; readonly body: any };
 
