@@ -10,6 +10,7 @@ import { reusedKey } from '../replica/raft/idempotency.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { innerFrames } from '../util/format.ts';
 import { hash } from '../util/hash.ts';
+import { TransientMap } from '../util/transient-map.ts';
 import { historyOf } from './history.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
@@ -89,9 +90,9 @@ export class Owner {
   readonly #host: OwnerHost;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
-  readonly #actors = new Map<string, Owned>();
+  readonly #actors = new TransientMap<string, Owned>();
   /** For each request under way, the copies that wait for its end. */
-  readonly #copies = new Map<string, (() => void)[]>();
+  readonly #copies = new TransientMap<string, (() => void)[]>();
   /** The actors that this code cannot read, as far as that was logged. */
   readonly #unreadable = new Set<string>();
   #queue: Job[] = [];

@@ -20,6 +20,7 @@ import type { RegisterChange } from '../replica/raft/state-machine.ts';
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
+import { TransientMap } from '../util/transient-map.ts';
 import type { Answer } from './actor-service.ts';
 import type { Change } from './change-history.ts';
 import { ClockSkew } from './clock-skew.ts';
@@ -79,7 +80,7 @@ export class ClusterNode implements NodeCore {
   readonly #member: Member;
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
-  readonly #open = new Map<number, (answer: Answer) => void>();
+  readonly #open = new TransientMap<number, (answer: Answer) => void>();
   /** Requests and messages that have arrived since the last turn. */
   #requests: ClientRequest[] = [];
   #messages: NodeMessage[] = [];

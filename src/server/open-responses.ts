@@ -1,5 +1,6 @@
 import type { Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { TransientMap } from '../util/transient-map.ts';
 import type { EventSink } from './change-streams.ts';
 
 /** The most open requests of one connection, so that it leaves room for other clients. */
@@ -9,9 +10,9 @@ const MAX_PIPELINED = 1000;
 export class OpenResponses {
   /** The number of open requests, including the one that is being handled. */
   count = 0;
-  readonly #connections = new WeakMap<Socket, Set<ServerResponse>>();
+  readonly #connections = new WeakMap<Socket, ServerResponse[]>();
   /** The sizes of the answers that the operating system has not accepted yet, oldest first. */
-  readonly #unread = new Map<ServerResponse, number>();
+  readonly #unread = new TransientMap<ServerResponse, number>();
   /** Connections with an endless answer. A request behind it would stay open for ever. */
   readonly #streaming = new WeakSet<Socket>();
   /** How many of the open requests have an endless answer. */
@@ -24,14 +25,14 @@ export class OpenResponses {
     this.#freeBytes = unreadBytes;
     server.prependListener('request', ({ socket }, response) => {
       const open = this.#connections.get(socket) ?? this.#follow(socket);
-      open.add(response);
+      open.push(response);
       this.count += 1;
       response.once('close', () => {
-        open.delete(response);
+        open.splice(open.indexOf(response), 1);
         this.count -= 1;
         this.#release(response);
       });
-      if (open.size > MAX_PIPELINED || this.#streaming.has(socket)) socket.destroy();
+      if (open.length > MAX_PIPELINED || this.#streaming.has(socket)) socket.destroy();
     });
   }
 
@@ -39,7 +40,7 @@ export class OpenResponses {
   reserve(response: ServerResponse, bytes: number): void {
     if (response.req.socket.destroyed) return;
     this.#release(response);
-    for (const oldest of this.#unread.keys()) {
+    for (const oldest of bytes > this.#freeBytes ? this.#unread.keys() : []) {
       if (bytes <= this.#freeBytes) break;
       const { socket } = oldest.req;
       for (const lost of this.#connections.get(socket) ?? []) this.#release(lost);
@@ -55,7 +56,7 @@ export class OpenResponses {
    */
   stream(response: ServerResponse): EventSink | null {
     const { socket } = response.req;
-    if ([...(this.#connections.get(socket) ?? [])].at(-1) !== response) socket.destroy();
+    if (this.#connections.get(socket)?.at(-1) !== response) socket.destroy();
     if (socket.destroyed) return null;
     this.#streaming.add(socket);
     this.streams += 1;
@@ -90,16 +91,18 @@ export class OpenResponses {
   }
 
   #release(response: ServerResponse): void {
-    this.#freeBytes += this.#unread.get(response) ?? 0;
+    const bytes = this.#unread.get(response);
+    if (bytes === undefined) return;
+    this.#freeBytes += bytes;
     this.#unread.delete(response);
   }
 
-  #follow(socket: Socket): Set<ServerResponse> {
-    const open = new Set<ServerResponse>();
+  #follow(socket: Socket): ServerResponse[] {
+    const open: ServerResponse[] = [];
     this.#connections.set(socket, open);
     socket.once('close', () => {
       // Node does not close a response that waits behind another one. Streams need this event, too.
-      for (const response of open) if (response.socket === null) response.destroy().emit('close');
+      for (const response of [...open]) if (response.socket === null) response.destroy().emit('close');
     });
     return open;
   }

@@ -6,6 +6,7 @@ import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import type { Line } from '../../host/lines.ts';
 import { scoped } from '../../replica/raft/idempotency.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
+import { TransientMap } from '../../util/transient-map.ts';
 import type { Answer } from '../actor-service.ts';
 import type { Database } from './database.ts';
 import { partitionOf } from './rows.ts';
@@ -54,9 +55,9 @@ export class Router {
   readonly #transport: TcpTransport;
   readonly #timers = new NamedTimers();
   /** The oldest comes first. */
-  readonly #calls = new Map<number, Call>();
+  readonly #calls = new TransientMap<number, Call>();
   /** The requests of other workers that the owner has. */
-  readonly #served = new Set<{ readonly from: string; readonly number: number; readonly name: string }>();
+  readonly #served = new TransientMap<{ readonly from: string; readonly number: number }, string>();
   /** The process of each partition, and the processes with an open connection. */
   #routes: readonly (string | undefined)[] = [];
   #connected: ReadonlySet<string> = new Set();
@@ -144,8 +145,8 @@ export class Router {
     const name = nameOf(op.actor, op.id);
     const { owner } = this.#worker;
     if (owner === null || !this.#worker.holds(name)) return this.#send(from, { type: 'moved', number });
-    const request = { from, number, name };
-    this.#served.add(request);
+    const request = { from, number };
+    this.#served.set(request, name);
     owner.request(op, keyOf(op, name), (outcome, index) => {
       this.#served.delete(request);
       this.#send(from, { type: 'answer', number, outcome, index });
@@ -195,9 +196,11 @@ export class Router {
   }
 
   #onAbandoned(inDoubt: ReadonlySet<string>): void {
-    for (const { from, number, name } of this.#served)
-      if (!inDoubt.has(name)) this.#send(from, { type: 'moved', number });
-    this.#served.clear();
+    for (const request of this.#served.keys()) {
+      if (!inDoubt.has(this.#served.get(request) as string))
+        this.#send(request.from, { type: 'moved', number: request.number });
+      this.#served.delete(request);
+    }
     for (const call of this.#calls.values()) {
       if (call.at !== this.#own) continue;
       call.at = null;

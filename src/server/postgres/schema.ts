@@ -289,6 +289,14 @@ returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} a
     where r.number >= 0 or r.index > k.number;
 end $$;
 
+-- For each series: the highest number that has a record or is below the floor.
+create function highest_numbers(keys text[]) returns table (highest bigint) ${READS} as $$ begin
+  return query
+    select greatest(0, (select max(number) from requests r where r.key = k.key),
+      (select index - 1 from requests r where r.key = k.key and number = -1))
+    from unnest(keys) with ordinality k (key, place) order by place;
+end $$;
+
 -- Marks the messages that the owner has, and returns the next ones.
 create function fetch_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
 returns table (id text, partition smallint, message text) ${WRITES} as $$ begin

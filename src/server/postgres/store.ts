@@ -6,6 +6,7 @@ import { DueTimers } from '../../actors/due-timers.ts';
 import { nameOf } from '../../actors/record.ts';
 import type { ActorStore, Loaded } from '../../actors/store.ts';
 import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
+import { TransientMap } from '../../util/transient-map.ts';
 import {
   type ActorColumns,
   fromText,
@@ -42,6 +43,12 @@ type Load = {
   done(loaded: Loaded): void;
 };
 
+/**
+ * What a session knows about the numbered requests of a client. Most of them are new, and this shows it without a read. Only
+ * this session writes records for its actors, so all others are from before it has read `highest`.
+ */
+type Series = { highest: number; floor: number; committed: number[] };
+
 /** Changes that one transaction commits. Their indexes follow each other. */
 type Batch = {
   readonly writes: Writes;
@@ -56,6 +63,9 @@ type Batch = {
 
 const BATCH = { changes: 2000, bytes: 4 * 1024 * 1024 } as const;
 const MAX_LOADS = 500;
+const MAX_SERIES = 10_000;
+/** A series with so many numbers above its floor is read again. */
+const MAX_COMMITTED = 1000;
 const MAX_FETCHED = 1000;
 /** The memory for actors that have no work. */
 const CACHE_BYTES = 32 * 1024 * 1024;
@@ -70,11 +80,9 @@ export class PostgresStore implements ActorStore {
   readonly #host: StoreHost;
   readonly #partitions = new Map<number, Partition>();
   /** The actors that the owner works on. */
-  readonly #open = new Map<string, Entry>();
-  readonly #cache = new LRUCache<string, Entry>({
-    maxSize: CACHE_BYTES,
-    sizeCalculation: ({ stored }) => ENTRY_BYTES + (stored ? stored.row[0].length + stored.row[1].length : 0),
-  });
+  readonly #open = new TransientMap<string, Entry>();
+  readonly #cache = new LRUCache<string, Entry>({ maxSize: CACHE_BYTES });
+  readonly #series = new LRUCache<string, Series>({ max: MAX_SERIES });
   #loads: Load[] = [];
   /** The first batch may be under way. The last one takes further changes, unless it is. */
   readonly #batches: Batch[] = [];
@@ -85,6 +93,8 @@ export class PostgresStore implements ActorStore {
   /** The messages of the latest fetch, which the database has not marked yet. */
   #unmarked: readonly { readonly id: string; readonly epoch: number }[] = [];
   #isFetchDue = false;
+  /** The series whose highest number is not known yet. */
+  readonly #unread = new Map<string, Series>();
   /** The floors of idempotency keys that the database does not have yet, by their series. */
   readonly floors = new Map<string, number>();
 
@@ -97,7 +107,10 @@ export class PostgresStore implements ActorStore {
   readonly share = {
     holds: (name: string) => this.#partitions.get(partitionOf(name))?.isDraining === false,
     forget: (name: string) => {
-      this.#cache.set(name, this.#open.get(name));
+      const entry = this.#open.get(name) as Entry;
+      const [view = '', details = ''] = entry.stored?.row ?? [];
+      // The cache takes a new size only with a new object.
+      this.#cache.set(name, { ...entry }, { size: ENTRY_BYTES + view.length + details.length });
       this.#open.delete(name);
     },
     isFull: (name: string) => this.#host.isFull(name),
@@ -123,6 +136,7 @@ export class PostgresStore implements ActorStore {
     const { id, database } = this.#session;
     for (const [number, epoch] of claims)
       this.#partitions.set(number, { number, epoch, token: id + epoch.toString(36), isDraining: false });
+    this.#series.clear();
     this.#inTurn(async () => {
       this.#timers = new DueTimers();
       const text =
@@ -148,7 +162,8 @@ export class PostgresStore implements ActorStore {
       if (isDraining) this.#partitions.delete(number);
   }
 
-  load(name: string, once: Once | null, done: (loaded: Loaded) => void): void {
+  load(name: string, key: Once | null, done: (loaded: Loaded) => void): void {
+    const once = key === null || this.#isNew(key) ? null : key;
     let entry = this.#open.get(name);
     if (entry === undefined) {
       const [cached, partition] = [
@@ -156,7 +171,6 @@ export class PostgresStore implements ActorStore {
         this.#partitions.get(partitionOf(name)) as Partition,
       ];
       entry = cached?.partition === partition ? cached : { partition, stored: undefined };
-      if (cached !== undefined) this.#cache.delete(name);
       this.#open.set(name, entry);
     }
     if (entry.stored !== undefined && once === null && this.#loads.length === 0)
@@ -171,6 +185,7 @@ export class PostgresStore implements ActorStore {
       const index = ++this.#latestIndex;
       const batch = this.#batchFor(index);
       entry.stored = batch.writes.apply(change, index, entry.stored as Stored | null);
+      if (change.request !== undefined) this.#note(change.request.once);
       batch.partitions.add(entry.partition);
       batch.changes.push(change);
       batch.callbacks.push(done);
@@ -246,6 +261,37 @@ export class PostgresStore implements ActorStore {
         );
       if (rows.length === MAX_FETCHED) this.fetchMessages();
     });
+  }
+
+  #isNew({ series, number }: Once): boolean {
+    if (number === 0) return false;
+    const known = this.#series.get(series);
+    if (known !== undefined)
+      return number > known.highest && number >= known.floor && !known.committed.includes(number);
+    const fresh = { highest: Number.POSITIVE_INFINITY, floor: 0, committed: [] };
+    this.#series.set(series, fresh);
+    // In its turn, the read sees all changes that `committed` lacks.
+    if (this.#unread.size === 0) this.#inTurn(() => this.#readSeries());
+    this.#unread.set(series, fresh);
+    return false;
+  }
+
+  async #readSeries(): Promise<void> {
+    const unread = [...this.#unread];
+    this.#unread.clear();
+    const rows = await this.#rows<{ highest: number }>('highest_numbers', [
+      unread.map(([series]) => keyOf(series).key),
+    ]);
+    for (const [place, [, known]] of unread.entries()) known.highest = rows[place]?.highest ?? known.highest;
+  }
+
+  #note({ series, number, floor }: Once): void {
+    const known = number > 0 ? this.#series.peek(series) : undefined;
+    if (known === undefined) return;
+    known.floor = Math.max(known.floor, floor);
+    if (known.committed.push(number) % 64 === 0)
+      known.committed = known.committed.filter((one) => one >= known.floor);
+    if (known.committed.length > MAX_COMMITTED) this.#series.delete(series);
   }
 
   get #held(): readonly Partition[] {
