@@ -5,6 +5,7 @@ import {
   type OutboxMessage,
   outcomeOf,
 } from '../../machines/durable/changes.ts';
+import { withoutTypes } from '../../machines/json.ts';
 import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
 import { reusedKey } from '../replica/raft/idempotency.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
@@ -529,7 +530,7 @@ export class Owner {
     const { machine } = this.#host.types.get(type) ?? {};
     const event = result.event ?? { type: cause.type === 'create' ? 'xstate.init' : cause.type };
     const step = { actor: titleOf(name), chart: `${type} actor`, event, before: null, snapshot: viewOf(row) };
-    return { ...step, ...(machine && { machine }), effects: JSON.parse(emitted) };
+    return { ...step, ...(machine && { machine }), effects: JSON.parse(withoutTypes(emitted)) };
   }
 }
 

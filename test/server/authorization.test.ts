@@ -144,7 +144,7 @@ function attacksOn(id: string): { readonly [route: string]: readonly Call[] } {
       ['POST', path, { type: 'TOUCH' }, { 'idempotency-key': 'known' }],
       ['POST', path, { type: 'THROW' }],
       ['POST', path, { type: 'NONE' }, { 'if-match': '"1"' }],
-      ...['retry', 'pause', 'resume'].map((name): Call => ['POST', `${path}/${name}`, {}]),
+      ...['retry', 'pause', 'resume', 'fire'].map((name): Call => ['POST', `${path}/${name}`, {}]),
       ['POST', `${path}/replace`, { value: 'open' }],
     ]),
     'PUT /actors/:type/*': each((path) => [['PUT', path, {}]]),
@@ -241,7 +241,7 @@ describe('a limited view', () => {
       ),
       ...['/backup', '/trace', '/metrics'].map((one): Call => ['GET', one]),
       ['POST', '/actors/account?all=true', { action: 'retry' }],
-      ...(attacks['POST /actors/:type/*']?.slice(0, 7) ?? []),
+      ...(attacks['POST /actors/:type/*']?.slice(0, 8) ?? []),
       ...(attacks['POST /batch'] ?? []),
     ];
     const accept = type === 'TOUCH' || type === 'FAIL' ? 'application/vnd.actorum+json' : '*/*';

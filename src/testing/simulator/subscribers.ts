@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import { type Json, withoutTypes } from '../../../machines/json.ts';
 import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
 import { actorSource, asEvents, ChangeStreams, type EventSink } from '../../server/change-streams.ts';
 import { ClusterNode } from '../../server/node.ts';
@@ -91,7 +91,7 @@ export class Subscribers {
     for (const text of one.connection.read()) {
       const [, id, data] = /^id: (\d+)\n(?:data: ([^\n]*))?/m.exec(text) ?? [];
       one.through = Number(id);
-      if (data !== undefined) one.snapshots.push(JSON.parse(data) as Json);
+      if (data !== undefined) one.snapshots.push(JSON.parse(withoutTypes(data)) as Json);
     }
   }
 
