@@ -1,9 +1,10 @@
-import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Observable } from 'rxjs';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Backlog } from '../actors/ports.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
 import type { ActorCount } from './actor-service.ts';
+import { addHistogram, type Observe } from './histogram.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** The upper ends of the buckets for latencies, in seconds: from a local read to the timeout of a write. */
@@ -30,25 +31,29 @@ export function createMetrics(addOthers: (registry: Registry) => void): Metrics 
   for (const what of ['handles', 'requests', 'resources'])
     registry.removeSingleMetric(`nodejs_active_${what}_total`);
   addOthers(registry);
-  const seconds = new Histogram({
-    name: 'actorum_http_request_duration_seconds',
-    help: 'Time from the headers of a request to the end of its answer',
-    labelNames: ['method', 'route'],
-    buckets: LATENCY_BUCKETS,
-    registers: [registry],
-  });
-  const requests = new Counter({
+  const seconds = addHistogram(registry, 'actorum_http_request_duration_seconds', 'Time from the headers of a request to its answer', LATENCY_BUCKETS);
+  const routes: { readonly method: string; readonly route: string; readonly observe: Observe; readonly counts: Map<number, number> }[] = [];
+  new Counter({
     name: 'actorum_http_requests_total',
     help: 'Answered requests',
     labelNames: ['method', 'route', 'status'],
     registers: [registry],
+    collect() {
+      this.reset();
+      for (const { method, route, counts } of routes) for (const [status, count] of counts) this.inc({ method, route, status }, count);
+    },
   });
   return {
     text: () => registry.metrics(),
     contentType: registry.contentType,
-    answered(method, route, code, duration) {
-      seconds.observe({ method, route }, duration);
-      requests.inc({ method, route, status: code });
+    answered(method, route, status, duration) {
+      let one = routes.find((known) => known.route === route && known.method === method);
+      if (one === undefined) {
+        one = { method, route, observe: seconds({ method, route }), counts: new Map() };
+        routes.push(one);
+      }
+      one.observe(duration);
+      one.counts.set(status, (one.counts.get(status) ?? 0) + 1);
     },
   };
 }
@@ -71,13 +76,8 @@ export function metricsIn(registry: Registry) {
     counter: reading(Counter),
     /** @param times in milliseconds */
     latencies(name: string, help: string, times: Observable<number>): void {
-      const histogram = new Histogram({
-        name: `actorum_${name}`,
-        help,
-        buckets: LATENCY_BUCKETS,
-        registers: [registry],
-      });
-      times.subscribe((ms) => histogram.observe(ms / 1000));
+      const observe = addHistogram(registry, `actorum_${name}`, help, LATENCY_BUCKETS)();
+      times.subscribe((ms) => observe(ms / 1000));
     },
   };
 }
@@ -189,8 +189,7 @@ export function addActorMetrics(
         return collect(this);
       },
     });
-  const histogram = (options: ReturnType<typeof named>, buckets: number[]) =>
-    new Histogram({ ...options, buckets });
+  const histogram = (name: string, help: string, buckets: number[]) => addHistogram(registry, `actorum_${name}`, help, buckets);
   gauge(named('actors', 'Stored actors', 'type', 'status'), async (self) => {
     const all = await Promise.all(types.names.map((type) => counts(type).catch(() => null)));
     for (const [place, type] of types.names.entries()) {
@@ -215,23 +214,22 @@ export function addActorMetrics(
   );
   notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
   const times = {
-    step: histogram(
-      named('actor_step_duration_seconds', 'Time of a step, without its commit', 'type'),
-      STEP_BUCKETS,
-    ),
-    timer: histogram(named('actor_timer_lag_seconds', 'How late timers fire', 'type'), DELAY_BUCKETS),
+    step: byType(histogram('actor_step_duration_seconds', 'Time of a step, without its commit', STEP_BUCKETS)),
+    timer: byType(histogram('actor_timer_lag_seconds', 'How late timers fire', DELAY_BUCKETS)),
   };
-  const attempts = histogram(
-    named('invocation_duration_seconds', 'Time of an attempt of a promise', 'source', 'outcome'),
-    DELAY_BUCKETS,
-  );
+  const attempts = histogram('invocation_duration_seconds', 'Time of an attempt of a promise', DELAY_BUCKETS);
   const retries = new Counter(
     named('invocation_retries_total', 'Failed attempts that are repeated', 'source'),
   );
   measurements.subscribe((one) => {
     if (one.kind === 'retry') retries.inc({ source: one.source });
     else if (one.kind === 'attempt')
-      attempts.observe({ source: one.source, outcome: one.outcome }, one.ms / 1000);
-    else times[one.kind].observe({ type: one.type }, one.ms / 1000);
+      attempts({ source: one.source, outcome: one.outcome })(one.ms / 1000);
+    else times[one.kind](one.type)(one.ms / 1000);
   });
+}
+
+function byType(histogram: ReturnType<typeof addHistogram>): (type: string) => Observe {
+  const known = new Map<string, Observe>();
+  return (type) => known.get(type) ?? (known.set(type, histogram({ type })).get(type) as Observe);
 }

@@ -1,0 +1,43 @@
+import type { Metric, Registry } from 'prom-client';
+
+type Labels = { readonly [name: string]: string };
+
+/** Counts one duration, in seconds. */
+export type Observe = (seconds: number) => void;
+
+/**
+ * Adds a histogram of Prometheus. That of prom-client validates and hashes the labels of each observation, which took 4 % of
+ * a node's time. Here the caller keeps the function for its labels.
+ * @param buckets their upper ends, ascending
+ * @returns gives the function for the values of the labels
+ */
+export function addHistogram(
+  registry: Registry,
+  name: string,
+  help: string,
+  buckets: readonly number[],
+): (labels?: Labels) => Observe {
+  const series = new Map<string, { readonly labels: Labels; readonly counts: number[]; sum: number }>();
+  const values = () =>
+    [...series.values()].flatMap(({ labels, counts, sum }) => {
+      let total = 0;
+      const below = [...buckets, '+Inf'].map((le, place) => {
+        total += counts[place] as number;
+        return { metricName: `${name}_bucket`, labels: { le, ...labels }, value: total };
+      });
+      return [...below, { metricName: `${name}_sum`, labels, value: sum }, { metricName: `${name}_count`, labels, value: total }];
+    });
+  const metric = { name, help, type: 'histogram', get: async () => ({ name, help, type: 'histogram', values: values() }) };
+  registry.registerMetric(metric as unknown as Metric);
+  return (labels = {}) => {
+    const key = JSON.stringify(labels);
+    const one = series.get(key) ?? { labels, counts: Array<number>(buckets.length + 1).fill(0), sum: 0 };
+    series.set(key, one);
+    return (seconds) => {
+      let place = 0;
+      while (place < buckets.length && seconds > (buckets[place] as number)) place += 1;
+      one.counts[place] = (one.counts[place] as number) + 1;
+      one.sum += seconds;
+    };
+  };
+}
