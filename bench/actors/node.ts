@@ -4,7 +4,7 @@ import type { ClientOperation, JsonEvent } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { readServeOptions } from '../../src/cli/serve.ts';
 import { monotonicMs } from '../../src/host/clock.ts';
-import { tuneHeapForActors } from '../../src/host/heap.ts';
+import { tuneHeap } from '../../src/host/heap.ts';
 import { createLogger } from '../../src/host/log.ts';
 import { callActor } from '../../src/server/actor-calls.ts';
 import type { ServeOptions } from '../../src/server/options.ts';
@@ -12,7 +12,7 @@ import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { counter, NAMES, type Phase, type PhaseResult } from './task.ts';
 
-tuneHeapForActors();
+tuneHeap();
 const types = new ActorTypes([{ name: counter.id, machine: counter }]);
 const options = readServeOptions(process.argv.slice(2), {}) as ServeOptions;
 const { node, actors, url } = (await serve(options, types, createLogger('warn'))) as Required<Serving>;

@@ -72,8 +72,8 @@ export function outcomeOf({ request, row, emitted = '[]' }: ActorChange): Outcom
 
 /** The state value and the status of a view. They come first, so the context is not parsed. */
 export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
-  const [, name, known] = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view) ?? [];
-  if (name !== undefined) return { value: name, status: known as ActorView['status'] };
+  const simple = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view);
+  if (simple !== null) return { value: simple[1] as string, status: simple[2] as ActorView['status'] };
   try {
     const head = JSON.parse(`${view.slice(0, view.indexOf(',"context":'))}}`);
     if (head.status !== undefined) return head;
@@ -88,7 +88,7 @@ export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
 export function summaryOf([view, details]: ActorRow): ActorSummary {
   try {
     const { value = null, status } = headOf(view);
-    const version = /^\{"version":("(?:[^"\\]|\\.)*")/.exec(details)?.[1];
+    const version = details === '' ? undefined : /^\{"version":("(?:[^"\\]|\\.)*")/.exec(details)?.[1];
     return { value: canonical(value), status: `${status}`, version: version ? JSON.parse(version) : '' };
   } catch {
     return { value: 'null', status: 'error', version: '' };

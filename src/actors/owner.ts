@@ -50,7 +50,8 @@ type Owned = {
   row: ActorRow | null | undefined;
   /** The index of its latest step; null if that is not committed yet. */
   index: number | null;
-  latest?: StepResult;
+  /** The result of its latest step, while that is not committed. */
+  latest: StepResult | null;
   jobs: number;
   dueJobs: number;
   /** Its changes with a row that are not committed yet. */
@@ -65,7 +66,7 @@ type Done = {
   readonly result: StepResult;
   readonly history: ActorChange['step'];
 };
-type Pending = Done & { readonly change: ActorChange; readonly bytes: number };
+type Pending = { readonly done: Done; readonly change: ActorChange; readonly bytes: number };
 
 /** The owner stops running ahead of its store at these limits. */
 const MAX_PENDING = 10_000;
@@ -269,6 +270,7 @@ export class Owner {
       name,
       row: undefined,
       index: 0,
+      latest: null,
       jobs: 0,
       dueJobs: 0,
       writes: 0,
@@ -277,9 +279,13 @@ export class Owner {
     this.#actors.set(name, actor);
     actor.jobs += 1;
     this.#store.load(name, request?.once ?? null, ({ row, index, first }) => {
-      if (actor.row === undefined) Object.assign(actor, { row, index });
+      if (actor.row === undefined) {
+        actor.row = row;
+        actor.index = index;
+      }
       if (request !== undefined) request.first = first;
-      this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
+      if (actor.row?.[2] != null)
+        this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
       if (cause.type === 'due') actor.dueJobs += 1;
       this.#queue.push({ actor, cause, request });
       if (actor.jobs === MAX_JOBS + 1) {
@@ -422,11 +428,13 @@ export class Owner {
         actor.row = result.row;
         actor.writes += 1;
       }
-      if (result.row === null || result.emitted !== undefined)
-        Object.assign(actor, { index: result.row === null ? 0 : null, latest: result });
+      if (result.row === null || result.emitted !== undefined) {
+        actor.index = result.row === null ? 0 : null;
+        actor.latest = result;
+      }
       if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
       const change = this.#changeOf(done);
-      if (change !== null) pending.push({ ...done, change, bytes: bytesOf(change) });
+      if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
       else {
         // The row is committed, or its commit starts the invocations.
         if (cause.type === 'recover' && result.failure === undefined && actor.writes === 0)
@@ -473,8 +481,8 @@ export class Owner {
     return change;
   }
 
-  #committed(pending: Pending, index: number): void {
-    const { job, cause, change, before, result, bytes } = pending;
+  #committed({ done, change, bytes }: Pending, index: number): void {
+    const { job, cause, before, result } = done;
     const { actor, request } = job;
     const { name, row, sent, emitted } = change;
     this.#pending -= 1;
@@ -484,12 +492,12 @@ export class Owner {
       if (actor.latest === result && row !== null) actor.index = index;
       this.#invocations.follow(name, row, result);
       if (row?.[2] != null) this.#pollAt(row[2]);
-      if (row !== null && emitted !== undefined) this.#host.observer()?.(this.#stepOf(pending, row, emitted));
+      if (row !== null && emitted !== undefined) this.#host.observer()?.(this.#stepOf(done, row, emitted));
     }
     if (sent !== undefined && this.#store.share === undefined) this.#outbox.add(sent);
     if (request?.first === null) request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
     else if (request !== undefined) this.#repeat(request, before, index);
-    this.#finish(pending);
+    this.#finish(done);
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
   }
 

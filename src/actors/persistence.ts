@@ -202,7 +202,14 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
     context: data.context ?? context,
     output: replacement ? undefined : data.output,
   };
-  fitting.machine(live.root, live.type.machine, { ...details, value }, own, replacement, status === 'done');
+  fitting.machine(
+    live.root,
+    live.type.machine,
+    { version: details.version, history: details.history, value } as ChildRecord,
+    own,
+    replacement,
+    status === 'done',
+  );
   for (const [place, record] of children.entries())
     fitting.child(actors.get(record.key) as Actor, record, data.children?.[place] as Snapshot);
   for (const actor of actors.values()) if (!fitting.ended.has(actor)) actor.start();
@@ -250,7 +257,16 @@ class Fitting {
     const resolved = resolve(machine, fitted.value);
     const status = data.status === 'active' ? resolved.status : data.status;
     const historyValue = historyIn(machine, record, isOutdated || replacement !== undefined);
-    const snapshot = { ...resolved, ...data, status, context: fitted.context, children: {}, historyValue };
+    const { output, error } = data;
+    const snapshot = {
+      ...resolved,
+      status,
+      context: fitted.context,
+      output,
+      error,
+      children: {},
+      historyValue,
+    };
     xstate.assume(actor, logic, snapshot);
     if (status !== 'active') this.#end(actor);
     if (this.ended.has(actor)) return;
@@ -364,7 +380,8 @@ function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
 }
 
 /** @param mayForget a migration has run. It cannot change the history, so states that are gone are forgotten */
-function historyIn(machine: AnyStateMachine, { history = {} }: MachineRecord, mayForget: boolean): object {
+function historyIn(machine: AnyStateMachine, { history }: MachineRecord, mayForget: boolean): object {
+  if (history === undefined) return {};
   const entries = Object.entries(history).flatMap(([id, states]) => {
     const nodes = states.map((state) => xstate.stateById(machine, state));
     if (!nodes.includes(undefined)) return [[id, nodes] as const];

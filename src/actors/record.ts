@@ -119,11 +119,12 @@ export function detailsOf(row: ActorRow): Details {
 /** @param view the view as JSON */
 export function rowOf(view: string, details: Details): ActorRow {
   const text = JSON.stringify(details);
+  if (text === '{}') return [view, '', null, false];
   const isSuspended = details.suspended !== undefined;
   const runs = !isSuspended && details.isPaused === undefined;
   const dueMs = (runs ? details.timers?.[0]?.dueMs : null) ?? null;
   const isInvoking = runs && (details.children ?? []).some(({ invocation }) => invocation !== undefined);
-  return [view, text === '{}' ? '' : text, dueMs, isSuspended || isInvoking];
+  return [view, text, dueMs, isSuspended || isInvoking];
 }
 
 /** The JSON text of a view. It begins with value and status, so that lists need not parse the context. */
@@ -211,7 +212,7 @@ export function invocationsOf(row: ActorRow | null): readonly (ChildRecord & { i
 
 /** The name of an actor: `order/o-17`. A slash in the type is escaped; the id may have slashes. */
 export function nameOf(type: string, id: string): string {
-  return `${type.replace(/[%/]/g, encodeURIComponent)}/${id}`;
+  return `${type.includes('/') || type.includes('%') ? type.replace(/[%/]/g, encodeURIComponent) : type}/${id}`;
 }
 
 export function partsOf(name: string): readonly [type: string, id: string] {

@@ -27,7 +27,7 @@ import {
   viewOf,
 } from './record.ts';
 import { reasonOf, Unstorable } from './values.ts';
-import { isRunning, nodesOf, REJECTED, RESOLVED } from './xstate-internals.ts';
+import { isRunning, nodesOf, REJECTED, RESOLVED, snapshotOf } from './xstate-internals.ts';
 
 /**
  * One step of a durable actor: a stored row and a cause give a new row. The owner, `actorum check` and the checker of
@@ -128,7 +128,7 @@ export function step(
   );
   let ran: Ran | null = null;
   if (effects[0]?.type === 'run') {
-    const run = () => runMachine(types, type, name, row, cause, context, fault);
+    const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
     const seed = () => `${name} ${context.token} ${row?.[0]}`;
     ran = types.standIns === null ? run() : types.standIns.isolate(context.nowMs, seed, run);
     ({ effects } = stepper.step(snapshot, ran.ended));
@@ -136,7 +136,7 @@ export function step(
   const result: StepResult = { event: ran?.event };
   if (ran?.failure !== undefined) result.failure = ran.failure;
   for (const effect of effects) {
-    if (effect.type === 'write') Object.assign(result, ran);
+    if (effect.type === 'write') write(result, ran as Ran);
     else if (effect.type === 'hold') result.isHeld = true;
     else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
     else if (effect.type === 'suspend')
@@ -146,6 +146,14 @@ export function step(
     else if (effect.type === 'refuse') result.refusal = refusalOf(type, name, row, cause.type, ran);
   }
   return result;
+}
+
+function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: Ran): void {
+  result.row = row as ActorRow;
+  result.emitted = emitted as string;
+  result.sent = sent as readonly OutboxMessage[];
+  result.forCallbacks = forCallbacks as LiveActor['forCallbacks'];
+  result.live = live;
 }
 
 /** The actor as it was, with the status `error`. */
@@ -183,6 +191,7 @@ function runMachine(
   type: ActorType,
   name: string,
   stored: ActorRow | null,
+  resting: Resting,
   cause: Cause,
   context: StepContext,
   fault: string | null,
@@ -210,26 +219,30 @@ function runMachine(
       isReading = false;
       const delivery = deliveryOf(live, cause);
       event = delivery?.event;
-      const isResumed = ['suspended', 'paused'].includes(restingStateOf(stored));
-      const staysPaused = cause.type === 'replace' && restingStateOf(stored) === 'paused';
+      const isResumed = resting === 'suspended' || resting === 'paused';
+      const staysPaused = cause.type === 'replace' && resting === 'paused';
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
       const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
       if (!(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover'))))
         return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
       row = save(live);
     }
-    const emitted = instances.flatMap((live) => live.emitted);
+    const last = instances.at(-1) as LiveActor;
+    const both = <T>(listOf: (live: LiveActor) => T[]) =>
+      instances.length === 1 ? listOf(last) : instances.flatMap(listOf);
+    const emitted = both((live) => live.emitted);
     const ran: Ran = {
-      ended: { type: 'step.taken', isFinal: restingStateOf(row) === 'done' },
+      ended: { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active' },
       row,
       event,
       emitted: emitted.length === 0 ? '[]' : `[${emitted.map(richText)}]`,
       sent: messagesOf(instances, context),
-      forCallbacks: instances.flatMap((live) => live.forCallbacks),
-      live: stored?.[3] ? instances.at(-1) : undefined,
+      forCallbacks: both((live) => live.forCallbacks),
+      live: stored?.[3] ? last : undefined,
     };
     checkSize(row, ran);
-    for (const live of instances.splice(0)) live.phase = 'ended';
+    for (const live of instances) live.phase = 'ended';
+    instances.length = 0;
     return ran;
   } catch (error) {
     const on = hasType(event) && cause.type !== 'invocation' ? event.type : nameOfCause(stored, cause);
@@ -309,6 +322,7 @@ function messagesOf(
   instances: readonly LiveActor[],
   { token, traceparent }: StepContext,
 ): readonly OutboxMessage[] {
+  if (instances.every(({ outgoing }) => outgoing.length === 0)) return [];
   return instances
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
     .map(([live, [to, child], event], place) => {

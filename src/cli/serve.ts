@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { ActorTypes } from '../actors/actor-types.ts';
-import { tuneHeapForActors } from '../host/heap.ts';
+import { tuneHeap } from '../host/heap.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
 import type { Serving } from '../server/running-node.ts';
@@ -191,7 +191,7 @@ export type Supervisor = {
 export async function serveCommand(args: readonly string[], supervisor?: Supervisor): Promise<number> {
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
-  if (options.actors.length > 0) tuneHeapForActors();
+  tuneHeap();
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
   const types = new ActorTypes(await loadMachines(options.actors));

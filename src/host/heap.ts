@@ -4,12 +4,14 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 const YOUNG_BYTES = 30 * 1024 * 1024;
 const CHECK_MS = 50;
 
-/** Sets V8's garbage collector for a process that runs many actors (measured with `npm run bench:actors`). */
-export function tuneHeapForActors(): void {
+/** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */
+export function tuneHeap(): void {
   // V8 would allocate the short-lived objects of events among the old ones, and leave most of those pages empty.
   setFlagsFromString('--no-allocation-site-pretenuring');
+  // Few young objects survive. Helper threads then cost more than they save, and a pause waits for the slowest one.
+  setFlagsFromString('--no-parallel-scavenge');
   // By default, the heap may grow to four times its live size between two collections.
-  setFlagsFromString('--heap-growing-percent=30');
+  setFlagsFromString('--heap-growing-percent=70');
   // The executable allows a young generation of 128 MiB, for Maelstrom nodes. That would be a third of this process.
   // V8 reads the limit only at its start, and the factor at each growth.
   let factor = 2;

@@ -168,6 +168,11 @@ const ENTRIES = 'entries';
  */
 const SUSPICIOUS = /[\d.]{16}|[eE][-+]?\d{3}/;
 
+/** Whether a JSON text is too short to be nested too deeply, and has only numbers that a double holds. */
+export function isPlainlyStorable(text: string): boolean {
+  return text.length <= 2 * MAX_LEVELS && !SUSPICIOUS.test(text);
+}
+
 /** A number that a double cannot hold, and the field of the body that contains it. */
 type InexactNumber = { readonly field: string; readonly literal: string };
 

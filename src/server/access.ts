@@ -99,13 +99,17 @@ export function originCheck({
     isIP(name) !== 0 ||
     name.endsWith('.localhost') ||
     x509?.checkHost(name) !== undefined;
+  /** The latest host that was accepted whatever the hook is. Nearly all requests have the same. */
+  let accepted: string | undefined;
   return ({ headers, method }, reply) => {
     const { host = '', origin } = headers;
+    if (origin === undefined && host === accepted) return false;
     const name = nameOf(host);
     if (!name.startsWith('[') && !isOwn(name)) {
       const text = `this node is not called ${JSON.stringify(name)}; use its IP address, or start it with --allow-host ${name} (allowHost)`;
       throw new HttpError(403, ERROR.abort, text);
     }
+    if (tokens === null || hasHook()) accepted = host;
     if (origin === undefined) return false;
     const page = origin.replace(/^https?:\/\//, '').toLowerCase();
     const isListed = origins.includes(origin);

@@ -12,7 +12,7 @@ import type { ActorService } from './actor-service.ts';
 import type { Ask, AuthorizedSnapshot, Question } from './authorization.ts';
 import { HttpError, malformed } from './errors.ts';
 import { checkKey, ownedBy } from './headers.ts';
-import { ENVELOPE_BYTES, failure } from './key-routes.ts';
+import { ENVELOPE_BYTES, failure, withConditions } from './key-routes.ts';
 
 /** Changes and reads of one actor, with their checks. HTTP requests and the calls of an embedded node both come here. */
 
@@ -62,7 +62,14 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
     call = { ...call, once: ownedBy(nameOf(call.actor, call.id), call.once) };
   if (call.type === 'send' && type.schemas?.input !== undefined && !type.isExplicit)
     await checkImplicitInput(actors, type.schemas.input, call);
-  const op = (text === null ? call : { ...call, [field]: text }) as ActorOperation;
+  const op =
+    call.type === 'send'
+      ? withConditions(
+          { type: 'send', actor: call.actor, id: call.id, event: text as string } as const,
+          call.ifIndex ?? null,
+          call.once ?? null,
+        )
+      : ((text === null ? call : { ...call, [field]: text }) as ActorOperation);
   const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>
     actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
   );

@@ -20,7 +20,7 @@ import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
 import { isDenial } from './authorization.ts';
 import { HttpError, malformed } from './errors.ts';
 import { etag, indexIn, jsonIn, keyIn, onceOf, queryIn, repetitionIn, wantsEvents } from './headers.ts';
-import { conditionIn, pageOf, pageText, watch } from './key-routes.ts';
+import { conditionIn, pageOf, pageText, watch, withConditions } from './key-routes.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
 import { QUERIES } from './route-schemas.ts';
 
@@ -59,10 +59,12 @@ export function addActorRoutes(routes: RouteContext): void {
       const body = valueIn(request);
       // An id may end with the name of a repair, too. An event always has a type.
       const type = isFields(body) && body.type === undefined ? suffixIn(request, REPAIRS) : null;
-      const target = actorIn(request, type);
+      const { actor, id } = actorIn(request, type);
       return change(
         callerOf(request),
-        type === null ? { type: 'send', ...target, event: body } : repairOf(type, target, body as object),
+        type === null
+          ? { type: 'send', actor, id, event: body }
+          : repairOf(type, { actor, id }, body as object),
         request,
         reply,
       );
@@ -125,8 +127,9 @@ type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'once'>;
 function actorIn(request: FastifyRequest, suffix: string | null = null): Target {
   const actor = typeIn(request);
   // The type may be percent-encoded.
-  const [encodedType = ''] = request.url.slice(PREFIX.length).split('/');
-  return { actor, id: keyIn(request, `${PREFIX}${encodedType}/`, suffix === null ? '' : `/${suffix}`) };
+  const { url } = request;
+  const prefix = url.startsWith(PREFIX) ? url.slice(0, url.indexOf('/', PREFIX.length) + 1) : PREFIX;
+  return { actor, id: keyIn(request, prefix, suffix === null ? '' : `/${suffix}`) };
 }
 
 function repairOf(type: (typeof REPAIRS)[number] | 'remove', target: Target, fields: object): ActorCall {
@@ -147,13 +150,10 @@ async function change(
   reply: FastifyReply,
 ): Promise<string> {
   queryIn(request, []);
-  const ifIndex = conditionIn(request);
-  const once = repetitionIn(request);
-  const { index, body } = await callActor(caller, {
-    ...call,
-    ...(ifIndex === null ? {} : { ifIndex }),
-    ...(once === null ? {} : { once }),
-  });
+  const { index, body } = await callActor(
+    caller,
+    withConditions(call, conditionIn(request), repetitionIn(request)),
+  );
   reply.header('actorum-index', index).type(JSON_TYPE);
   if (call.type !== 'remove') reply.header('etag', etag(index));
   if (call.type === 'create') reply.code(201);

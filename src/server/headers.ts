@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import type { Json } from '../../machines/json.ts';
 import type { Once } from '../../machines/operations.ts';
-import { inexactNumber, nestsTooDeep, storageFault } from '../protocol/values.ts';
+import { inexactNumber, isPlainlyStorable, nestsTooDeep, storageFault } from '../protocol/values.ts';
 import { malformed } from './errors.ts';
 
 /** Reads the parts of a request. Every function throws an `HttpError` that names what is wrong. */
@@ -20,7 +20,7 @@ export function keyIn(request: FastifyRequest, prefix: string, suffix = ''): str
   const encoded = url.slice(prefix.length, (end < 0 ? url.length : end) - suffix.length);
   let key: string;
   try {
-    key = decodeURIComponent(encoded);
+    key = encoded.includes('%') ? decodeURIComponent(encoded) : encoded;
   } catch {
     throw malformed(`the key ${JSON.stringify(encoded)} is not percent-encoded UTF-8`);
   }
@@ -35,6 +35,8 @@ export function checkKey(key: string, name: string): string {
       `the ${name} is ${JSON.stringify(key)}, which clients remove from addresses; choose another one`,
     );
   }
+  // A code unit takes at most three bytes.
+  if (3 * key.length <= KEY_LIMIT_BYTES) return key;
   const bytes = Buffer.byteLength(key);
   if (bytes <= KEY_LIMIT_BYTES) return key;
   throw malformed(`the ${name} has ${bytes} bytes; at most ${KEY_LIMIT_BYTES} are allowed`);
@@ -50,6 +52,7 @@ export function jsonIn({ body }: FastifyRequest): Json {
   } catch (error) {
     throw malformed(`the body is not JSON: ${(error as Error).message}`);
   }
+  if (isPlainlyStorable(body)) return value as Json;
   const fault = storageFault(value);
   if (fault !== null) throw malformed(`the body must not contain ${fault}`);
   const number = inexactNumber(`{"body":{"value":${body}}}`);
@@ -64,9 +67,10 @@ export function jsonIn({ body }: FastifyRequest): Json {
 
 /** The parameters of the query. A misspelled filter must not select everything, so all others are refused. */
 export function queryIn<const Name extends string>(
-  { query }: FastifyRequest,
+  { query, url }: FastifyRequest,
   names: readonly Name[],
 ): { readonly [name in Name]?: string } {
+  if (!url.includes('?')) return query as never;
   for (const [name, value] of Object.entries(query as object)) {
     if (!names.includes(name as Name)) {
       const allowed =
@@ -105,11 +109,12 @@ export function onceOf(name: unknown, floor: number | null = null): Once {
     throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
   }
   if (floor === null) return { series: name, number: 0, floor: 0 };
-  const [, series, number] = /^(.+)-(\d{1,15})$/.exec(name) ?? [];
-  if (series === undefined || Number(number) < floor) {
+  const cut = name.lastIndexOf('-') + 1;
+  const digits = name.slice(cut);
+  if (cut < 2 || !/^\d{1,15}$/.test(digits) || Number(digits) < floor) {
     throw malformed('with Idempotency-Floor: N, Idempotency-Key must be a name, a dash and a number from N');
   }
-  return { series: `${series}-`, number: Number(number), floor };
+  return { series: name.slice(0, cut), number: Number(digits), floor };
 }
 
 /**

@@ -25,9 +25,18 @@ export function addHistogram(
         total += counts[place] as number;
         return { metricName: `${name}_bucket`, labels: { le, ...labels }, value: total };
       });
-      return [...below, { metricName: `${name}_sum`, labels, value: sum }, { metricName: `${name}_count`, labels, value: total }];
+      return [
+        ...below,
+        { metricName: `${name}_sum`, labels, value: sum },
+        { metricName: `${name}_count`, labels, value: total },
+      ];
     });
-  const metric = { name, help, type: 'histogram', get: async () => ({ name, help, type: 'histogram', values: values() }) };
+  const metric = {
+    name,
+    help,
+    type: 'histogram',
+    get: async () => ({ name, help, type: 'histogram', values: values() }),
+  };
   registry.registerMetric(metric as unknown as Metric);
   return (labels = {}) => {
     const key = JSON.stringify(labels);

@@ -302,7 +302,9 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
   ) as FastifyInstance;
   // All bodies are JSON, whatever their type: curl names another one by default.
   app.removeAllContentTypeParsers();
-  app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
+  // Fastify remembers the parser only for a type that is named.
+  for (const type of ['*', 'application/json', RICH_JSON])
+    app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => done(null, body));
   return app;
 }
 

@@ -3,6 +3,7 @@ import {
   type ClientOperation,
   type DeleteOperation,
   ERROR,
+  type Once,
   type WriteOperation,
 } from '../../machines/operations.ts';
 import { RESTORING } from '../replica/raft/backup.ts';
@@ -122,25 +123,31 @@ async function change(
   request: FastifyRequest,
   reply: FastifyReply,
   isChecked: boolean,
-): Promise<{ readonly index: number }> {
+): Promise<string> {
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);
   queryIn(request, []);
   const length = typeof request.body === 'string' ? request.body.length : 0;
   const { outcome, index } = await node.request(
-    {
-      ...op,
-      ...(ifIndex === null ? {} : { ifIndex }),
-      ...(once === null
-        ? {}
-        : { once: scoped(isChecked ? ownedBy(PREFIX + op.key, once) : once, PREFIX + op.key) }),
-    },
+    withConditions(
+      op,
+      ifIndex,
+      once && scoped(isChecked ? ownedBy(PREFIX + op.key, once) : once, PREFIX + op.key),
+    ),
     length + ENVELOPE_BYTES,
   );
   if (index === null || outcome.type === 'error') throw failure(outcome);
-  reply.header('actorum-index', index);
+  reply.header('actorum-index', index).type('application/json; charset=utf-8');
   if (op.type === 'write') reply.header('etag', etag(index));
-  return { index };
+  return `{"index":${index}}`;
+}
+
+/** Adds the fields that are given to a new operation. A copy by spread would take several times as long. */
+export function withConditions<Op extends object>(op: Op, ifIndex: number | null, once: Once | null): Op {
+  const fields = op as { ifIndex?: number; once?: Once };
+  if (ifIndex !== null) fields.ifIndex = ifIndex;
+  if (once !== null) fields.once = once;
+  return op;
 }
 
 /** The index at which the key must have been written last; 0 if it must not exist, null without a condition. */

@@ -31,8 +31,18 @@ export function createMetrics(addOthers: (registry: Registry) => void): Metrics 
   for (const what of ['handles', 'requests', 'resources'])
     registry.removeSingleMetric(`nodejs_active_${what}_total`);
   addOthers(registry);
-  const seconds = addHistogram(registry, 'actorum_http_request_duration_seconds', 'Time from the headers of a request to its answer', LATENCY_BUCKETS);
-  const routes: { readonly method: string; readonly route: string; readonly observe: Observe; readonly counts: Map<number, number> }[] = [];
+  const seconds = addHistogram(
+    registry,
+    'actorum_http_request_duration_seconds',
+    'Time from the headers of a request to the end of its answer',
+    LATENCY_BUCKETS,
+  );
+  const routes: {
+    readonly method: string;
+    readonly route: string;
+    readonly observe: Observe;
+    readonly counts: Map<number, number>;
+  }[] = [];
   new Counter({
     name: 'actorum_http_requests_total',
     help: 'Answered requests',
@@ -40,7 +50,8 @@ export function createMetrics(addOthers: (registry: Registry) => void): Metrics 
     registers: [registry],
     collect() {
       this.reset();
-      for (const { method, route, counts } of routes) for (const [status, count] of counts) this.inc({ method, route, status }, count);
+      for (const { method, route, counts } of routes)
+        for (const [status, count] of counts) this.inc({ method, route, status }, count);
     },
   });
   return {
@@ -189,7 +200,8 @@ export function addActorMetrics(
         return collect(this);
       },
     });
-  const histogram = (name: string, help: string, buckets: number[]) => addHistogram(registry, `actorum_${name}`, help, buckets);
+  const histogram = (name: string, help: string, buckets: number[]) =>
+    addHistogram(registry, `actorum_${name}`, help, buckets);
   gauge(named('actors', 'Stored actors', 'type', 'status'), async (self) => {
     const all = await Promise.all(types.names.map((type) => counts(type).catch(() => null)));
     for (const [place, type] of types.names.entries()) {
@@ -214,7 +226,9 @@ export function addActorMetrics(
   );
   notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
   const times = {
-    step: byType(histogram('actor_step_duration_seconds', 'Time of a step, without its commit', STEP_BUCKETS)),
+    step: byType(
+      histogram('actor_step_duration_seconds', 'Time of a step, without its commit', STEP_BUCKETS),
+    ),
     timer: byType(histogram('actor_timer_lag_seconds', 'How late timers fire', DELAY_BUCKETS)),
   };
   const attempts = histogram('invocation_duration_seconds', 'Time of an attempt of a promise', DELAY_BUCKETS);
@@ -223,8 +237,7 @@ export function addActorMetrics(
   );
   measurements.subscribe((one) => {
     if (one.kind === 'retry') retries.inc({ source: one.source });
-    else if (one.kind === 'attempt')
-      attempts({ source: one.source, outcome: one.outcome })(one.ms / 1000);
+    else if (one.kind === 'attempt') attempts({ source: one.source, outcome: one.outcome })(one.ms / 1000);
     else times[one.kind](one.type)(one.ms / 1000);
   });
 }

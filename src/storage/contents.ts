@@ -42,6 +42,8 @@ export class Contents<V> {
   #damagedCopies: readonly Key[] = [];
   /** The checkpoint that is being written. */
   #job: CheckpointJob<V> | null = null;
+  /** The writer of the latest complete checkpoint. */
+  #written: Table<V> | null = null;
   /** How many items the latest checkpoint has changed for each entry of the log. */
   #itemsPerEntry = 1;
 
@@ -206,7 +208,7 @@ export class Contents<V> {
     const isFirst = state.generation === 0;
     const generation = isFirst ? nextGeneration : state.generation;
     if (isFirst) this.#head = { ...this.#head, nextGeneration: nextGeneration + 1 };
-    const table = new Table(this.#engine, this.#codec, stateTable(generation), state);
+    const table = new Table(this.#engine, this.#codec, stateTable(generation), state, this.#written);
     this.#itemsPerEntry = changes.length / (checkpoint.index - (before?.index ?? 0));
     this.#job = { checkpoint, generation, table, changes, done, written: 0, replaced: [] };
   }
@@ -234,6 +236,7 @@ export class Contents<V> {
     }
     if (job.written < changes.length) return;
     // This batch completes the checkpoint.
+    this.#written = table;
     this.#job = null;
     draft.stateGarbage.push({ keys: replaced });
     draft.callbacks.push(done);

@@ -24,7 +24,9 @@ export type JournalFiles = {
 };
 
 /** The batches are also moved to the inner engine when the memory has this many records. */
-const FOLD_RECORDS = 4000;
+const FOLD_RECORDS = 20_000;
+/** One commit to the inner engine has at most so many. Passing them on blocks the node for some milliseconds. */
+const COMMIT_RECORDS = 2000;
 /**
  * The key under which the inner engine stores the number of its last batch. It is lower than all keys of records. The
  * value has a checksum.
@@ -227,7 +229,13 @@ function appliedNumber(inner: Engine<Bytes>): number {
   return number;
 }
 
-function fold(inner: Engine<Bytes>, layer: Layer, number: number, done: Done): void {
-  const applied: Put<Bytes> = [APPLIED_KEY, RECORDS.seal(APPLIED_KEY, number)];
-  inner.commit([...layer.puts(), applied], done);
+/** The number comes last. After a crash before it, the journal still has all these batches. */
+function fold(inner: Engine<Bytes>, layer: Layer, number: number, done: Done, from: Key = ''): void {
+  const puts = layer.puts(from, COMMIT_RECORDS + 1);
+  const [next] = puts.splice(COMMIT_RECORDS)[0] ?? [];
+  if (next === undefined)
+    return inner.commit([...puts, [APPLIED_KEY, RECORDS.seal(APPLIED_KEY, number)]], done);
+  inner.commit(puts, (failure) =>
+    failure === null ? fold(inner, layer, number, done, next) : done(failure),
+  );
 }

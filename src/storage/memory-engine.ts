@@ -59,11 +59,11 @@ export class Layer {
     for (const [key, value] of batch) this.#records.set(key, value ?? REMOVED);
   }
 
-  /** The puts that bring the engine below up to date with this layer. */
-  puts(): Put<Bytes>[] {
+  /** The puts that bring the engine below up to date with this layer: at most `limit`, from a key on. */
+  puts(from: Key, limit: number): Put<Bytes>[] {
     const puts: Put<Bytes>[] = [];
-    for (const [key, value] of this.#records.range('', '\uffff'))
-      puts.push([key, value === REMOVED ? null : value]);
+    for (const [key, value] of this.#records.range(from, '\uffff'))
+      if (puts.push([key, value === REMOVED ? null : value]) === limit) break;
     return puts;
   }
 

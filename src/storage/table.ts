@@ -167,15 +167,20 @@ export class Table<V> {
   /** The latest version of each item whose batch is not committed yet. The engine cannot find these. */
   readonly #underway = new Map<string, Version>();
 
+  /** What the previous writer of this table has changed. Items that change often are found here without a read. */
+  readonly #earlier: ReadonlyMap<string, Version> | undefined;
   /** Null unless the table may have records that the start has not looked for. */
   readonly #unscrubbed: Validity | null;
 
+  /** @param earlier the previous writer of the same table, if all its changes are committed and none has followed */
   constructor(
     engine: Engine<V>,
     codec: Codec<V>,
     name: TableName,
     { count, sum, aborted }: Tally & Pick<Validity, 'aborted'>,
+    earlier: Table<V> | null = null,
   ) {
+    this.#earlier = earlier !== null && earlier.#name === name ? earlier.#underway : undefined;
     this.#unscrubbed = aborted === undefined ? null : { batch: Number.POSITIVE_INFINITY, aborted };
     this.#engine = engine;
     this.#codec = codec;
@@ -195,7 +200,10 @@ export class Table<V> {
    */
   change(name: string, value: Json | undefined, batch: number): Change<V> {
     const versions = versionsOf(this.#name, name);
-    const before = this.#underway.get(versions.from) ?? this.#latest(versions.from, versions.to);
+    const before =
+      this.#underway.get(versions.from) ??
+      this.#known(versions.from) ??
+      this.#latest(versions.from, versions.to);
     if (before !== null && before.fingerprint !== null) this.#tally(-1, -before.fingerprint);
     const key = itemKey(versions, batch);
     const sealed = this.#codec.seal(key, value === undefined ? [name] : [name, value]);
@@ -225,6 +233,12 @@ export class Table<V> {
       if (batchOf(key) > batch) break;
       this.#underway.delete(place);
     }
+  }
+
+  /** The record of a removal is garbage, so only a read can tell whether it is still there. */
+  #known(place: Key): Version | undefined {
+    const version = this.#earlier?.get(place);
+    return version?.fingerprint === null ? undefined : version;
   }
 
   #latest(from: Key, to: Key): Version | null {

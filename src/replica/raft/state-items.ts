@@ -126,7 +126,8 @@ export class StateItems {
     for (const [name, { value, isNew }] of this.#layers[0].changes)
       if (!isNew || value !== undefined) changes.push([name, value, isNew]);
     this.#layers.unshift(new Layer());
-    return changes;
+    // In this order, the disk writes each of its pages once.
+    return changes.sort((a, b) => (a[0] < b[0] ? -1 : 1));
   }
 
   /** Continues with the checkpoint that has all changes of `takeChanges`. */

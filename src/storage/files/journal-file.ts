@@ -13,7 +13,7 @@ import { StorageError } from '../storage-error.ts';
  * extending the file.
  */
 const PREPARED_BYTES = 4 * 1024 * 1024;
-const ZEROS = new Uint8Array(64 * 1024);
+const ZEROS = new Uint8Array(512 * 1024);
 
 /**
  * On Linux, a write to a file that was opened with O_DSYNC returns when the data is synced (open(2)). That saves a
