@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { MORE } from './test/support/more.ts';
@@ -23,6 +24,8 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
+const V8_FLAGS = fileURLToPath(new URL('test/support/v8-flags.cjs', import.meta.url));
+
 const COMMON = {
   // For machines that are slow or busy.
   testTimeout: 120_000 * MORE,
@@ -33,9 +36,13 @@ const COMMON = {
   maxWorkers: 4,
   // Tests of clusters start several processes each.
   maxConcurrency: 3,
-  // Node parses these certificates at every start, which triples its cost. The tests start it thousands of
-  // times. Only the test that reaches a registry needs them.
-  env: { NODE_EXTRA_CA_CERTS: '', REGISTRY_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' },
+  env: {
+    // Node parses these certificates at every start, which triples its cost. The tests start it thousands of
+    // times. Only the test that reaches a registry needs them.
+    NODE_EXTRA_CA_CERTS: '',
+    REGISTRY_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',
+    NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require ${JSON.stringify(V8_FLAGS)}`,
+  },
 };
 
 const shared = {
@@ -45,6 +52,9 @@ const shared = {
   exclude: [...configDefaults.exclude, ...ISOLATED],
   // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
+  // Node imports the modules itself. Vite's runner calls a getter at each use of an import: see decision 0062.
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  setupFiles: ['test/support/typescript.mjs', ...COMMON.setupFiles],
 };
 const isolated = { ...COMMON, name: 'isolated', include: ISOLATED };
 const postgres = {

@@ -61,7 +61,7 @@ test('an event that the state does not take is refused, with what it takes', asy
   };
   const error = await refused().catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(RequestFailed);
-  expect((error as Error).stack, 'the stack leads to the caller').toContain('at refused');
+  expect((error as Error).stack, 'the stack leads to the caller').toMatch(/at (async )?refused/);
   expect(error).toMatchObject({ status: 409, applied: false, value: 'paid', takes: ['SHIP', 'CANCEL'] });
   expect(String(error)).toContain('409 order refused is paid: it takes SHIP, CANCEL, not RETURN. It was not');
   await actor.send({ type: 'SHIP' }, { ifUnchanged: paid });

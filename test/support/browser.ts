@@ -23,6 +23,8 @@ export function findBrowser(env = process.env): string | null {
  */
 export function startBrowser(executablePath: string): Promise<Browser> {
   const args = ['--no-sandbox', '--disable-background-networking', '--disable-component-update'];
+  // Without a GPU, Chromium would emulate one, at twice the CPU time.
+  args.push('--disable-gpu', '--disable-software-rasterizer');
   return chromium.launch({ executablePath, args });
 }
 
