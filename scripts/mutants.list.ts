@@ -994,7 +994,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'membership: membershipAt(memberships, index) }',
     replace: 'membership: membershipAt(memberships, Number.POSITIVE_INFINITY) }',
     test: 'test/testing/simulator/seeds.test.ts',
-    title: 'under the weather of seeds',
+    title: 'under the faults of seeds',
   },
   {
     name: 'sim by default: a restarted node with an empty log remembers its sessions',
@@ -1003,7 +1003,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace:
       'return restored !== undefined && (restored.entries.length > 0 || restored.checkpoint !== null);',
     test: 'test/testing/simulator/seeds.test.ts',
-    title: 'under the weather of seeds',
+    title: 'under the faults of seeds',
   },
   {
     name: 'sim by default: a snapshot is accepted without a look at its term',
@@ -1011,7 +1011,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: '(index <= lastIndex(log) && termAt(log, index) === term)',
     replace: 'index <= lastIndex(log)',
     test: 'test/testing/simulator/seeds.test.ts',
-    title: 'under the weather of seeds',
+    title: 'under the faults of seeds',
   },
   {
     name: 'sim by default: a leader reads on an entry of an earlier term',
@@ -1019,7 +1019,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'return termAt(log, commitIndex) === term;',
     replace: 'return termAt(log, commitIndex) <= term;',
     test: 'test/testing/simulator/seeds.test.ts',
-    title: 'under the weather of seeds',
+    title: 'under the faults of seeds',
   },
   {
     name: 'sim by default: an old copy of a request is applied once the floor has moved',
@@ -1027,7 +1027,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'if (number < requests.floor || requests.applied.has(number)) return false;',
     replace: 'if (requests.applied.has(number)) return false;',
     test: 'test/testing/simulator/seeds.test.ts',
-    title: 'under the weather of seeds',
+    title: 'under the faults of seeds',
   },
   {
     name: 'sim by default: a journal is cleared while its batches are moved',
@@ -1052,7 +1052,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'if (!this.#isBehind) this.#catchUp();',
     replace: '',
     test: 'test/testing/simulator/actor-run.test.ts',
-    title: 'orders survive a minute of kills and partitions, and subscribers see every state',
+    title: 'orders survive kills and partitions, and subscribers see every state',
   },
   {
     name: 'disk: an aborted checkpoint counts in a large state',
@@ -1116,7 +1116,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: '...(checkpoint === null ? [] : [checkpoint])',
     replace: "...(checkpoint === null || prefix === 'timers/' ? [] : [checkpoint])",
     test: 'test/testing/simulator/actor-run.test.ts',
-    title: 'orders survive a minute of kills and partitions, and subscribers see every state',
+    title: 'orders survive kills and partitions, and subscribers see every state',
   },
   {
     name: 'a new leader runs the finished promises of actors again',

@@ -149,8 +149,8 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
 }
 
 it.each([
-  ['newest', newest, 45],
-  ['oldest', oldest as unknown as typeof newest, 15],
+  ['newest', newest, 20],
+  ['oldest', oldest as unknown as typeof newest, 6],
 ])(
   'a durable actor equals a stock actor of the %s supported XState',
   async (_, x, count) => {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { BUNDLE } from '../end-to-end/node-process.ts';
+import { soakOnly } from '../support/more.ts';
 
 const cwd = mkdtempSync(join(tmpdir(), 'actorum-new-'));
 afterAll(() => rmSync(cwd, { recursive: true, force: true }));
@@ -18,7 +19,7 @@ const IN_JS = ['echo: request.body.echo', "id: (await rpc('lin-tso', { type: 'ts
 // Each edit turns the handler of `echo` into one that takes unique ids from a service.
 it.for([
   { lang: 'ts', file: 'node.ts', tool: 'node', edit: IN_JS },
-  { lang: 'js', file: 'node.js', tool: 'node', edit: IN_JS },
+  ...soakOnly({ lang: 'js', file: 'node.js', tool: 'node', edit: IN_JS }),
   {
     lang: 'python',
     file: 'node.py',

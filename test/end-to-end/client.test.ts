@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
@@ -34,6 +35,8 @@ it('loses and repeats nothing while leaders are killed, paused and restarted', a
       added += 1;
       await client.put(`last/${id}`, i);
       expect((await client.get(`last/${id}`, { consistency: 'session' })).value).toBe(i);
+      // At full speed, the clients would take all cores while a node starts.
+      if (!SOAK) await sleep(40);
     }
   };
   const writing = Promise.all(clients.map(write));

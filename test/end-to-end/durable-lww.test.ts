@@ -1,5 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { Prng } from '../../src/util/prng.ts';
+import { soakOnly } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import type { Body } from './node-process.ts';
 
@@ -65,7 +66,7 @@ class Writers {
 const valuesOf = (body: Body): readonly { value: number; vc: Vector }[] =>
   body.values as { value: number; vc: Vector }[];
 
-it.each([1, 3])(
+it.each([...soakOnly(1), 3])(
   'after kill -9 of all nodes during writes, no acknowledged write is lost, and no event is used twice (%s nodes)',
   async (nodes) => {
     await start(nodes);

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { checkLinearizability, type HistoryEvent, type Json } from '../../src/testing/histories/index.ts';
 import { Prng } from '../../src/util/prng.ts';
+import { soakOnly } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import { type Body, NodeProcess } from './node-process.ts';
 
@@ -126,7 +127,7 @@ it(
     const { names } = await start(3);
     await cluster.until({ type: 'write', key: 'first', value: 1 });
     const load = new Load(cluster, 6, 1);
-    for (const victims of [names.slice(0, 1), names.slice(1), names, names]) {
+    for (const victims of [names.slice(0, 1), names.slice(1), names, ...soakOnly(names)]) {
       await pause(400);
       await killAndRestart(victims);
       // The running nodes make progress before the next kill.

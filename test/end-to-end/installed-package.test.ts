@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, w
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 
 const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be installed';
 const TSC = resolve('node_modules/@typescript/native/bin/tsc');
@@ -86,6 +86,8 @@ describe('the package, installed into an empty project with the newest xstate 5,
       'install',
       '--no-audit',
       '--no-fund',
+      // The soak asks the registry for the newest versions.
+      ...(SOAK ? [] : ['--prefer-offline']),
       // Every dependency must support this version of Node.
       '--engine-strict',
       `./${packed.stdout.trim()}`,
@@ -154,8 +156,7 @@ describe('the package, installed into an empty project with the newest xstate 5,
   installed('has types for strict TypeScript projects with any module resolution', () => {
     writeFileSync(join(folder, 'use.ts'), USE);
     for (const [module, moduleResolution] of [
-      ['esnext', 'bundler'],
-      ...soakOnly(['node16', 'node16']),
+      ...soakOnly(['esnext', 'bundler'], ['node16', 'node16']),
       ['nodenext', 'nodenext'],
     ]) {
       const compilerOptions = {

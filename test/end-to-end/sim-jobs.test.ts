@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, describe, expect, it } from 'vitest';
+import { soakOnly } from '../support/more.ts';
 import { BUNDLE } from './node-process.ts';
 
 /** The child processes of `actorum sim --jobs` when their parent ends. */
@@ -36,7 +37,7 @@ async function begin(jobs: number): Promise<ChildProcess> {
     children = childrenOf(parent?.pid);
     return children.length === jobs && children.every((pid) => cpuMs(pid) >= 1000);
   };
-  await expect.poll(isDeep, { timeout: 20_000, interval: 100 }).toBe(true);
+  await expect.poll(isDeep, { timeout: 90_000, interval: 100 }).toBe(true);
   return parent;
 }
 
@@ -64,14 +65,17 @@ function isThere(pid: number): boolean {
 }
 
 describe('the child processes of actorum sim', () => {
-  it.each(['SIGINT', 'SIGTERM', 'SIGKILL'] as const)('end with their parent: %s', async (signal) => {
-    const process = await begin(2);
-    const ended = once(process, 'exit');
-    process.kill(signal);
-    expect(await ended).toEqual([null, signal]);
-    // Each child process is in the middle of a run that takes minutes.
-    await expect.poll(() => children.filter(isThere), { timeout: 3000 }).toEqual([]);
-  });
+  it.each(['SIGINT', ...soakOnly('SIGTERM' as const), 'SIGKILL'] as const)(
+    'end with their parent: %s',
+    async (signal) => {
+      const process = await begin(2);
+      const ended = once(process, 'exit');
+      process.kill(signal);
+      expect(await ended).toEqual([null, signal]);
+      // Each child process is in the middle of a run that takes minutes.
+      await expect.poll(() => children.filter(isThere), { timeout: 3000 }).toEqual([]);
+    },
+  );
 
   it('end with their parent when its output is closed', async () => {
     const process = spawn('bash', [

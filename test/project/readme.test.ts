@@ -42,8 +42,8 @@ function type(command: string, cwd: string): Promise<{ code: number | null; outp
 /** The command with a shorter time and fewer runs, and without the half second that npx needs. */
 function shortened(command: string): string {
   return command
-    .replace('npm start', 'npm start -- --time-limit 3')
-    .replace(/--time-limit \d\d+/, '--time-limit 2')
+    .replace('npm start', 'npm start -- --time-limit 2 --rate 50')
+    .replace(/--time-limit \d+/, '--time-limit 2')
     .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
     .replace(/^npx actorum lab/, '$& skew-loss')
     .replace(/^npx actorum/, 'dist/actorum.js');

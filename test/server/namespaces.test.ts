@@ -79,7 +79,7 @@ describe.runIf(reason === null)(
       await survive({ ...SILENCE, ...(SOAK && { ...LINKS, ...PROCESSES }) });
     });
 
-    it.runIf(hasNats)('over NATS, and when one of three servers is killed', async () => {
+    it.runIf(SOAK && hasNats)('over NATS, and when one of three servers is killed', async () => {
       network = new Namespaces(IDS);
       servers = await startNatsOn(network, IDS);
       const url = `nats://${IDS.map((id) => `${network?.peerAddress(id)}:4222`).join()}`;

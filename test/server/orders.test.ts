@@ -57,6 +57,7 @@ it('no order is paid twice, no timer is lost, and subscribers see every state in
         if (status !== 'active') break;
       }
       expect(seen, id).toEqual(states);
+      if (!SOAK) await pause(200);
     }
   }
   async function disturb(): Promise<void> {
@@ -74,7 +75,7 @@ it('no order is paid twice, no timer is lost, and subscribers see every state in
     }
     isOver = true;
   }
-  await Promise.all([disturb(), ...Array.from({ length: SOAK ? 40 : 12 }, shop)]);
+  await Promise.all([disturb(), ...Array.from({ length: SOAK ? 40 : 6 }, shop)]);
   // A call may be repeated after a failover, but only with the same key.
   const keys = new Set(readFileSync(join(directory, 'charges'), 'utf8').trim().split('\n'));
   expect([keys.size, new Set([...keys].map((key) => key.split('/')[1])).size]).toEqual([orders, orders]);

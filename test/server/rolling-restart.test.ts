@@ -1,4 +1,6 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
+import { SOAK } from '../support/more.ts';
 import { ServedCluster } from './served-cluster.ts';
 import { Watcher } from './watcher.ts';
 
@@ -30,6 +32,8 @@ it('restarts all nodes in turn: no request fails, and a watcher that changes nod
       isRepeated = !(answer instanceof Response && answer.ok);
       if (!isRepeated) {
         written.push(((await answer.json()) as { readonly index: number }).index);
+        // At full speed, the writers would take all cores while a node starts.
+        if (!SOAK) await sleep(20);
         continue;
       }
       if (answer instanceof Response && answer.status !== 503) refusals.push(await answer.text());

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
+import { serveCommand } from '../../src/cli/serve.ts';
 import { BUNDLE } from '../end-to-end/node-process.ts';
 import { ServedCluster } from './served-cluster.ts';
 
@@ -23,7 +24,7 @@ async function send(url: string, method = 'GET', value?: unknown, headers = {}):
 }
 
 describe('actorum serve', () => {
-  it('is a durable node without any options but places', async () => {
+  it('is a durable node without any options but places, and a second one on its port ends', async () => {
     cluster = await ServedCluster.start(['n1']);
     const key = `${cluster.url('n1')}/kv/greeting`;
     expect((await send(key, 'PUT', 'hello')).status).toBe(200);
@@ -32,9 +33,13 @@ describe('actorum serve', () => {
     await cluster.ready('n1');
     expect((await send(key)).body).toBe('hello');
     expect(cluster.output('n1')).toContain(`curl ${key}`);
+    const { host } = new URL(cluster.url('n1'));
+    const args = ['serve', '--http', host, '--data-dir', join(cluster.directory, 'other')];
+    const { status, stderr } = spawnSync(process.execPath, [BUNDLE, ...args], { encoding: 'utf8' });
+    expect([status, stderr]).toEqual([2, expect.stringContaining('EADDRINUSE')]);
   });
 
-  it('serves every key through every node, and survives the loss of one', async () => {
+  it('serves every key through every node, survives the loss of one, and hands its leadership over before it stops', async () => {
     cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
     const [first, second, third] = cluster.urls as [string, string, string];
     const { index } = await send(`${first}/kv/a`, 'PUT', { b: [1] });
@@ -53,15 +58,11 @@ describe('actorum serve', () => {
     cluster.run(leader);
     await cluster.ready(leader);
     expect((await send(`${cluster.url(leader)}/kv/${left[0]}`)).body).toBe(left[0]);
-  });
 
-  it('hands its leadership over before it stops, and exits with 0', async () => {
-    cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
-    const { body } = await send(`${cluster.url('n1')}/members`);
-    const { leader } = body as { readonly leader: string };
-    expect(await cluster.stop(leader)).toBe(0);
-    expect(cluster.output(leader)).toMatch(/finishing(?:.|\n)* leads, term/);
-    const other = leader === 'n1' ? 'n2' : 'n1';
+    const next = ((await send(`${first}/members`)).body as { readonly leader: string }).leader;
+    expect(await cluster.stop(next)).toBe(0);
+    expect(cluster.output(next)).toMatch(/finishing(?:.|\n)* leads, term/);
+    const other = next === 'n1' ? 'n2' : 'n1';
     expect((await send(`${cluster.url(other)}/kv/a`, 'PUT', 1)).status).toBe(200);
   });
 
@@ -86,14 +87,6 @@ describe('actorum serve', () => {
     expect((await send(`${cluster.url('n2')}/kv/a`)).body).toBe(1);
   });
 
-  it('ends when its port is in use', async () => {
-    cluster = await ServedCluster.start(['n1']);
-    const { host } = new URL(cluster.url('n1'));
-    const args = ['serve', '--http', host, '--data-dir', join(cluster.directory, 'other')];
-    const { status, stderr } = spawnSync(process.execPath, [BUNDLE, ...args], { encoding: 'utf8' });
-    expect([status, stderr]).toEqual([2, expect.stringContaining('EADDRINUSE')]);
-  });
-
   it.each([
     [
       ['--http', '0.0.0.0:7070'],
@@ -113,10 +106,9 @@ describe('actorum serve', () => {
       '--tls-key is missing; it takes a PEM file: certificate, key and CA belong together',
     ],
     [['--config', '/nowhere.json'], '--config /nowhere.json: ENOENT'],
-  ])('refuses %j in one line', (args, text) => {
-    const { status, stderr } = spawnSync(process.execPath, [BUNDLE, 'serve', ...args], { encoding: 'utf8' });
-    expect(status).toBe(2);
-    expect(stderr).toContain(text);
-    expect(stderr.trim().split('\n')).toHaveLength(1);
+  ])('refuses %j', async (args, text) => {
+    const { message, hint } = await serveCommand(args).catch((error) => error);
+    expect(`${message}; ${hint}`).toContain(text);
+    expect(message + hint).not.toContain('\n');
   });
 });

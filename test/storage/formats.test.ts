@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { FORMAT } from '../../src/storage/superblock.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
+import { soakOnly } from '../support/more.ts';
 
 /**
  * Data directories that earlier builds have written. For a new format, run `actorum serve` with `formats/machines.mjs` and
@@ -33,7 +34,7 @@ it('the present format has a fixture', () => {
   expect(existsSync(`${FOLDER}/${FORMAT}.tar.gz`)).toBe(true);
 });
 
-it.each(['3-keys', '4', '4-checkpoint', '5'])(
+it.each(['3-keys', ...soakOnly('4'), '4-checkpoint', '5'])(
   'format %s keeps its keys and their idempotency records, also after a restart',
   async (fixture) => {
     await open(fixture);

@@ -5,7 +5,7 @@ import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.mac
 import type { Operation } from '../../../machines/operations.ts';
 import { driverOf, type Model, type Path, pathsOf, takeWalk } from '../../../src/testing/paths/index.ts';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
 import { operate } from './register.model.ts';
 
@@ -178,11 +178,12 @@ function serialize(events: readonly MaelstromEvent[]): string {
 
 describe('a node behind real pipes', () => {
   it(
-    'replies on every path of input lines as its chart does',
+    'replies on the paths of input lines as its chart does',
     async () => {
       const all = longest(pathsOf(model).paths);
       // Runs four at a time, because a process spends most of its time on its start.
-      for (let i = 0; i < all.length; i += 4) await Promise.all(all.slice(i, i + 4).map(drive));
+      const some = all.filter((_, at) => SOAK || at % 4 === 0);
+      for (let i = 0; i < some.length; i += 4) await Promise.all(some.slice(i, i + 4).map(drive));
       // The exact number shows when a change of the model removes paths.
       expect(all.length).toBe(35);
     },

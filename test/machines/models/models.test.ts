@@ -6,7 +6,7 @@ import { MODELS, WITHOUT_MODEL } from './index.ts';
 import { idleReasons, mutantsTable, verdicts } from './mutants.ts';
 
 /** Long enough for a busy machine. */
-const TIMEOUT_MS = 180_000 * MORE;
+const TIMEOUT_MS = 400_000 * MORE;
 /** The number of mutants per chart that are tested. `MORE=100 npx vitest run test/machines/models` tests all of them. */
 const MOST_MUTANTS = 40 * MORE;
 

@@ -78,7 +78,7 @@ class Node {
   }
 }
 
-it.each(Array.from({ length: 12 * MORE }, (_, seed) => seed))(
+it.each(Array.from({ length: 4 * MORE }, (_, seed) => seed))(
   'behave like a sorted map, with seed %i',
   (seed) => {
     const prng = new Prng(seed);

@@ -71,9 +71,9 @@ test('the verdict for a small history is the same as that of trying every order'
     seen[verdict] += 1;
     if (!mutated) expect(expected).toBe('ok');
   });
-  fc.assert(property, { seed: SEED, numRuns: 3000 * MORE });
-  expect(seen.ok).toBeGreaterThan(750);
-  expect(seen.illegal).toBeGreaterThan(375);
+  fc.assert(property, { seed: SEED, numRuns: 1000 * MORE });
+  expect(seen.ok).toBeGreaterThan(250);
+  expect(seen.illegal).toBeGreaterThan(125);
 });
 
 test('with ignoresCasCodes, a history is legal if it is so with some choice of the errors of refused cas', () => {

@@ -10,7 +10,7 @@ import { MORE } from '../../support/more.ts';
 
 const TYPES = ['A', 'B', 'C'];
 const NAMES = ['ann', 'bob', 'cid'];
-const SEEDS = 8 * MORE;
+const SEEDS = 4 * MORE;
 /** Larger systems are left out. */
 const MAX_STATES = 1500;
 

@@ -1,11 +1,19 @@
 import { expect, test } from 'vitest';
+import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults, unpaired } from './faults-in.ts';
 import { type Ran, ran } from './ran.ts';
 
 // Short runs against our own nodes, on real disks. What takes longer is for `actorum test` by hand.
 
 async function runTest(args: readonly string[]): Promise<Ran> {
-  const run = await ran(['--rate', '300', '--nemesis-interval', '0.5', '--no-report', ...args]);
+  const run = await ran([
+    '--rate',
+    SOAK ? '300' : '100',
+    '--nemesis-interval',
+    '0.5',
+    '--no-report',
+    ...args,
+  ]);
   const { results, history } = run;
   expect(results.anomalies).toEqual([]);
   // On a busy machine the cluster may serve nothing in this short time, which is unknown. The last reads are checked.

@@ -63,7 +63,7 @@ it('sim finds the same bug in its worker processes, and prints a command that re
 });
 
 it('test checks orders on real processes', () => {
-  const options = '--node-count 3 --time-limit 4 --rate 100 --settle-time 8 --no-report --json'.split(' ');
+  const options = '--node-count 3 --time-limit 2 --rate 40 --settle-time 8 --no-report --json'.split(' ');
   const { stdout } = actorum('test', '--actors', ORDER, ...options);
   expect(JSON.parse(stdout)).toMatchObject({ valid: true, workload: 'actors' });
 });

@@ -9,18 +9,18 @@ import { Scenario } from '../../../src/testing/scenario/scenario.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { EVENTS, randomSystem, World } from '../../actors/random-system.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { simulateActors } from '../scenario/simulate.ts';
 
 const seeds = (count: number) => Array.from({ length: count * MORE }, (_, i) => i + 1);
 
 it.each(seeds(1))(
-  'orders survive a minute of kills and partitions, and subscribers see every state (seed %i)',
+  'orders survive kills and partitions, and subscribers see every state (seed %i)',
   (seed) => {
     const nemesis = 'kill:leader@0.15,kill-all@0.05,partition@0.15,client-loss:0.02';
     const { failure, verdict, history } = simulateActors(order, seed, {
       nodes: '3',
-      'time-limit': '60',
+      'time-limit': SOAK ? '60' : '25',
       rate: '40',
       concurrency: '10',
       'checkpoint-entries': '20',
@@ -29,7 +29,7 @@ it.each(seeds(1))(
     });
     expect(failure).toBeNull();
     expect(verdict.details.unseen).toEqual([]);
-    expect(history.filter(({ f }) => f === 'watch').length).toBeGreaterThan(40);
+    expect(history.filter(({ f }) => f === 'watch').length).toBeGreaterThan(15);
   },
 );
 

@@ -7,10 +7,11 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
+import { SOAK } from '../../support/more.ts';
 
 /**
  * One run of a cluster, and then the same run once for every moment between two operations of any disk: there its node
- * crashes, and finds its commit on the disk or not, and starts again. Found by program, so none is left out: the
+ * crashes, and finds its commit on the disk or not, and starts again. Found by program, so the soak leaves none out: the
  * first commit of an incarnation, votes, entries, checkpoints, and the removal of what a checkpoint has made superfluous.
  */
 const RUN: SimulationOptions = {
@@ -38,7 +39,7 @@ describe('a crash between any two operations of any disk', () => {
   });
 
   it.each(['none', 'all'] as const)('loses nothing, whether its commit is on the disk (%s)', (kept) => {
-    for (const point of points) {
+    for (const point of points.filter((_, at) => SOAK || at % 3 === 0)) {
       const options = { ...RUN, crashAt: { ...point, kept, downMs: CRASH_POINT_MS } };
       const result = simulate(options);
       expect(result.failure, `replay: ${replayCommand(options)}`).toBeNull();

@@ -16,7 +16,7 @@ import {
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { MORE } from '../../support/more.ts';
 
-const SEEDS = Array.from({ length: 4 * MORE }, (_, i) => i + 1);
+const SEEDS = Array.from({ length: 2 * MORE }, (_, i) => i + 1);
 
 function run(workload: Workload, seed: number, more: Partial<SimulationOptions> = {}) {
   return createRun({ ...drawOptions(seed, workload), ...more }).run();

@@ -67,8 +67,8 @@ describe('actorum sim --jobs', () => {
       [['--workload', 'lin-kv', '--json']],
       [['--workload', 'ryw-kv', '--verbose']],
       [['--workload', 'lww-kv']],
+      [['--workload', 'lww-kv', '--json', '--verbose']],
     ),
-    [['--workload', 'lww-kv', '--json', '--verbose']],
   ])('prints the same for any number of processes: %j', async (args) => {
     const all = [...args, '--seed', '3', '--test-count', '6', '--time-limit', '1'];
     const alone = await run([...all, '--jobs', '1']);
@@ -78,7 +78,7 @@ describe('actorum sim --jobs', () => {
     if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
   });
 
-  it.each([[[]], ...soakOnly([['--json']]), [['--verbose', '--tail']]])(
+  it.each([...soakOnly([[]], [['--verbose', '--tail']]), [['--json']]])(
     'tells of the lowest seed that fails, and of none behind it: %j',
     async (args) => {
       const all = [...FAILING, '--test-count', '6', ...args];
@@ -121,27 +121,41 @@ describe('actorum sim --jobs', () => {
     expect(answer).not.toHaveBeenCalled();
   });
 
-  it.each([[[]], [['--json']]])('tells where a process has died, and how to go there: %j', async (args) => {
-    const dying = running(`
+  it.each([[[]], ...soakOnly([['--json']])])(
+    'tells where a process has died, and how to go there: %j',
+    async (args) => {
+      const dying = running(`
       import perform from '${new URL('./sim-worker.js', pathToFileURL(BUNDLE))}';
       export default (task) => task.options.seed === 12 ? process.kill(process.pid, 'SIGKILL') : perform(task);`);
-    const page = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.html');
-    const many = ['--seed', '10', '--test-count', '50', '--jobs', '2', '--time-limit', '1', '--report', page];
-    const { code, printed, warned } = await run([...many, ...args], dying);
-    expect(code).toBe(1);
-    expect(warned).toContain('there is no trace and no report');
-    if (args.length === 0) {
-      expect(printed).toMatch(/^seed 12: /);
-      expect(printed).toContain('FAILED: its process ended before the run was over; ');
-      expect(printed).toMatch(/^replay: npx actorum sim .*--seed 12 /m);
-      return;
-    }
-    const lines = printed.trimEnd().split('\n');
-    expect(lines).toHaveLength(3);
-    const told = JSON.parse(lines.at(-1) as string);
-    expect(told).toMatchObject({ valid: false, failure: expect.stringMatching(/its process ended/) });
-    expect([told.options.seed, told.replay]).toEqual([12, expect.stringMatching(/--seed 12 /)]);
-  });
+      const page = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.html');
+      const many = [
+        '--seed',
+        '10',
+        '--test-count',
+        '50',
+        '--jobs',
+        '2',
+        '--time-limit',
+        '1',
+        '--report',
+        page,
+      ];
+      const { code, printed, warned } = await run([...many, ...args], dying);
+      expect(code).toBe(1);
+      expect(warned).toContain('there is no trace and no report');
+      if (args.length === 0) {
+        expect(printed).toMatch(/^seed 12: /);
+        expect(printed).toContain('FAILED: its process ended before the run was over; ');
+        expect(printed).toMatch(/^replay: npx actorum sim .*--seed 12 /m);
+        return;
+      }
+      const lines = printed.trimEnd().split('\n');
+      expect(lines).toHaveLength(3);
+      const told = JSON.parse(lines.at(-1) as string);
+      expect(told).toMatchObject({ valid: false, failure: expect.stringMatching(/its process ended/) });
+      expect([told.options.seed, told.replay]).toEqual([12, expect.stringMatching(/--seed 12 /)]);
+    },
+  );
 
   it('reaches no verdict, and says for which seed, when a run has an error of ours', async () => {
     const task = { options: null, isStock: false, wanted: null } as unknown as Task;

@@ -3,23 +3,33 @@ import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { FAULTS } from '../../../src/testing/faults/index.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
+import { MORE } from '../../support/more.ts';
 
 /**
  * What `actorum sim --seed N` runs. Every property of the paper is checked after every step, recovery and linearizability
  * at the end. It has to notice the bugs that scripts/mutants.list.ts plants.
  */
-const SEEDS = 160;
+const SEEDS = 40 * MORE;
 const GROUP = 20;
+/**
+ * The first seeds that find the two planted bugs which the first 40 miss. A change of the simulator can move them:
+ * `npm run mutants -- --only "sim by default"` tells, and `actorum sim` with the bug finds new ones.
+ */
+const RARE = [189, 341];
+
 describe('a simulated cluster keeps every property', () => {
-  for (let first = 1; first <= SEEDS; first += GROUP) {
-    it(`under the weather of seeds ${first} to ${first + GROUP - 1}`, () => {
-      for (let seed = first; seed < first + GROUP; seed += 1) {
+  const groups = Array.from({ length: SEEDS / GROUP }, (_, group) =>
+    Array.from({ length: GROUP }, (_, at) => group * GROUP + at + 1),
+  );
+  it.each([RARE, ...groups].map((seeds) => [seeds.join(), seeds] as const))(
+    'under the faults of seeds %s',
+    (_, seeds) => {
+      for (const seed of seeds) {
         const options = drawOptions(seed);
-        const { failure } = simulate(options);
-        expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
+        expect(simulate(options).failure, `replay: ${replayCommand(options)}`).toBeNull();
       }
-    });
-  }
+    },
+  );
 
   it('although a late write is committed just before the nodes are compared', () => {
     const options = drawOptions(4002699);

@@ -23,7 +23,7 @@ function note({ history }: SimulationResult): void {
 
 describe('sessions keep their four guarantees', () => {
   for (let first = 1; first <= SEEDS; first += GROUP) {
-    it(`under the weather of seeds ${first} to ${first + GROUP - 1}`, () => {
+    it(`under the faults of seeds ${first} to ${first + GROUP - 1}`, () => {
       for (let seed = first; seed < first + GROUP; seed += 1) {
         const options = { ...drawOptions(seed, 'ryw-kv'), seconds: SECONDS };
         const result = simulate(options);

@@ -113,7 +113,7 @@ describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
       .map((one) => [one.join(', '), one] as const);
 
   test.for(named(true))('%s', async ([, one], context) => {
-    const { code, text } = await runTest(workload, one, 0.8, context);
+    const { code, text } = await runTest(workload, one, SOAK ? 2 : 0.5, context);
     expect(code, text).toBe(0);
   });
 

@@ -8,6 +8,7 @@ import { layout, type Scene } from '../../../src/ui/charts/draw/layout.ts';
 import { svgOf } from '../../../src/ui/charts/draw/svg.ts';
 import { overviewOf } from '../../../src/ui/charts/overview.ts';
 import { escaped } from '../../../src/util/html/markup.ts';
+import { SOAK } from '../../support/more.ts';
 import { player } from './player.ts';
 
 /**
@@ -59,7 +60,9 @@ const wide = setup({}).createMachine({
     delivered: { type: 'final' },
   },
 });
-const whole = [...catalogue, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);
+// pages.test.ts lays out all charts of the catalogue.
+const own = catalogue.filter(({ name }) => SOAK || ['raft', 'session'].includes(name));
+const whole = [...own, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);
 const charts = [...whole, ...whole.map(overviewOf)];
 const laidOut = await Promise.all(charts.map(async (chart) => [chart, await layout(chart)] as const));
 

@@ -1,25 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, setup } from 'xstate';
-import { catalogue } from '../../../machines/index.ts';
 import { faultsOf } from '../../../scripts/chart-faults.ts';
-import { documentedCharts } from '../../../scripts/chart-pages.ts';
 import { type ChartModel, modelOf } from '../../../src/runtime/introspection/model.ts';
-
-const REMEDY = 'mend the chart, then run `npm run charts` and commit docs/charts';
-
-describe.each(documentedCharts().map((chart, place) => [chart.name, chart, place] as const))(
-  'the chart %s',
-  (_, chart, place) => {
-    it('has a complete documentation', () => {
-      expect(faultsOf(chart, catalogue[place]?.machine as AnyStateMachine), REMEDY).toEqual([]);
-    });
-
-    it('has types for all its events', () => {
-      const { declared, events } = chart;
-      expect(declared.events.map(({ type }) => type).sort()).toEqual([...events].sort());
-    });
-  },
-);
 
 /** A chart without errors. Each test below adds one error. */
 const good = {

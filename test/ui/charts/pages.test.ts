@@ -2,12 +2,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { assign, createMachine, emit, setup } from 'xstate';
+import { type AnyStateMachine, assign, createMachine, emit, setup } from 'xstate';
 import { catalogue } from '../../../machines/index.ts';
+import { faultsOf } from '../../../scripts/chart-faults.ts';
 import { documentedCharts, pagesOf } from '../../../scripts/chart-pages.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
 import { pageOf } from '../../../src/ui/charts/formats/html.ts';
 import { json } from '../../../src/ui/charts/formats/json.ts';
+import { SOAK } from '../../support/more.ts';
 
 const FOLDER = fileURLToPath(new URL('../../../docs/charts', import.meta.url));
 const REMEDY =
@@ -28,6 +30,20 @@ describe('docs/charts', () => {
     expect(strays, 'these files belong to no chart: delete them').toEqual([]);
   });
 });
+
+describe.each(charts.map((chart, place) => [chart.name, chart, place] as const))(
+  'the chart %s',
+  (_, chart, place) => {
+    it('has a complete documentation', () => {
+      expect(faultsOf(chart, catalogue[place]?.machine as AnyStateMachine), 'mend the chart').toEqual([]);
+    });
+
+    it('has types for all its events', () => {
+      const { declared, events } = chart;
+      expect(declared.events.map(({ type }) => type).sort()).toEqual([...events].sort());
+    });
+  },
+);
 
 describe('a page', () => {
   const page = (name: string) => textOf(`${name}.md`);
@@ -112,10 +128,11 @@ describe('a page', () => {
 });
 
 describe('the page of all charts', async () => {
-  const page = await pageOf(charts);
+  const shown = SOAK ? charts : charts.slice(-2);
+  const page = await pageOf(shown);
 
   it('has a table of contents, and every chart with its drawing and its tables', () => {
-    for (const { name, title, states, guards } of charts) {
+    for (const { name, title, states, guards } of shown) {
       expect(page).toContain(`<li><a href="#${name}">${title}</a>`);
       expect(page).toContain(`<h2 id="${name}">${title}</h2>`);
       expect(states.filter(({ id }) => !page.includes(`data-state="${id}"`))).toEqual([]);
@@ -127,7 +144,7 @@ describe('the page of all charts', async () => {
     const asked = [...page.matchAll(/(?:src|href)="([^"]*)"|url\(([^)]*)\)|@import|<script/g)].map(
       ([text]) => text,
     );
-    expect(asked.length).toBeGreaterThanOrEqual(catalogue.length);
+    expect(asked.length).toBeGreaterThanOrEqual(shown.length);
     expect(asked.filter((text) => !text.startsWith('href="#'))).toEqual([]);
   });
 });

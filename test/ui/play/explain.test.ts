@@ -4,7 +4,7 @@ import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { type Explanation, explain, FUTURES } from '../../../src/ui/play/explain.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
-import { soakOnly } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
 const failureOf = (link: string) => createRun(readLink(link).options).run().failure;
@@ -43,7 +43,7 @@ it.each([...soakOnly(PLANTED[0], PLANTED[1]), PLANTED[2]])(
   },
 );
 
-it('sim --explain prints the curve, and links that fail in the same way', async () => {
+it.runIf(SOAK)('sim --explain prints the curve, and links that fail in the same way', async () => {
   const { bug, link, property } = PLANTED[2];
   const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   vi.stubEnv('ACTORUM_PLAY_URL', 'https://example.org/play/');

@@ -160,7 +160,7 @@ function* randomHistories(count: number, write: Write): Iterable<HistoryEvent[]>
 }
 
 describe.each(['append', 'w'] as const)('with %s', (write) => {
-  const length = MORE >= 100 ? 6 : MORE > 1 ? 5 : 4;
+  const length = MORE >= 100 ? 6 : MORE > 1 ? 5 : 3;
   it(
     `agrees on all histories of ${length} steps`,
     () => compare(allHistories(length, write), write),

@@ -5,6 +5,7 @@ import { connect, type NatsConnection } from '@nats-io/transport-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { HERE, WHO } from '../../../../src/testing/simulator/remote/subjects.ts';
 import { BUNDLE } from '../../../end-to-end/node-process.ts';
+import { soakOnly } from '../../../support/more.ts';
 import { hasNats, type NatsServer, startNats } from '../../../support/nats-server.ts';
 
 /** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 fails. */
@@ -70,14 +71,14 @@ describe.skipIf(!hasNats)('actorum worker', () => {
 
   it('gives the same results as the processes of this machine', async () => {
     await startWorker();
-    for (const args of [FAILING, PASSING]) {
+    for (const args of [FAILING, ...soakOnly(PASSING)]) {
       const runs = [...args, '--test-count', '6'];
       const local = await simulate(...runs, '--jobs', '1');
       expect(await simulate(...runs, '--workers', server.address)).toEqual(local);
     }
   });
 
-  it.each(['SIGKILL', 'SIGINT'] as const)(
+  it.each(['SIGKILL' as const, ...soakOnly('SIGINT' as const)])(
     'another worker gets the seeds of one that ends by %s',
     async (signal) => {
       const runs = [...PASSING, '--test-count', '8'];
