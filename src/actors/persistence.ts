@@ -253,8 +253,7 @@ class Fitting {
     }
     if (replacement !== undefined) fitted = { ...fitted, ...replacement };
     const isMoved = replacement?.value !== undefined;
-    if (isMoved) checkValue(machine.root, fitted.value);
-    const resolved = resolve(machine, fitted.value);
+    const resolved = resolve(machine, isMoved ? checkedValue(machine.root, fitted.value) : fitted.value);
     const status = data.status === 'active' ? resolved.status : data.status;
     const historyValue = historyIn(machine, record, isOutdated || replacement !== undefined);
     const { output, error } = data;
@@ -352,8 +351,11 @@ class Fitting {
   }
 }
 
-/** Checks a state value of an operator. XState accepts many wrong ones, such as two siblings or a history state. */
-function checkValue(node: AnyStateNode, value: unknown): void {
+/**
+ * Checks a state value of an operator. XState accepts many wrong ones, such as two siblings or a history state.
+ * @returns it with parallel regions in the order of the machine. XState 5.33 takes their priority from the order of the keys
+ */
+function checkedValue(node: AnyStateNode, value: unknown): unknown {
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
   const parts =
     typeof value === 'string' ? [[value, undefined] as const] : isObject ? Object.entries(value) : null;
@@ -364,8 +366,14 @@ function checkValue(node: AnyStateNode, value: unknown): void {
     const known = names.length === 0 ? 'it has none' : `its states are ${names.join(', ')}`;
     throw new Unstorable(`${where} has no state ${JSON.stringify(value)}; ${known}`);
   }
-  for (const [name, inner] of parts)
-    if (inner !== undefined) checkValue(node.states[name] as AnyStateNode, inner);
+  const given = new Map(parts);
+  const regions = names.filter((name) => node.type === 'parallel' || given.has(name));
+  return Object.fromEntries(
+    regions.map((name) => {
+      const inner = given.get(name);
+      return [name, inner === undefined ? {} : checkedValue(node.states[name] as AnyStateNode, inner)];
+    }),
+  );
 }
 
 function resolve(machine: AnyStateMachine, value: unknown): Snapshot {

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { startServer, type TestServer } from './test-server.ts';
 import { Watcher } from './watcher.ts';
@@ -118,9 +120,14 @@ describe('watching keys', () => {
   it('ends its streams when it closes, and opens no more', async () => {
     server = await startServer({ limits: { drainMs: 60_000 } });
     const watcher = await watch('/kv/a');
+    // The node listens for as long as a client has a connection.
+    const idle = connect(Number(new URL(server.url).port), '127.0.0.1');
+    await once(idle.resume(), 'connect');
+    await fetch(`${server.url}/health`, { headers: { connection: 'close' } });
     const closed = server.close();
     expect((await watch('/kv/a')).status).toBe(503);
     await watcher.ended;
+    idle.destroy();
     await closed;
   });
 

@@ -229,6 +229,22 @@ describe('replace', () => {
     });
   });
 
+  it('keeps the priority of parallel regions, whatever the order of the keys', async () => {
+    const region = (end: string) => ({ initial: 'a', states: { a: {}, b: {} }, on: { END: end } });
+    const open = {
+      type: 'parallel',
+      states: { payment: region('#m.refunded'), ui: region('#m.closed') },
+    } as const;
+    const m = createMachine({ id: 'm', initial: 'open', states: { open, refunded: {}, closed: {} } });
+    const { client } = await ownNodes({ m });
+    for (const [id, value] of Object.entries({ both: { ui: 'b', payment: 'b' }, one: { ui: 'b' } })) {
+      const actor = client.actor('m', id);
+      await actor.create();
+      expect((await actor.replace({ value: { open: value } })).matches({ open: { ui: 'b' } })).toBe(true);
+      expect((await actor.send({ type: 'END' })).value).toBe('refunded');
+    }
+  });
+
   it('refuses what is no state of the machine, and changes nothing', async () => {
     const { ask } = await ownNodes({ job: fixture().job });
     const { index } = (await ask('PUT', '/actors/job/a', {})).body;
