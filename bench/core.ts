@@ -3,7 +3,7 @@
 import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
 import { CONTENDERS, type Contender, type CoreFigures, type CoreTask } from './core/task.ts';
-import { ensurePeers, PEERS_DIR } from './peers.ts';
+import { ensurePeers, PEERS_DIR } from './core/peer.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:core -- [options]
@@ -20,7 +20,7 @@ processes of its own, in turn with the others.
   -h, --help            this text
 
 The peer is @coaty/consensus.raft 1.0.0, a port of etcd's Raft core to TypeScript: its RawNode with its MemoryStorage. It
-is installed under bench/peers when it is missing. "At once" proposes a batch as one message with many entries, which its
+is installed under bench/core/peer when it is missing. "At once" proposes a batch as one message with many entries, which its
 RawNode.propose does not do.
 
 Examples:

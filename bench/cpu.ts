@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 
 /** Linux counts a process's time in hundredths of a second, on every architecture that Node runs on. */
 const TICK_MS = 10;
@@ -8,14 +8,30 @@ const TICK_MS = 10;
  */
 export function cpuMsOf(pids: readonly number[]): number | null {
   try {
-    return pids.reduce((sum, pid) => sum + cpuMs(readFileSync(`/proc/${pid}/stat`, 'utf8')), 0);
+    return pids.reduce((sum, pid) => sum + statOf(pid).ownMs, 0);
   } catch {
     return null;
   }
 }
 
-/** proc(5): the name in parentheses may hold anything; utime and stime are the 12th and 13th field after it. */
-function cpuMs(stat: string): number {
+/** The same for a process and its children, also those that have ended. It needs /proc. */
+export function familyCpuMsOf(pid: number): number {
+  let sum = 0;
+  for (const other of readdirSync('/proc').map(Number).filter(Number.isInteger)) {
+    try {
+      const { parent, ownMs, endedChildrenMs } = statOf(other);
+      if (other === pid || parent === pid) sum += ownMs + endedChildrenMs;
+    } catch {
+      // The process has ended meanwhile.
+    }
+  }
+  return sum;
+}
+
+/** proc(5): the name in parentheses may hold anything; utime, stime, cutime and cstime begin at the 12th field after it. */
+function statOf(pid: number) {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
+  const msAt = (place: number) => (Number(fields[place]) + Number(fields[place + 1])) * TICK_MS;
+  return { parent: Number(fields[1]), ownMs: msAt(11), endedChildrenMs: msAt(13) };
 }

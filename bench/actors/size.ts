@@ -1,4 +1,4 @@
-// The part of npm run bench:actors that fills `actorum serve` with orders. It reads the memory from /proc, so it needs Linux.
+// For npm run bench:actors: fills `actorum serve` with orders. It reads the memory from /proc, so it needs Linux.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream, existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { backupText } from '../../src/server/backup-file.ts';
 import { formatNumber } from '../../src/util/format.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';
 import { progress } from '../script.ts';
-import { Connection } from '../serve/load.ts';
+import { Connection } from '../peers/sockets.ts';
 
 /** Memory is that of the process without the cache of files, which the system takes back when it needs it. */
 export type Size = {

@@ -22,6 +22,7 @@ const find = (...names: string[]) =>
   FOLDERS.find((folder) => names.every((name) => existsSync(join(folder, name))));
 const [BIN = '', BOUNCER = ''] = [find('initdb', 'postgres', 'pg_basebackup'), find('pgbouncer')];
 
+export const POSTGRES_PROGRAM = join(BIN, 'postgres');
 export const hasPostgres = BIN !== '';
 export const hasPgBouncer = hasPostgres && BOUNCER !== '';
 if (!hasPgBouncer)
@@ -112,7 +113,7 @@ export class PostgresServer {
   async run(...settings: string[]): Promise<void> {
     const options = ['-D', this.folder, '-h', '127.0.0.1', '-p', String(this.port), '-k', ''];
     const all = ['shared_buffers=32MB', ...settings].map((setting) => `--${setting}`);
-    this.#process = spawn(join(BIN, 'postgres'), [...options, ...all], {
+    this.#process = spawn(POSTGRES_PROGRAM, [...options, ...all], {
       ...USER,
       cwd: '/',
       stdio: 'ignore',

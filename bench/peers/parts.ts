@@ -1,0 +1,248 @@
+// The parts of npm run bench:peers. Each starts its own servers, and has the machine to itself.
+import { formatNumber } from '../../src/util/format.ts';
+import { median } from '../../src/util/percentiles.ts';
+import { Prng } from '../../src/util/prng.ts';
+import { cpuUs } from '../child.ts';
+import { progress } from '../script.ts';
+import { measureOutages } from './failover.ts';
+import { closedLoop, openLoop } from './load.ts';
+import type { HttpRequest } from './sockets.ts';
+import type { Cluster, System } from './systems.ts';
+import { type LoadRow, type Row, WHAT } from './tables.ts';
+import {
+  CLIENTS,
+  type Clients,
+  Counters,
+  type Events,
+  etcdWriters,
+  eventSenders,
+  keyWriters,
+  Orders,
+  program,
+  valuesOfActors,
+  valuesOfEtcd,
+  valuesOfKeys,
+} from './workloads.ts';
+
+export type Settings = {
+  readonly forMs: number;
+  readonly count: number;
+  readonly rate: number;
+  readonly kills: number;
+  readonly steadyMinutes: number;
+  readonly seed: number;
+};
+
+/** The time of warming up before a row, as a multiple of its length: for new processes, for new code, and otherwise. */
+const WARM_UP = { processes: 1.6, code: 0.6, sockets: 0.2 };
+
+type How = {
+  readonly warmUp?: keyof typeof WARM_UP;
+  /** The warm-up creates all of these. */
+  readonly creates?: Counters;
+  readonly rate?: number;
+};
+
+/** Measures the rows of one part. */
+export class Bench {
+  readonly system: System;
+  readonly settings: Settings;
+  readonly #onRow: (row: Row) => void;
+  #unchecked: LoadRow[] = [];
+
+  constructor(system: System, settings: Settings, onRow: (row: Row) => void) {
+    this.system = system;
+    this.settings = settings;
+    this.#onRow = onRow;
+  }
+
+  async measure(name: string, what: string, opening: Clients | Promise<Clients>, how: How = {}): Promise<void> {
+    const { creates, rate, warmUp = creates === undefined ? 'sockets' : 'processes' } = how;
+    const { calls, close } = await opening;
+    const run = (forMs: number, least?: number) =>
+      rate === undefined ? closedLoop(calls, forMs, least) : openLoop(calls, forMs, rate);
+    try {
+      progress(`${name}, ${what}: warming up`);
+      const early = await run(this.settings.forMs * WARM_UP[warmUp], creates?.names.length);
+      progress(`${name}, ${what}`);
+      const [before, ownBefore] = [this.system.cpuMs(), cpuUs()];
+      const { answered, failed, ...speed } = await run(this.settings.forMs);
+      const [after, ownAfter] = [this.system.cpuMs(), cpuUs()];
+      const nodesUs = ((after.nodes - before.nodes) * 1000) / answered;
+      const databaseUs = after.database === null ? null : ((after.database - (before.database ?? 0)) * 1000) / answered;
+      const row: LoadRow = {
+        kind: 'load',
+        system: name,
+        what,
+        ...speed,
+        serversUs: nodesUs + (databaseUs ?? 0),
+        databaseUs,
+        loadUs: (ownAfter - ownBefore) / answered,
+        ...this.system.memory(),
+        failed: early.failed + failed,
+        check: 'not checked',
+      };
+      this.#unchecked.push(row);
+      this.#onRow(row);
+    } finally {
+      close();
+    }
+  }
+
+  /** Measures latency at the fixed rate. */
+  measureAtRate(name: string, opening: Clients | Promise<Clients>): Promise<void> {
+    const { rate } = this.settings;
+    return this.measure(name, `${formatNumber(rate)} a second`, opening, { rate });
+  }
+
+  add(row: Row): void {
+    this.#onRow(row);
+  }
+
+  /** Gives the rows since the last check their verdict. @throws Error if there is a problem */
+  check(problem: string | null): void {
+    for (const row of this.#unchecked.splice(0)) row.check = problem === null ? 'add up' : 'WRONG';
+    if (problem !== null) throw new Error(`the counters do not add up: ${problem}`);
+  }
+}
+
+const urlsOf = ({ servers }: Cluster) => servers.map(({ url }) => url);
+
+async function keys(bench: Bench): Promise<void> {
+  const [name, counters] = [WHAT.keys, new Counters(bench.settings.count)];
+  const cluster = await bench.system.actorum(3, 'keys');
+  const writers = async () => keyWriters((await cluster.leader()).url, counters);
+  await bench.measure(name, WHAT.sockets, writers(), { creates: counters });
+  const client = program(urlsOf(cluster), counters, (one, key, value) => one.put(key, value));
+  await bench.measure(name, WHAT.program, client, { warmUp: 'code' });
+  await bench.measureAtRate(name, writers());
+  bench.check(counters.problemWith(await valuesOfKeys((await cluster.leader()).url)));
+}
+
+async function etcd(bench: Bench): Promise<void> {
+  const [name, counters] = [WHAT.etcd, new Counters(bench.settings.count)];
+  const cluster = await bench.system.etcd();
+  const writers = async (sockets: number) => etcdWriters((await cluster.leader()).url, counters, sockets);
+  await bench.measure(name, WHAT.sockets, writers(CLIENTS), { creates: counters, warmUp: 'code' });
+  await bench.measure(name, WHAT.oneSocket, writers(1));
+  await bench.measureAtRate(name, writers(CLIENTS));
+  bench.check(counters.problemWith(await valuesOfEtcd((await cluster.leader()).url)));
+}
+
+/**
+ * The rows that all stores of actors have.
+ * @param urlOf where the load goes now
+ * @param more measures further rows of the same counters
+ */
+async function counterRows(
+  bench: Bench,
+  name: string,
+  urlOf: () => Promise<string>,
+  more?: (counters: Counters) => Promise<void>,
+): Promise<void> {
+  const counters = new Counters(bench.settings.count);
+  const senders = async (events?: Events) => eventSenders([await urlOf()], counters, events);
+  await bench.measure(name, WHAT.sockets, senders(), { creates: counters });
+  await bench.measure(name, WHAT.oneActor, senders({ only: 'a0' }));
+  await more?.(counters);
+  // Unique keys are last, because a store remembers them for an hour.
+  await bench.measure(name, WHAT.uniqueKeys, senders({ keys: 'unique' }));
+  bench.check(counters.problemWith(await valuesOfActors(await urlOf(), counters)));
+}
+
+async function orderRow(bench: Bench, name: string, url: string): Promise<void> {
+  const orders = new Orders();
+  await bench.measure(name, WHAT.orders, orders.clients(url), { warmUp: 'code' });
+  bench.check(await orders.problemAt(url));
+}
+
+async function oneNode(bench: Bench): Promise<void> {
+  const { url } = await (await bench.system.actorum(1, 'actors')).leader();
+  await counterRows(bench, WHAT.oneNode, async () => url);
+}
+
+async function threeNodes(bench: Bench): Promise<void> {
+  const name = WHAT.threeNodes;
+  const cluster = await bench.system.actorum(3, 'actors');
+  const urlOf = async () => (await cluster.leader()).url;
+  await counterRows(bench, name, urlOf, async (counters) => {
+    const client = program(urlsOf(cluster), counters, (one, id) => one.actor('counter', id).send({ type: 'ADD' }));
+    await bench.measure(name, WHAT.program, client, { warmUp: 'code' });
+    await bench.measureAtRate(name, eventSenders([await urlOf()], counters));
+  });
+  await orderRow(bench, name, await urlOf());
+}
+
+async function postgres(bench: Bench): Promise<void> {
+  const name = WHAT.oneWorker;
+  const url = await bench.system.worker();
+  const atRate = (counters: Counters) => bench.measureAtRate(name, eventSenders([url], counters));
+  await counterRows(bench, name, async () => url, atRate);
+  await orderRow(bench, name, url);
+}
+
+async function rowPerActor(bench: Bench): Promise<void> {
+  const [name, counters] = [WHAT.rowPerActor, new Counters(bench.settings.count)];
+  const url = await bench.system.rowPerActor();
+  // It treats all keys alike. Numbered ones suit its index best.
+  await bench.measure(name, WHAT.sockets, eventSenders([url], counters), { creates: counters });
+  await bench.measureAtRate(name, eventSenders([url], counters));
+  bench.check(counters.problemWith(await valuesOfActors(url, counters)));
+}
+
+async function workers(bench: Bench): Promise<void> {
+  // One worker would need ten seconds to create 10,000.
+  const counters = new Counters(Math.min(bench.settings.count, 1000));
+  const urls: string[] = [];
+  for (const name of [WHAT.oneWorker, WHAT.twoWorkers]) {
+    urls.push(await bench.system.worker());
+    await bench.measure(name, WHAT.busy, eventSenders(urls, counters, { type: 'busy' }), { creates: counters });
+  }
+  bench.check(counters.problemWith(await valuesOfActors(urls[0] as string, counters, 'busy')));
+}
+
+async function failover(bench: Bench, system: string, cluster: Cluster, put: HttpRequest): Promise<void> {
+  const { kills, seed } = bench.settings;
+  const outages = await measureOutages(cluster, put, kills, new Prng(seed));
+  bench.add({ kind: 'outage', system, kills, medianMs: median(outages), maxMs: Math.max(...outages) });
+}
+
+async function steady(bench: Bench): Promise<void> {
+  const { system, settings } = bench;
+  const counters = new Counters(settings.count);
+  const { url } = await (await system.actorum(3, 'actors')).leader();
+  const { calls, close } = await eventSenders([url], counters);
+  try {
+    for (let minute = 1; minute < settings.steadyMinutes + 1; minute += 1) {
+      progress(`steady load: minute ${minute}`);
+      const forMs = Math.min(1, settings.steadyMinutes + 1 - minute) * 60_000;
+      const { answered: _, ...load } = await closedLoop(calls, forMs, minute === 1 ? settings.count : 0);
+      bench.add({ kind: 'minute', minute, ...load, ...system.memory(), diskMb: system.diskMb() });
+    }
+  } finally {
+    close();
+  }
+  bench.check(counters.problemWith(await valuesOfActors(url, counters)));
+}
+
+const PUT = { method: 'PUT', path: '/kv/key', body: '1' };
+const ETCD_PUT = { method: 'POST', path: '/v3/kv/put', body: JSON.stringify({ key: btoa('key'), value: btoa('1') }) };
+
+export type Part = { readonly needs?: 'etcd' | 'PostgreSQL'; run(bench: Bench): Promise<void> };
+
+/** Parts that are compared run soon after each other. */
+export const PARTS = {
+  keys: { run: keys },
+  etcd: { needs: 'etcd', run: etcd },
+  'actors-1': { run: oneNode },
+  'actors-3': { run: threeNodes },
+  'row-per-actor': { needs: 'PostgreSQL', run: rowPerActor },
+  postgres: { needs: 'PostgreSQL', run: postgres },
+  workers: { needs: 'PostgreSQL', run: workers },
+  failover: { run: async (bench) => failover(bench, WHAT.keys, await bench.system.actorum(3, 'keys'), PUT) },
+  'etcd-failover': {
+    needs: 'etcd',
+    run: async (bench) => failover(bench, WHAT.etcd, await bench.system.etcd(), ETCD_PUT),
+  },
+  steady: { run: steady },
+} satisfies Record<string, Part>;

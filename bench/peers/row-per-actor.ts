@@ -1,0 +1,53 @@
+// What a careful team writes without Actorum: Fastify, XState, and a PostgreSQL row per actor. An event costs two prepared
+// statements and one commit, with optimistic locking and an idempotency key. There is no history, and there are no timers.
+import Fastify from 'fastify';
+import pg from 'pg';
+import { type EventFrom, initialTransition, type SnapshotFrom, transition } from 'xstate';
+import { counter } from './counters.ts';
+
+const [port, connectionString] = process.argv.slice(2);
+const pool = new pg.Pool({ connectionString, max: 16, idleTimeoutMillis: 0 });
+await pool.query(`
+  create table actors (id text primary key, version int not null, snapshot jsonb not null) with (fillfactor = 80);
+  create table answers (key text primary key, snapshot jsonb not null)`);
+
+const prepared =
+  (name: string, text: string) =>
+  (...values: unknown[]) =>
+    pool.query({ name, text, values });
+const create = prepared('create', 'insert into actors values ($1, 0, $2) on conflict do nothing');
+const read = prepared('read', 'select version, snapshot from actors where id = $1');
+const readAnswer = prepared('answer', 'select snapshot from answers where key = $1');
+const commit = prepared(
+  'commit',
+  `with step as (update actors set version = version + 1, snapshot = $3 where id = $1 and version = $2 returning snapshot)
+   insert into answers select $4, snapshot from step`,
+);
+const UNIQUE_VIOLATION = '23505';
+const persisted = ({ value, context, status }: SnapshotFrom<typeof counter>) => ({ value, context, status });
+
+async function send(id: string, event: EventFrom<typeof counter>, key: unknown): Promise<unknown> {
+  for (;;) {
+    const [row] = (await read(id)).rows;
+    if (row === undefined) {
+      await create(id, persisted(initialTransition(counter, { id })[0]));
+      continue;
+    }
+    const next = persisted(transition(counter, counter.resolveState(row.snapshot), event)[0]);
+    try {
+      if ((await commit(id, row.version, next, key)).rowCount === 1) return next;
+    } catch (error) {
+      if ((error as pg.DatabaseError).code !== UNIQUE_VIOLATION) throw error;
+      return (await readAnswer(key)).rows[0].snapshot;
+    }
+  }
+}
+
+type Route = { Params: { id: string }; Body: EventFrom<typeof counter> };
+await Fastify()
+  .get('/ready', async () => ({}))
+  .get<Route>('/actors/counter/:id', async ({ params }) => (await read(params.id)).rows[0].snapshot)
+  .post<Route>('/actors/counter/:id', ({ params, body, headers }) =>
+    send(params.id, body, headers['idempotency-key']),
+  )
+  .listen({ host: '127.0.0.1', port: Number(port) });

@@ -1,0 +1,184 @@
+// HTTP/1.1 and gRPC, written straight to sockets. The load generator shares the cores with the servers, and a client
+// library would use more CPU than some of them.
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+
+const READ_BUFFER = Buffer.alloc(64 * 1024);
+
+/** A socket whose bytes are the characters of strings. */
+function socketTo(url: string, onText: (text: string) => void, onClose: () => void): Socket {
+  const { hostname: host, port } = new URL(url);
+  const callback = (length: number) => {
+    onText(READ_BUFFER.toString('latin1', 0, length));
+    return true;
+  };
+  return connect({ host, port: Number(port), noDelay: true, onread: { buffer: READ_BUFFER, callback } })
+    .on('error', () => {})
+    .on('close', onClose);
+}
+
+type Pending<T> = { resolve(value: T): void; reject(error: Error): void };
+const closed = () => new Error('a server has closed its connection');
+
+/** Each line of `headers` ends with CR LF. All text is ASCII. */
+export type HttpRequest = {
+  readonly method: string;
+  readonly path: string;
+  readonly headers?: string;
+  readonly body?: string;
+};
+
+/** An HTTP connection with one request at a time. */
+export class Connection {
+  readonly #socket: Socket;
+  #text = '';
+  #pending: Pending<number> | null = null;
+
+  private constructor(url: string) {
+    this.#socket = socketTo(
+      url,
+      (text) => this.#read(text),
+      () => this.#pending?.reject(closed()),
+    );
+  }
+
+  static async open(url: string): Promise<Connection> {
+    const connection = new Connection(url);
+    await once(connection.#socket, 'connect');
+    return connection;
+  }
+
+  /** The body of the last answer. */
+  get body(): string {
+    return this.#text.slice(this.#text.indexOf('\r\n\r\n') + 4);
+  }
+
+  /** @returns the status of the answer @throws Error if the connection is closed */
+  ask({ method, path, headers = '', body }: HttpRequest): Promise<number> {
+    return new Promise((resolve, reject) => {
+      if (this.#socket.destroyed) throw closed();
+      this.#pending = { resolve, reject };
+      this.#text = '';
+      const rest =
+        body === undefined
+          ? '\r\n'
+          : `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+      this.#socket.write(`${method} ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}${rest}`, 'latin1');
+    });
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  #read(text: string): void {
+    this.#text += text;
+    const end = this.#text.indexOf('\r\n\r\n');
+    if (end < 0) return;
+    const length = /\r\ncontent-length: (\d+)/i.exec(this.#text)?.[1];
+    // Errors of etcd have no length, and come in chunks.
+    const isWhole =
+      length === undefined
+        ? this.#text.includes('\r\n0\r\n', end)
+        : this.#text.length >= end + 4 + Number(length);
+    if (isWhole) this.#pending?.resolve(Number(this.#text.slice(9, 12)));
+  }
+}
+
+/** The types and flags of HTTP/2 frames (RFC 9113, section 6). */
+const TYPE = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, windowUpdate: 8 };
+const FLAG = { endStream: 1, ack: 1, endHeaders: 4 };
+const FRAME_HEAD = 9;
+
+const char = String.fromCharCode;
+const uint24 = (value: number) => char((value >> 16) & 255, (value >> 8) & 255, value & 255);
+const uint32 = (value: number) => char(value >>> 24) + uint24(value);
+const uint24At = (text: string, at: number) =>
+  (text.charCodeAt(at) << 16) | (text.charCodeAt(at + 1) << 8) | text.charCodeAt(at + 2);
+/** A string of fewer than 127 bytes has this form in HPACK and in Protocol Buffers. */
+const sized = (text: string) => char(text.length) + text;
+
+const PUT_FIELDS = [
+  [':method', 'POST'],
+  [':scheme', 'http'],
+  [':path', '/etcdserverpb.KV/Put'],
+  [':authority', '127.0.0.1'],
+  ['content-type', 'application/grpc'],
+  ['te', 'trailers'],
+] as const;
+/** The first call adds the fields to HPACK's dynamic table, whose newest entry has index 62 (RFC 7541, sections 2.3.3 and 6). */
+const LITERAL_FIELDS = PUT_FIELDS.map(([name, value]) => `\x40${sized(name)}${sized(value)}`).join('');
+const INDEXED_FIELDS = char(...PUT_FIELDS.map((_, age) => 0x80 | (62 + age)).reverse());
+
+/** A gRPC connection to etcd, with any number of calls at a time. The calls of one tick share a write. */
+export class EtcdConnection {
+  readonly #socket: Socket;
+  readonly #calls = new Map<number, Pending<boolean>>();
+  #nextStream = 1;
+  #received = '';
+  #unsent = '';
+
+  constructor(url: string) {
+    this.#socket = socketTo(
+      url,
+      (text) => this.#read(text),
+      () => {
+        for (const call of this.#calls.values()) call.reject(closed());
+      },
+    );
+    this.#socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+    this.#send(TYPE.settings, 0, 0, '');
+    // Enough for 30 million answers.
+    this.#send(TYPE.windowUpdate, 0, 0, uint32(2 ** 30));
+  }
+
+  /** @returns whether etcd has stored the value @throws Error if the connection is closed */
+  put(key: string, value: string): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      if (this.#socket.destroyed) throw closed();
+      const stream = this.#nextStream;
+      this.#nextStream += 2;
+      this.#calls.set(stream, { resolve, reject });
+      // The fields 1 and 2 of PutRequest.
+      const message = `\x0a${sized(key)}\x12${sized(value)}`;
+      this.#send(TYPE.headers, FLAG.endHeaders, stream, stream === 1 ? LITERAL_FIELDS : INDEXED_FIELDS);
+      this.#send(TYPE.data, FLAG.endStream, stream, `\0${uint32(message.length)}${message}`);
+    });
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  #send(type: number, flags: number, stream: number, payload: string): void {
+    if (this.#unsent === '') process.nextTick(this.#flush);
+    this.#unsent += uint24(payload.length) + char(type, flags) + uint32(stream) + payload;
+  }
+
+  readonly #flush = () => {
+    this.#socket.write(this.#unsent, 'latin1');
+    this.#unsent = '';
+  };
+
+  #read(more: string): void {
+    const text = this.#received + more;
+    let at = 0;
+    while (at + FRAME_HEAD <= text.length) {
+      const end = at + FRAME_HEAD + uint24At(text, at);
+      if (end > text.length) break;
+      const type = text.charCodeAt(at + 3);
+      const flags = text.charCodeAt(at + 4);
+      const stream = (text.charCodeAt(at + 5) << 24) | uint24At(text, at + 6);
+      if (type === TYPE.settings || type === TYPE.ping) {
+        const echo = type === TYPE.ping ? text.slice(at + FRAME_HEAD, end) : '';
+        if ((flags & FLAG.ack) === 0) this.#send(type, FLAG.ack, 0, echo);
+      } else if (type === TYPE.data || type === TYPE.reset || flags & FLAG.endStream) {
+        // The stream of a failed call ends without a message.
+        this.#calls.get(stream)?.resolve(type === TYPE.data);
+        this.#calls.delete(stream);
+      }
+      at = end;
+    }
+    this.#received = text.slice(at);
+  }
+}

@@ -1,0 +1,199 @@
+// The servers of npm run bench:peers, all with their default settings. It reads /proc, so it needs Linux.
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { monotonicMs, sleep } from '../../src/host/clock.ts';
+import { PostgresServer } from '../../test/support/postgres.ts';
+import { freePorts } from '../../test/support/served-cluster.ts';
+import { bundleOf, NODE_FLAGS } from '../bundle.ts';
+import { cpuMsOf, familyCpuMsOf } from '../cpu.ts';
+
+const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
+export const PROGRAM = pathOf('../../dist/actorum.js');
+const MACHINES = ['--actors', pathOf('counters.ts'), '--actors', pathOf('order.ts')];
+const PATIENCE_MS = 60_000;
+
+/** GET, or POST if there is a body. @throws Error unless the answer is 2xx */
+export async function fetchJson<T>(url: string, body?: object): Promise<T> {
+  const response = await fetch(url, body && { method: 'POST', body: JSON.stringify(body) });
+  if (!response.ok) throw new Error(`${url} has answered ${response.status}: ${await response.text()}`);
+  return (await response.json()) as T;
+}
+
+/** One process, which can be started again. */
+export type Server = { readonly url: string; start(): Promise<void>; kill(): Promise<void> };
+export type Cluster = { readonly servers: readonly Server[]; leader(): Promise<Server> };
+
+/** The processes and the data of one part of the benchmark. */
+export class System {
+  readonly #dir: string;
+  readonly #processes = new Set<ChildProcess>();
+  #database: PostgresServer | null = null;
+  #crash: Error | null = null;
+
+  /** @param dir an empty folder @param node the path of the Node that runs the servers */
+  constructor(dir: string, node: string) {
+    this.#dir = dir;
+    // The executable finds this one on PATH, and starts it with the flags that users get.
+    mkdirSync(join(dir, 'bin'));
+    symlinkSync(node, join(dir, 'bin', 'node'));
+  }
+
+  /** Starts Raft nodes. */
+  async actorum(count: number, holds: 'keys' | 'actors'): Promise<Cluster> {
+    const members = await membersOf(count);
+    const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
+    const servers = members.map(({ name, http }) => {
+      const options = flags({ id: name, cluster, http, 'data-dir': join(this.#dir, name) });
+      const args = ['serve', ...options, ...(holds === 'actors' ? MACHINES : [])];
+      return this.#server(PROGRAM, args, http, '/ready');
+    });
+    return this.#cluster(servers, async ({ url }) => {
+      return (await fetchJson<{ role: string }>(`${url}/health`)).role === 'leader';
+    });
+  }
+
+  async etcd(): Promise<Cluster> {
+    const members = await membersOf(3);
+    const servers = members.map(({ name, http, peer }) => {
+      const options = flags({
+        name,
+        'data-dir': join(this.#dir, name),
+        'listen-client-urls': `http://${http}`,
+        'advertise-client-urls': `http://${http}`,
+        'listen-peer-urls': `http://${peer}`,
+        'initial-advertise-peer-urls': `http://${peer}`,
+        'initial-cluster': members.map((one) => `${one.name}=http://${one.peer}`).join(),
+        logger: 'zap',
+        'log-level': 'error',
+      });
+      return this.#server('etcd', options, http, '/health');
+    });
+    return this.#cluster(servers, async ({ url }) => {
+      type Status = { leader: string; header: { member_id: string } };
+      const { leader, header } = await fetchJson<Status>(`${url}/v3/maintenance/status`, {});
+      return leader === header.member_id;
+    });
+  }
+
+  /** Adds a worker of the PostgreSQL store, and waits until all have equal shares. @returns its URL */
+  async worker(): Promise<string> {
+    const store = (await this.#postgres()).url;
+    const [{ http }] = (await membersOf(1)) as [Member];
+    const { url, start } = this.#server(PROGRAM, ['serve', ...flags({ store, http }), ...MACHINES], http, '/ready');
+    await start();
+    await this.#until('equal shares of the partitions', async () => {
+      type Members = { workers: { partitions: number }[]; partitions: number };
+      const { workers, partitions } = await fetchJson<Members>(`${url}/members`);
+      return workers.every((one) => one.partitions >= Math.floor(partitions / this.#processes.size));
+    });
+    return url;
+  }
+
+  /** Starts the application of row-per-actor.ts. @returns its URL */
+  async rowPerActor(): Promise<string> {
+    const database = (await this.#postgres()).urlOf('admin');
+    const bundle = await bundleOf('peers/row-per-actor.ts', this.#dir);
+    const [{ http }] = (await membersOf(1)) as [Member];
+    const args = [...NODE_FLAGS, bundle, new URL(`http://${http}`).port, database];
+    const { url, start } = this.#server('node', args, http, '/ready');
+    await start();
+    return url;
+  }
+
+  /** The CPU time so far, in milliseconds: of all servers but the database, and of that. */
+  cpuMs(): { readonly nodes: number; readonly database: number | null } {
+    const file = this.#database && join(this.#database.folder, 'postmaster.pid');
+    return {
+      nodes: cpuMsOf(this.#pids()) ?? Number.NaN,
+      database: file === null ? null : familyCpuMsOf(Number.parseInt(readFileSync(file, 'utf8'), 10)),
+    };
+  }
+
+  /** The memory of all servers but the database. The anonymous part is RSS without mapped files. */
+  memory(): { readonly rssMb: number; readonly anonymousMb: number } {
+    const statuses = this.#pids().map((pid) => readFileSync(`/proc/${pid}/status`, 'utf8'));
+    const mb = (field: RegExp) => statuses.reduce((sum, text) => sum + Number(field.exec(text)?.[1]), 0) * 1024e-6;
+    return { rssMb: mb(/VmRSS:\s*(\d+)/), anonymousMb: mb(/RssAnon:\s*(\d+)/) };
+  }
+
+  /** The space that the data of the Raft nodes takes. */
+  diskMb(): number {
+    const blocks = readdirSync(this.#dir, { recursive: true, encoding: 'utf8' })
+      .filter((file) => /^n\d\//.test(file))
+      .map((file) => statSync(join(this.#dir, file), { throwIfNoEntry: false })?.blocks ?? 0);
+    return blocks.reduce((sum, count) => sum + count, 0) * 512e-6;
+  }
+
+  /** The last lines that the servers have written. */
+  logTail(): string {
+    return readFileSync(join(this.#dir, 'log'), { encoding: 'utf8', flag: 'a+' }).split('\n').slice(-15).join('\n');
+  }
+
+  /** Sends its signals before it first waits, so it also works while the process exits. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#processes].map((child) => this.#kill(child)));
+    await this.#database?.crash();
+    this.#database?.end();
+    this.#database = null;
+  }
+
+  async #postgres(): Promise<PostgresServer> {
+    // PostgreSQL's default. Tests use less.
+    this.#database ??= await PostgresServer.start('shared_buffers=128MB');
+    return this.#database;
+  }
+
+  #pids(): number[] {
+    return [...this.#processes].map(({ pid }) => pid as number);
+  }
+
+  async #kill(child: ChildProcess): Promise<void> {
+    if (this.#processes.delete(child) && child.kill('SIGKILL')) await once(child, 'exit');
+  }
+
+  #server(program: string, args: readonly string[], http: string, readyPath: string): Server {
+    const url = `http://${http}`;
+    const env = { ...process.env, NODE_ENV: 'production', PATH: join(this.#dir, 'bin') + delimiter + process.env.PATH };
+    let child: ChildProcess;
+    const start = async () => {
+      const log = openSync(join(this.#dir, 'log'), 'a');
+      const own = spawn(program, args, { stdio: ['ignore', log, log], env }).on('exit', (code, signal) => {
+        if (this.#processes.delete(own)) this.#crash = new Error(`${program} has ended with ${code ?? signal}`);
+      });
+      closeSync(log);
+      child = own;
+      this.#processes.add(own);
+      await this.#until(url + readyPath, async () => (await fetch(url + readyPath)).ok);
+    };
+    return { url, start, kill: () => this.#kill(child) };
+  }
+
+  async #cluster(servers: Server[], isLeader: (server: Server) => Promise<boolean>): Promise<Cluster> {
+    await Promise.all(servers.map((server) => server.start()));
+    const find = async () => servers[(await Promise.all(servers.map(isLeader))).indexOf(true)];
+    return { servers, leader: () => this.#until('a leader', find) };
+  }
+
+  /** Repeats an attempt until it gives something. @throws Error after a minute, or when a server has ended */
+  async #until<T>(what: string, attempt: () => Promise<T | false | undefined>): Promise<T> {
+    for (const untilMs = monotonicMs() + PATIENCE_MS; monotonicMs() < untilMs; await sleep(50)) {
+      if (this.#crash !== null) throw this.#crash;
+      const found = await attempt().catch(() => undefined);
+      if (found) return found;
+    }
+    throw new Error(`the benchmark has waited a minute for ${what}`);
+  }
+}
+
+type Member = { readonly name: string; readonly http: string; readonly peer: string };
+
+async function membersOf(count: number): Promise<Member[]> {
+  const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
+  return addresses.slice(count).map((peer, i) => ({ name: `n${i + 1}`, http: addresses[i] as string, peer }));
+}
+
+const flags = (options: Record<string, string>) =>
+  Object.entries(options).map(([name, value]) => `--${name}=${value}`);

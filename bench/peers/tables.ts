@@ -1,0 +1,132 @@
+import { type Column, markdown } from '../script.ts';
+
+/** The names of systems and of loads. */
+export const WHAT = {
+  keys: 'keys, 3 nodes',
+  etcd: 'etcd, 3 nodes',
+  oneNode: 'actors, 1 node',
+  threeNodes: 'actors, 3 nodes',
+  oneWorker: 'actors, PostgreSQL, 1 worker',
+  twoWorkers: 'actors, PostgreSQL, 2 workers',
+  rowPerActor: 'XState, a row per actor',
+
+  sockets: '64 sockets',
+  oneSocket: 'one socket',
+  program: 'actorum/client',
+  oneActor: 'one actor',
+  uniqueKeys: 'unique idempotency keys',
+  orders: 'orders of 2 kB',
+  busy: '1 ms per event',
+} as const;
+
+type Figures = {
+  readonly perSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly rssMb: number;
+  readonly anonymousMb: number;
+  readonly failed: number;
+};
+
+/** CPU times are per answered operation. That of the servers includes that of the database. */
+export type LoadRow = Figures & {
+  readonly kind: 'load';
+  readonly system: string;
+  readonly what: string;
+  readonly serversUs: number;
+  readonly databaseUs: number | null;
+  readonly loadUs: number;
+  check: 'not checked' | 'add up' | 'WRONG';
+};
+type MinuteRow = Figures & { readonly kind: 'minute'; readonly minute: number; readonly diskMb: number };
+type OutageRow = {
+  readonly kind: 'outage';
+  readonly system: string;
+  readonly kills: number;
+  readonly medianMs: number;
+  readonly maxMs: number;
+};
+type RatioRow = {
+  readonly kind: 'ratio';
+  readonly what: string;
+  readonly ratio: number;
+  readonly bound: 'at least' | 'at most';
+  readonly target: number;
+};
+export type Row = LoadRow | MinuteRow | OutageRow | RatioRow;
+
+/** The project's targets, as far as these rows of one run have both sides. */
+export function ratiosOf(rows: readonly Row[]): RatioRow[] {
+  const find = (system: string, what: string = WHAT.sockets) =>
+    rows.filter((row) => row.kind === 'load').find((row) => row.system === system && row.what === what);
+  const [keys, etcd, oneSocket] = [find(WHAT.keys), find(WHAT.etcd), find(WHAT.etcd, WHAT.oneSocket)];
+  const [actors, worker, perActor] = [find(WHAT.threeNodes), find(WHAT.oneWorker), find(WHAT.rowPerActor)];
+  const [oneBusy, twoBusy] = [find(WHAT.oneWorker, WHAT.busy), find(WHAT.twoWorkers, WHAT.busy)];
+  const targets = [
+    ['key writes, beside etcd with 64 sockets', 'perSecond', keys, etcd, 1.75],
+    ['their p99', 'p99Ms', keys, etcd, 1],
+    ['their RSS', 'rssMb', keys, etcd, 2],
+    ['actors on 3 nodes, beside the row per actor', 'perSecond', actors, perActor, 3],
+    ['actors on 1 node, beside the row per actor', 'perSecond', find(WHAT.oneNode), perActor, 4],
+    ['keys through actorum/client, beside etcd on one socket', 'perSecond', find(WHAT.keys, WHAT.program), oneSocket, 2],
+    ['one actor on 3 nodes, beside many', 'perSecond', find(WHAT.threeNodes, WHAT.oneActor), actors, 0.8],
+    ['actors on PostgreSQL, beside the row per actor', 'perSecond', worker, perActor, 3],
+    ['their p99', 'p99Ms', worker, perActor, 1],
+    ['two workers at 1 ms per event, beside one', 'perSecond', twoBusy, oneBusy, 1.5],
+  ] as const;
+  return targets.flatMap(([what, figure, ours, theirs, target]) => {
+    if (ours === undefined || theirs === undefined) return [];
+    const bound = figure === 'perSecond' ? 'at least' : 'at most';
+    return { kind: 'ratio', what, ratio: ours[figure] / theirs[figure], bound, target } as const;
+  });
+}
+
+const SPEED: Column<Figures>[] = [
+  ['per second', ({ perSecond }) => Math.round(perSecond)],
+  ['p50 ms', ({ p50Ms }) => p50Ms],
+  ['p99 ms', ({ p99Ms }) => p99Ms],
+];
+const MEMORY: Column<Figures>[] = [
+  ['RSS MB', ({ rssMb }) => Math.round(rssMb)],
+  ['anonymous MB', ({ anonymousMb }) => Math.round(anonymousMb)],
+];
+const ERRORS: Column<Figures> = ['errors', ({ failed }) => failed];
+
+export function tableOf(rows: readonly Row[]): string {
+  const table = <K extends Row['kind']>(kind: K, columns: Column<Extract<Row, { kind: K }>>[]) => {
+    const own = rows.filter((row): row is Extract<Row, { kind: K }> => row.kind === kind);
+    return own.length === 0 ? [] : [markdown(own, columns)];
+  };
+  return [
+    ...table('load', [
+      ['system', ({ system }) => system],
+      ['load', ({ what }) => what],
+      ...SPEED,
+      ['CPU µs, all servers', ({ serversUs }) => Math.round(serversUs)],
+      ['of it the database', ({ databaseUs }) => databaseUs && Math.round(databaseUs)],
+      ['CPU µs, clients', ({ loadUs }) => Math.round(loadUs)],
+      ...MEMORY,
+      ERRORS,
+      ['counters', ({ check }) => check],
+    ]),
+    ...table('outage', [
+      ['system', ({ system }) => system],
+      ['kills of the leader', ({ kills }) => kills],
+      ['median outage, ms', ({ medianMs }) => Math.round(medianMs)],
+      ['longest', ({ maxMs }) => Math.round(maxMs)],
+    ]),
+    ...table('minute', [
+      ['minute', ({ minute }) => minute],
+      ...SPEED,
+      ...MEMORY,
+      ['disk MB', ({ diskMb }) => Math.round(diskMb)],
+      ERRORS,
+    ]),
+    ...table('ratio', [
+      ['ratio', ({ what }) => what],
+      ['measured', ({ ratio }) => `${ratio.toFixed(2)} ×`],
+      ['target', ({ bound, target }) => `${bound} ${target} ×`],
+      ['met', ({ ratio, bound, target }) => ((bound === 'at least' ? ratio >= target : ratio <= target) ? 'yes' : 'no')],
+    ]),
+  ].join('\n\n');
+}
