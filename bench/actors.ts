@@ -75,15 +75,13 @@ async function repeat(options: Options): Promise<Size[]> {
 
 function tableOf(rows: readonly Size[]): string {
   const whole = (value: number) => formatNumber(Math.round(value));
-  return markdown(rows,
-    [
-      ['idle orders', ({ what }) => what],
-      ['MB when filled', ({ filledMb }) => whole(filledMb)],
-      ['MB after a start', ({ startedMb }) => whole(startedMb)],
-      ['start to ready, ms', ({ startMs }) => whole(startMs)],
-      ['disk, MB', ({ diskMb }) => whole(diskMb)],
-    ],
-  );
+  return markdown(rows, [
+    ['idle orders', ({ what }) => what],
+    ['MB when filled', ({ filledMb }) => whole(filledMb)],
+    ['MB after a start', ({ startedMb }) => whole(startedMb)],
+    ['start to ready, ms', ({ startMs }) => whole(startMs)],
+    ['disk, MB', ({ diskMb }) => whole(diskMb)],
+  ]);
 }
 
 runScript({ name: 'bench:actors', help: HELP, readOptions, repeat, tableOf, subject: () => 'one node' });

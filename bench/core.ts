@@ -2,8 +2,8 @@
 
 import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
-import { CONTENDERS, type Contender, type CoreFigures, type CoreTask } from './core/task.ts';
 import { ensurePeers, PEERS_DIR } from './core/peer.ts';
+import { CONTENDERS, type Contender, type CoreFigures, type CoreTask } from './core/task.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:core -- [options]

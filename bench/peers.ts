@@ -81,7 +81,8 @@ function readOptions(argv: readonly string[]) {
     count: whole('count', 100, 1_000_000),
     rate: whole('rate', 10, 100_000),
     kills: whole('kills', 1, 1000),
-    steadyMinutes: given.steady === undefined ? 0 : numberOption('--steady', given.steady, { min: 0.01, max: 1440 }),
+    steadyMinutes:
+      given.steady === undefined ? 0 : numberOption('--steady', given.steady, { min: 0.01, max: 1440 }),
     node,
     versions: { Node: versionOf(node), etcd: versionOf('etcd'), PostgreSQL: versionOf(POSTGRES_PROGRAM) },
     repetitions: whole('repetitions', 1, 1000),
@@ -98,7 +99,10 @@ function tell(text: string): void {
 async function repeat(options: Options, dir: string, seed: number): Promise<Row[]> {
   if (!existsSync(PROGRAM)) throw new UsageError('dist/ has no build', 'run: npm run build');
   if (statfsSync(dir).type === TMPFS)
-    throw new UsageError(`${dir} is in memory, where a sync costs nothing`, 'set TMPDIR to a folder on a disk');
+    throw new UsageError(
+      `${dir} is in memory, where a sync costs nothing`,
+      'set TMPDIR to a folder on a disk',
+    );
   const rows: Row[] = [];
   const onRow = (row: Row) => {
     rows.push(row);
@@ -137,7 +141,9 @@ async function repeat(options: Options, dir: string, seed: number): Promise<Row[
 }
 
 function subject({ count, forMs, versions }: Options): string {
-  const servers = Object.entries(versions).flatMap(([name, version]) => (version ? `${name} ${version}` : []));
+  const servers = Object.entries(versions).flatMap(([name, version]) =>
+    version ? `${name} ${version}` : [],
+  );
   return `${count} keys or actors; ${forMs / 1000} s per row; servers: ${servers.join(', ')}`;
 }
 

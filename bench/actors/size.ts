@@ -8,8 +8,8 @@ import { monotonicMs, sleep, wallMs } from '../../src/host/clock.ts';
 import { backupText } from '../../src/server/backup-file.ts';
 import { formatNumber } from '../../src/util/format.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';
-import { progress } from '../script.ts';
 import { Connection } from '../peers/sockets.ts';
+import { progress } from '../script.ts';
 
 /** Memory is that of the process without the cache of files, which the system takes back when it needs it. */
 export type Size = {

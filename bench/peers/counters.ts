@@ -3,11 +3,16 @@ import { assign, createMachine } from 'xstate';
 const counting = (id: string, add: (count: number) => number) =>
   createMachine({
     id,
-    types: { context: {} as { name: string | undefined; count: number }, input: {} as { id: string } | undefined },
+    types: {
+      context: {} as { name: string | undefined; count: number },
+      input: {} as { id: string } | undefined,
+    },
     // XState's transition() calls this for each event, without input. An exception would slow the row per actor down.
     context: ({ input }) => ({ name: input?.id, count: 0 }),
     initial: 'counting',
-    states: { counting: { on: { ADD: { actions: assign({ count: ({ context }) => add(context.count) }) } } } },
+    states: {
+      counting: { on: { ADD: { actions: assign({ count: ({ context }) => add(context.count) }) } } },
+    },
   });
 
 export const counter = counting('counter', (count) => count + 1);

@@ -56,7 +56,12 @@ export class Bench {
     this.#onRow = onRow;
   }
 
-  async measure(name: string, what: string, opening: Clients | Promise<Clients>, how: How = {}): Promise<void> {
+  async measure(
+    name: string,
+    what: string,
+    opening: Clients | Promise<Clients>,
+    how: How = {},
+  ): Promise<void> {
     const { creates, rate, warmUp = creates === undefined ? 'sockets' : 'processes' } = how;
     const { calls, close } = await opening;
     const run = (forMs: number, least?: number) =>
@@ -69,7 +74,8 @@ export class Bench {
       const { answered, failed, ...speed } = await run(this.settings.forMs);
       const [after, ownAfter] = [this.system.cpuMs(), cpuUs()];
       const nodesUs = ((after.nodes - before.nodes) * 1000) / answered;
-      const databaseUs = after.database === null ? null : ((after.database - (before.database ?? 0)) * 1000) / answered;
+      const databaseUs =
+        after.database === null ? null : ((after.database - (before.database ?? 0)) * 1000) / answered;
       const row: LoadRow = {
         kind: 'load',
         system: name,
@@ -166,7 +172,9 @@ async function threeNodes(bench: Bench): Promise<void> {
   const cluster = await bench.system.actorum(3, 'actors');
   const urlOf = async () => (await cluster.leader()).url;
   await counterRows(bench, name, urlOf, async (counters) => {
-    const client = program(urlsOf(cluster), counters, (one, id) => one.actor('counter', id).send({ type: 'ADD' }));
+    const client = program(urlsOf(cluster), counters, (one, id) =>
+      one.actor('counter', id).send({ type: 'ADD' }),
+    );
     await bench.measure(name, WHAT.program, client, { warmUp: 'code' });
     await bench.measureAtRate(name, eventSenders([await urlOf()], counters));
   });
@@ -196,7 +204,9 @@ async function workers(bench: Bench): Promise<void> {
   const urls: string[] = [];
   for (const name of [WHAT.oneWorker, WHAT.twoWorkers]) {
     urls.push(await bench.system.worker());
-    await bench.measure(name, WHAT.busy, eventSenders(urls, counters, { type: 'busy' }), { creates: counters });
+    await bench.measure(name, WHAT.busy, eventSenders(urls, counters, { type: 'busy' }), {
+      creates: counters,
+    });
   }
   bench.check(counters.problemWith(await valuesOfActors(urls[0] as string, counters, 'busy')));
 }
@@ -226,7 +236,11 @@ async function steady(bench: Bench): Promise<void> {
 }
 
 const PUT = { method: 'PUT', path: '/kv/key', body: '1' };
-const ETCD_PUT = { method: 'POST', path: '/v3/kv/put', body: JSON.stringify({ key: btoa('key'), value: btoa('1') }) };
+const ETCD_PUT = {
+  method: 'POST',
+  path: '/v3/kv/put',
+  body: JSON.stringify({ key: btoa('key'), value: btoa('1') }),
+};
 
 export type Part = { readonly needs?: 'etcd' | 'PostgreSQL'; run(bench: Bench): Promise<void> };
 

@@ -82,7 +82,12 @@ export class System {
   async worker(): Promise<string> {
     const store = (await this.#postgres()).url;
     const [{ http }] = (await membersOf(1)) as [Member];
-    const { url, start } = this.#server(PROGRAM, ['serve', ...flags({ store, http }), ...MACHINES], http, '/ready');
+    const { url, start } = this.#server(
+      PROGRAM,
+      ['serve', ...flags({ store, http }), ...MACHINES],
+      http,
+      '/ready',
+    );
     await start();
     await this.#until('equal shares of the partitions', async () => {
       type Members = { workers: { partitions: number }[]; partitions: number };
@@ -115,7 +120,8 @@ export class System {
   /** The memory of all servers but the database. The anonymous part is RSS without mapped files. */
   memory(): { readonly rssMb: number; readonly anonymousMb: number } {
     const statuses = this.#pids().map((pid) => readFileSync(`/proc/${pid}/status`, 'utf8'));
-    const mb = (field: RegExp) => statuses.reduce((sum, text) => sum + Number(field.exec(text)?.[1]), 0) * 1024e-6;
+    const mb = (field: RegExp) =>
+      statuses.reduce((sum, text) => sum + Number(field.exec(text)?.[1]), 0) * 1024e-6;
     return { rssMb: mb(/VmRSS:\s*(\d+)/), anonymousMb: mb(/RssAnon:\s*(\d+)/) };
   }
 
@@ -129,7 +135,10 @@ export class System {
 
   /** The last lines that the servers have written. */
   logTail(): string {
-    return readFileSync(join(this.#dir, 'log'), { encoding: 'utf8', flag: 'a+' }).split('\n').slice(-15).join('\n');
+    return readFileSync(join(this.#dir, 'log'), { encoding: 'utf8', flag: 'a+' })
+      .split('\n')
+      .slice(-15)
+      .join('\n');
   }
 
   /** Sends its signals before it first waits, so it also works while the process exits. */
@@ -156,12 +165,17 @@ export class System {
 
   #server(program: string, args: readonly string[], http: string, readyPath: string): Server {
     const url = `http://${http}`;
-    const env = { ...process.env, NODE_ENV: 'production', PATH: join(this.#dir, 'bin') + delimiter + process.env.PATH };
+    const env = {
+      ...process.env,
+      NODE_ENV: 'production',
+      PATH: join(this.#dir, 'bin') + delimiter + process.env.PATH,
+    };
     let child: ChildProcess;
     const start = async () => {
       const log = openSync(join(this.#dir, 'log'), 'a');
       const own = spawn(program, args, { stdio: ['ignore', log, log], env }).on('exit', (code, signal) => {
-        if (this.#processes.delete(own)) this.#crash = new Error(`${program} has ended with ${code ?? signal}`);
+        if (this.#processes.delete(own))
+          this.#crash = new Error(`${program} has ended with ${code ?? signal}`);
       });
       closeSync(log);
       child = own;

@@ -68,7 +68,13 @@ export function ratiosOf(rows: readonly Row[]): RatioRow[] {
     ['their RSS', 'rssMb', keys, etcd, 2],
     ['actors on 3 nodes, beside the row per actor', 'perSecond', actors, perActor, 3],
     ['actors on 1 node, beside the row per actor', 'perSecond', find(WHAT.oneNode), perActor, 4],
-    ['keys through actorum/client, beside etcd on one socket', 'perSecond', find(WHAT.keys, WHAT.program), oneSocket, 2],
+    [
+      'keys through actorum/client, beside etcd on one socket',
+      'perSecond',
+      find(WHAT.keys, WHAT.program),
+      oneSocket,
+      2,
+    ],
     ['one actor on 3 nodes, beside many', 'perSecond', find(WHAT.threeNodes, WHAT.oneActor), actors, 0.8],
     ['actors on PostgreSQL, beside the row per actor', 'perSecond', worker, perActor, 3],
     ['their p99', 'p99Ms', worker, perActor, 1],
@@ -126,7 +132,11 @@ export function tableOf(rows: readonly Row[]): string {
       ['ratio', ({ what }) => what],
       ['measured', ({ ratio }) => `${ratio.toFixed(2)} ×`],
       ['target', ({ bound, target }) => `${bound} ${target} ×`],
-      ['met', ({ ratio, bound, target }) => ((bound === 'at least' ? ratio >= target : ratio <= target) ? 'yes' : 'no')],
+      [
+        'met',
+        ({ ratio, bound, target }) =>
+          (bound === 'at least' ? ratio >= target : ratio <= target) ? 'yes' : 'no',
+      ],
     ]),
   ].join('\n\n');
 }

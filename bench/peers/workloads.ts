@@ -116,9 +116,17 @@ const withUniqueKeys: Post = (connection, path, body) =>
   connection.ask({ method: 'POST', path, headers: `Idempotency-Key: ${randomUUID()}\r\n`, body });
 
 /** With `only`, all events go to the actor with that id. */
-export type Events = { readonly type?: string; readonly keys?: 'numbered' | 'unique'; readonly only?: string };
+export type Events = {
+  readonly type?: string;
+  readonly keys?: 'numbered' | 'unique';
+  readonly only?: string;
+};
 
-export function eventSenders(urls: readonly string[], actors: Counters, events: Events = {}): Promise<Clients> {
+export function eventSenders(
+  urls: readonly string[],
+  actors: Counters,
+  events: Events = {},
+): Promise<Clients> {
   const { type = 'counter', keys = 'numbered', only } = events;
   const post = keys === 'numbered' ? withNumberedKeys() : withUniqueKeys;
   return overHttp(urls, (connection) => {
@@ -134,7 +142,8 @@ export async function valuesOfActors(url: string, { names }: Counters, type = 'c
   const readers = await overHttp([url], (connection) => async () => {
     for (let id = left.pop(); id !== undefined; id = left.pop()) {
       const status = await connection.ask({ method: 'GET', path: `/actors/${type}/${id}` });
-      if (status !== 200) throw new Error(`the read of ${id} was answered with ${status}: ${connection.body}`);
+      if (status !== 200)
+        throw new Error(`the read of ${id} was answered with ${status}: ${connection.body}`);
       values.push(JSON.parse(connection.body).context.count);
     }
     return true;
@@ -189,7 +198,9 @@ export class Orders {
       return false;
     };
     return overHttp([url], (connection) => () => {
-      return this.#unshipped.length > UNSHIPPED ? ship(connection, this.#unshipped.shift() as string) : pay(connection);
+      return this.#unshipped.length > UNSHIPPED
+        ? ship(connection, this.#unshipped.shift() as string)
+        : pay(connection);
     });
   }
 
