@@ -1,4 +1,4 @@
-import { type AnyStateMachine, createMachine } from 'xstate';
+import { type AnyStateMachine, StateMachine } from 'xstate';
 import { order as example } from '../../examples/order/order.ts';
 
 const { config, implementations } = example as AnyStateMachine;
@@ -12,7 +12,7 @@ const lineOf = (id: string, line: number) => ({
 });
 
 /** The order example with 18 order lines, which make its context about 2 kB of JSON. */
-export const order = createMachine(
+export const order = new StateMachine(
   {
     ...config,
     context: (given: { input: { id: string } }) => ({

@@ -92,7 +92,8 @@ export class System {
     await this.#until('equal shares of the partitions', async () => {
       type Members = { workers: { partitions: number }[]; partitions: number };
       const { workers, partitions } = await fetchJson<Members>(`${url}/members`);
-      return workers.every((one) => one.partitions >= Math.floor(partitions / this.#processes.size));
+      const { size } = this.#processes;
+      return workers.filter((one) => one.partitions >= Math.floor(partitions / size)).length === size;
     });
     return url;
   }
