@@ -2,8 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, type TestContext } from 'vitest';
+import { findBrowser, NO_BROWSER, startBrowser } from '../support/browser.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { hasPostgres } from '../support/postgres.ts';
+import { develop, loseNothing } from './new-app.ts';
 
 const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be installed';
 const TSC = resolve('node_modules/@typescript/native/bin/tsc');
@@ -197,5 +200,47 @@ describe('the package, installed into an empty project with the newest xstate 5,
     expect(actorum('charts', './lamp.ts', '--format', 'png', '--out', '.')).toBe('lamp.png\n');
     expect(actorum('lab', 'skew-loss', '--out', 'lab.html')).toContain('lab.html');
     expect(actorum('node', '--data-dir', 'data')).toBe('');
+  });
+
+  describe('writes an application that', { timeout: 600_000 }, () => {
+    const app = join(folder, 'app');
+    const inApp = (...args: readonly string[]) => {
+      const { status, stdout, stderr } = spawnSync('npm', args, { cwd: app, encoding: 'utf8', env });
+      return { status, output: stdout + stderr };
+    };
+    const browserFor = async ({ skip }: TestContext) => {
+      skip(isOffline, UNREACHABLE);
+      const browser = await startBrowser(findBrowser() ?? skip(NO_BROWSER));
+      onTestFinished(() => browser.close());
+      return browser;
+    };
+
+    beforeAll(() => {
+      if (isOffline) return;
+      expect(run('node_modules/.bin/actorum', 'new', 'app').stdout).toContain('npm run dev');
+      const options = ['--no-audit', '--no-fund', ...(SOAK ? [] : ['--prefer-offline'])];
+      expect(inApp('install', ...options)).toMatchObject({ status: 0 });
+    }, 600_000);
+
+    it.for(['raft', ...soakOnly('postgres' as const)] as const)(
+      'loses nothing in a failover and a deploy on %s, and is repaired in the console',
+      async (store, context) => {
+        context.skip(store === 'postgres' && !hasPostgres);
+        await loseNothing(app, await browserFor(context), store);
+        if (!SOAK) return;
+        expect(inApp('test', 'failed')).toMatchObject({ status: 0 });
+        rmSync(join(app, 'archive.json'));
+        expect(inApp('test', 'failed')).toMatchObject({
+          status: 1,
+          output: expect.stringContaining('archive.json'),
+        });
+      },
+    );
+
+    it.runIf(SOAK)('passes its tests, builds, and reloads its machine under npm run dev', async (context) => {
+      const browser = await browserFor(context);
+      for (const script of ['test', 'build']) expect(inApp('run', script)).toMatchObject({ status: 0 });
+      await develop(app, browser);
+    });
   });
 });
