@@ -47,6 +47,10 @@ export class DevNode {
     );
   }
 
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
   /** Lets the node serve. Resolves with its address when it is ready; with null if it has ended, and has said why. */
   async start(): Promise<string | null> {
     this.#isStarted = true;

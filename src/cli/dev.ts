@@ -85,6 +85,7 @@ export async function devCommand(args: readonly string[]): Promise<number> {
     if (types.length === 0) return 1;
     process.stdout.write(`Console  ${url}/ui/
 ${types.map((type) => `Actors   ${url}/actors/${encodeURIComponent(type)}/ID`).join('\n')}
+Process  ${reloader.pid}
 
 Save ${files.join(' or ')} to reload; the actors stay. Ctrl-C stops it.
 `);
@@ -137,6 +138,11 @@ class Reloader {
     return (await first) ? loaded.types : [];
   }
 
+  /** The process id of the node. */
+  get pid(): number | undefined {
+    return this.#current?.pid;
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     await Promise.all([...this.#nodes].map((node) => node.stop()));
@@ -178,7 +184,9 @@ class Reloader {
         `✕ ${loaded.problem}\n${this.#current === null ? '' : '  The previous code runs on.\n'}`,
       );
     } else if (await this.#takeOver(node, loaded.files)) {
-      process.stdout.write(`✓ Reloaded ${loaded.types.join(', ')} in ${formatMs(monotonicMs() - startMs)}\n`);
+      process.stdout.write(
+        `✓ Reloaded ${loaded.types.join(', ')} in ${formatMs(monotonicMs() - startMs)}, as process ${node.pid}\n`,
+      );
     }
   }
 

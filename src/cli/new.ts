@@ -39,6 +39,12 @@ const LANGUAGES: { readonly [name: string]: Language } = {
   },
 };
 
+export const APP_SCRIPTS = {
+  dev: 'concurrently --raw --kill-others "actorum dev src/list.ts --allow-origin http://localhost:5173" vite',
+  build: 'tsc && vite build',
+  test: 'vitest run',
+};
+
 const NEW = command(
   'new',
   `"new app" writes a web application with Vite and React: a shared to-do list, with its machine, its properties and a test.
@@ -93,11 +99,7 @@ function createApp(directory: string): string {
   const settings = {
     'package.json': json({
       ...PACKAGE,
-      scripts: {
-        dev: 'concurrently --raw --kill-others "actorum dev src/list.ts --allow-origin http://localhost:5173" vite',
-        build: 'tsc && vite build',
-        test: 'vitest run',
-      },
+      scripts: APP_SCRIPTS,
       dependencies: {
         '@xstate/react': '^6.1.0',
         actorum: ownSpecifier(root, directory),

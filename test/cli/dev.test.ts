@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { NodeProcess } from '../end-to-end/node-process.ts';
 
 const PATIENT = { timeout: 100_000, interval: 50 };
@@ -85,6 +85,10 @@ it('reloads when an import changes, keeps actors and timers, and outlasts a synt
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   expect(total).toBe(1_000_000 + sent + 1);
+
+  const [, pid] = await vi.waitUntil(() => /Reloaded[\s\S]*Reloaded.* process (\d+)/.exec(output()), PATIENT);
+  process.kill(Number(pid), 'SIGKILL');
+  await expect.poll(() => output().match(/Reloaded/g), PATIENT).toHaveLength(3);
   expect((await post('a/fire', {})).value).toBe('closed');
   dev.child.kill('SIGINT');
   expect(await dev.exit()).toBe(0);

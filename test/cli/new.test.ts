@@ -59,3 +59,11 @@ it.each([
 ])('refuses: %s', (script, text) => {
   expect(shell(script)).toMatchObject({ status: 2, stderr: expect.stringContaining(text) });
 });
+
+it('a new app depends on the package that has written it, and overwrites nothing', () => {
+  expect(shell('npx actorum new app "my shop"').stdout).toContain("cd 'my shop'");
+  const { dependencies } = JSON.parse(readFileSync(join(cwd, 'my shop/package.json'), 'utf8'));
+  expect(join(cwd, 'my shop', dependencies.actorum.replace('file:', ''), 'dist/actorum.js')).toBe(BUNDLE);
+  for (const args of ['app "my shop"', 'app --lang go', 'one two'])
+    expect(shell(`npx actorum new ${args}`).status, args).toBe(2);
+});

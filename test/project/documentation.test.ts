@@ -11,7 +11,7 @@ import { devCommand } from '../../src/cli/dev.ts';
 import { inspectCommand } from '../../src/cli/inspect.ts';
 import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
 import { labCommand } from '../../src/cli/lab.ts';
-import { newCommand } from '../../src/cli/new.ts';
+import { APP_SCRIPTS, newCommand } from '../../src/cli/new.ts';
 import { nodeCommand } from '../../src/cli/node.ts';
 import { playCommand } from '../../src/cli/play.ts';
 import { serveCommand } from '../../src/cli/serve.ts';
@@ -173,6 +173,6 @@ describe.each(PAGES)('%s', (page) => {
   it('names only existing npm scripts', () => {
     const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { scripts: object };
     const named = [...text.matchAll(/npm run ([\w:-]+)/g)].map((match) => match[1] as string);
-    expect(named.filter((name) => !Object.hasOwn(scripts, name))).toEqual([]);
+    expect(named.filter((name) => !Object.hasOwn({ ...scripts, ...APP_SCRIPTS }, name))).toEqual([]);
   });
 });

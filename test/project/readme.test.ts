@@ -3,8 +3,10 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { NodeProcess } from '../end-to-end/node-process.ts';
 import { SOAK } from '../support/more.ts';
+import { freePorts } from '../support/served-cluster.ts';
 
 /** Runs all commands and programs of the README. Only `npm run soak` runs the long ones at full length. */
 
@@ -42,10 +44,8 @@ function type(command: string, cwd: string): Promise<{ code: number | null; outp
 /** The command with a shorter time and fewer runs, and without the half second that npx needs. */
 function shortened(command: string): string {
   return command
-    .replace('npm start', 'npm start -- --time-limit 2 --rate 50')
-    .replace(/--time-limit \d+/, '--time-limit 2')
+    .replace(/--time-limit \d\d+/, '--time-limit 2')
     .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
-    .replace(/^npx actorum lab/, '$& skew-loss')
     .replace(/^npx actorum/, 'dist/actorum.js');
 }
 
@@ -66,21 +66,36 @@ describe.concurrent('the README', () => {
     'contains working commands: %s',
     async (block) => {
       for (const line of block.trim().split('\n')) {
-        // The packages are installed already, and these tests are part of `npm cit`.
-        const command = line.replace(/^npm ci && /, '');
-        const { code, output } = await type(SOAK ? command : shortened(command), clone);
-        // The naive node has a bug that the test must find. An invalid history has the exit code 1.
-        const expected = line.includes('naive-node') ? 1 : 0;
-        expect([code, output], line).toEqual([expected, expect.any(String)]);
+        const { code, output } = await type(SOAK ? line : shortened(line), clone);
+        expect([code, output], line).toEqual([0, expect.any(String)]);
       }
     },
     600_000,
   );
 
-  it('contains a program with the output that it describes', async () => {
-    const [program] = blocks('js');
-    writeFileSync(join(clone, 'leader.mjs'), program as string);
-    const { code, output } = await type('node leader.mjs', clone);
-    expect([code, output]).toEqual([0, "{ leader: 'establishing' }\n"]);
+  it('contains a machine of 15 lines that survives a kill', async ({ onTestFinished }) => {
+    const [machine = ''] = blocks('ts');
+    expect(machine.trim().split('\n')).toHaveLength(15);
+    writeFileSync(join(clone, 'order.ts'), machine);
+    const [port] = await freePorts(1);
+    const start = async () => {
+      const options = [
+        `--actors=${clone}/order.ts`,
+        `--data-dir=${clone}/orders`,
+        `--http=127.0.0.1:${port}`,
+      ];
+      const node = new NodeProcess(['serve', ...options]);
+      onTestFinished(() => void node.child.kill('SIGKILL'));
+      await vi.waitUntil(() => node.output.join().includes('is ready'), { timeout: 100_000 });
+      return node;
+    };
+    const first = await start();
+    const [, path, body = ''] = /^curl http:\S+?(\/actors\S+) -d '(.*)'$/m.exec(README) ?? [];
+    await fetch(`http://127.0.0.1:${port}${path}`, { method: 'POST', body });
+    first.child.kill('SIGKILL');
+    await first.exit();
+    await start();
+    const order = await (await fetch(`http://127.0.0.1:${port}${path}`)).json();
+    expect(order).toMatchObject({ value: 'paid', context: { amount: 5 }, timers: [{}] });
   });
 });

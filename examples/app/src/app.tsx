@@ -13,7 +13,7 @@ export function App({ actor, consoleUrl }: Props & { consoleUrl: string }) {
   );
   return (
     <>
-      <h1>{actor.id}</h1>
+      <h1>To do: {actor.id}</h1>
       {status === 'active' ? (
         <List actor={actor} />
       ) : (

@@ -91,7 +91,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
             {drawn === undefined ? (
               <p class="empty">{problem ?? 'Drawing the chart …'}</p>
             ) : (
-              <Drawing svg={drawn.svg} actor={lit} zoom={zoom} height={540} mostScale={1.15} />
+              <Drawing svg={drawn.svg} actor={lit} zoom={zoom} height={540} scales={[0.65, 1.15]} />
             )}
           </Sheet>
           {actor ? (

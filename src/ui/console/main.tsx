@@ -121,13 +121,13 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
       ))}
       <p class="row quiet key">
         <span>
-          <span class="count">12</span> actors in a state
+          <span class="count">n</span> actors in a state
         </span>
         <span>
-          <span class="count failed">✕ 3</span> failed
+          <span class="count failed">✕</span> failed
         </span>
         <label>
-          <span class="count late">◷ 2 h</span> the longest wait, if it exceeds{' '}
+          <span class="count late">◷</span> the longest wait, if it exceeds{' '}
           <select
             value={longMs}
             onChange={({ currentTarget: { value } }) => {

@@ -16,17 +16,18 @@ export class NodeRecording extends Recording {
     super.begin({ ...header, isLive: true });
   }
 
-  /** The trace has only one end of each message between nodes. The other end gets the same time. */
+  /** The trace has only one end of each message. The other end gets the same time. */
   override append(record: TraceRecord): void {
     if (record.kind !== 'send' && record.kind !== 'receive') return super.append(record);
     const { t, id, from = '', to = '', body } = record;
     // The page's own questions.
     if (body?.type.startsWith('members')) return;
-    const peer = this.world.nodes.get(record.kind === 'send' ? to : from);
-    if (peer === undefined || body === undefined) return super.append(record);
+    if (body === undefined) return super.append(record);
     super.append({ kind: 'send', t, id, from, to, body });
     super.append(
-      peer.up || from !== this.#self ? { kind: 'receive', t, id } : { kind: 'lost', t, id, why: 'down' },
+      this.world.nodes.get(to)?.up !== false
+        ? { kind: 'receive', t, id }
+        : { kind: 'lost', t, id, why: 'down' },
     );
   }
 

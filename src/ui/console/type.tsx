@@ -112,7 +112,7 @@ function CountedChart(props: Counted & { readonly drawn: Drawn; readonly zoom: n
         if (state !== undefined) location.hash = listLink(chart.type, { state: state.path });
       }}
     >
-      <Drawing svg={drawn.svg} zoom={zoom} height={filter === undefined ? 520 : 680} mostScale={1.2}>
+      <Drawing svg={drawn.svg} zoom={zoom} height={filter === undefined ? 520 : 680} scales={[0.72, 1.2]}>
         {shown.map(({ id, path, isRegion, children }) => {
           const [count, box] = [counts.get(path), edges.get(id)];
           if (count === undefined || box === undefined || (isRegion && children.length > 0)) return null;

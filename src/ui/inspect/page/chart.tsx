@@ -6,8 +6,8 @@ import { useSize } from './frames.tsx';
 import { stateText } from './labels.ts';
 import type { SetView } from './view.ts';
 
-/** The smallest scale at which a drawing is made to fit, and the step of the buttons. */
-const LEAST_SCALE = 0.5;
+/** The scales at which a drawing is made to fit, and the step of the buttons. */
+const SCALES = [0.5, 1] as const;
 const ZOOM = 1.3;
 /** The space around a drawing, in pixels. */
 const PADDING = 10;
@@ -79,18 +79,18 @@ type DrawingProps = {
   readonly zoom: number;
   /** The height into which it is made to fit, in pixels; by default that of its element. */
   readonly height?: number;
-  /** The largest scale at which it fits. */
-  readonly mostScale?: number;
+  /** The range of scales at which it is made to fit. */
+  readonly scales?: readonly [least: number, most: number];
   /** Placed over the drawing, and scaled with it. */
   readonly children?: ComponentChildren;
 };
 
 /** The drawing of a chart, made to fit. It scrolls to the innermost active state. */
-export function Drawing({ svg, actor, zoom, height, mostScale = 1, children }: DrawingProps) {
+export function Drawing({ svg, actor, zoom, height, scales = SCALES, children }: DrawingProps) {
   const { ref: scroller, size } = useSize<HTMLDivElement>();
   const [, wide = 1, high = 1] = (/width="([\d.]+)" height="([\d.]+)"/.exec(svg) ?? []).map(Number);
-  const fitting = Math.min(mostScale, (size.width - 2 * PADDING) / wide, (height ?? size.height) / high);
-  const scale = zoom * Math.max(LEAST_SCALE, fitting);
+  const fitting = Math.min(scales[1], (size.width - 2 * PADDING) / wide, (height ?? size.height) / high);
+  const scale = zoom * Math.max(scales[0], fitting);
   const active = actor === undefined ? [] : activeIds(actor.chart, actor.state);
   const deepest = active.at(-1) ?? '';
   useLayoutEffect(() => {
