@@ -88,7 +88,7 @@ async function shootViolation(): Promise<void> {
     const found = page.locator('.violation').first();
     if ((await found.locator('.action').count()) === 3 && (await found.locator('.lane').count()) === 2) {
       await shoot(page, '.evidence', 'violation.png');
-      // The README shows this picture 830 pixels wide, so it needs larger letters than the page, and twice
+      // docs/learn shows this picture 830 pixels wide, so it needs larger letters than the page, and twice
       // the resolution.
       const small = await open(report, 600, (830 / 580) * 2);
       await small.addStyleTag({

@@ -72,7 +72,9 @@ function Console() {
             problem={hasToken() || error.status === 403 ? error.message.replace(/;.*/s, '') : undefined}
           />
         ) : (
-          <Problem text={error && `${error.message}. The page shows what it knew last, and keeps trying.`} />
+          <Problem
+            text={error && `Offline: ${error.message}. The page shows what it knew last, and keeps trying.`}
+          />
         )}
         {charts === undefined ? null : isCluster ? (
           <ClusterScreen />

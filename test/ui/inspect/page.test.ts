@@ -280,6 +280,20 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     }
   });
 
+  it('keeps the logs of all nodes in the picture when the details take half its room', async () => {
+    const page = await browser.newPage({ viewport: { width: 1100, height: 1000 } });
+    await page.goto(recorded().url);
+    await showDetails(page);
+    await page.keyboard.press('End');
+    await page.waitForSelector('.member .entry:nth-of-type(5)');
+    const frame = await page.locator('.cluster').boundingBox();
+    const logs = await Promise.all(
+      (await page.locator('.member .entry').all()).map((one) => one.boundingBox()),
+    );
+    expect(Math.min(...logs.map((box) => box?.x ?? 0))).toBeGreaterThanOrEqual(frame?.x ?? 0);
+    await page.close();
+  });
+
   it('fits on a phone, and a touch on the timeline moves through the run', async () => {
     const page = await browser.newPage({ viewport: { width: 400, height: 850 }, hasTouch: true });
     await page.goto(recorded().url);
