@@ -1,5 +1,6 @@
 import pg from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
+import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
 import { hash } from '../../util/hash.ts';
@@ -37,8 +38,13 @@ export type DatabaseOptions = {
   readonly log: Logger;
 };
 
-/** Reads of clients have their own connections, so that they cannot keep a worker from renewing its lease. */
-const CONNECTIONS = { owner: 4, reads: 6 } as const;
+/**
+ * Reads of clients have their own connections, so that they cannot keep a worker from renewing its lease. A backup keeps its
+ * connection for as long as its client reads; eight may be under way, beside a restore.
+ */
+const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;
+type Use = keyof typeof CONNECTIONS;
+const CONNECT_MS = 3000;
 const READ_MS = 30_000;
 const OLDEST_SERVER = 13;
 
@@ -57,16 +63,21 @@ export class Database {
   /** The database without user and password, for messages. */
   readonly title: string;
   readonly #options: DatabaseOptions;
-  readonly #pools: { readonly owner: pg.Pool; readonly reads: pg.Pool };
-  /** The connections that are in use. */
-  readonly #busy = new Set<() => void>();
+  readonly #pools: { readonly [use in Use]: pg.Pool };
+  /** The connections that are in use, each as the function that ends it. */
+  readonly #busy = new Map<() => void, Use>();
+  /** Set from the timeout of an owner's statement until the end of the next one. Meanwhile reads fail at once. */
+  #silence: DatabaseFailure | null = null;
+  /** The number of such timeouts, and what it was at the latest use of each connection. */
+  #timeouts = 0;
+  readonly #timeoutsAtUse = new WeakMap<pg.PoolClient, number>();
 
   /** @throws UsageError when the URL is malformed */
   constructor(options: DatabaseOptions) {
     const { store, timeoutMs } = options;
     this.#options = options;
     if (typeof store !== 'string') {
-      this.#pools = { owner: store as pg.Pool, reads: store as pg.Pool };
+      this.#pools = { owner: store as pg.Pool, reads: store as pg.Pool, transactions: store as pg.Pool };
       this.title = 'the database of the pool';
       return;
     }
@@ -74,18 +85,40 @@ export class Database {
     const { host, port, database } = new pg.Client(config);
     const poolOf = (max: number) =>
       // The next statement meets the same fault as an idle connection, and reports it.
-      new pg.Pool({ ...config, max, connectionTimeoutMillis: Math.max(timeoutMs, 3000) }).on('error', ignore);
-    this.#pools = { owner: poolOf(CONNECTIONS.owner), reads: poolOf(CONNECTIONS.reads) };
+      new pg.Pool({ ...config, max, connectionTimeoutMillis: Math.max(timeoutMs, CONNECT_MS) }).on(
+        'error',
+        ignore,
+      );
+    this.#pools = {
+      owner: poolOf(CONNECTIONS.owner),
+      reads: poolOf(CONNECTIONS.reads),
+      transactions: poolOf(CONNECTIONS.transactions),
+    };
     this.title = `the database ${database} at ${host}:${port}`;
   }
 
   /** For leases, loads and commits. */
-  readonly query: Query = (text, values) =>
-    this.#with(this.#pools.owner, this.#options.timeoutMs, (query) => query(text, values));
+  readonly query: Query = async <Row>(text: string, values?: readonly unknown[]) => {
+    const [{ timeoutMs }, beganMs] = [this.#options, monotonicMs()];
+    try {
+      const rows = await this.#with('owner', timeoutMs, (query) => query<Row>(text, values));
+      this.#silence = null;
+      return rows;
+    } catch (error) {
+      // A timer may fire a little early.
+      if (monotonicMs() - beganMs > 0.9 * timeoutMs) this.#onTimeout();
+      else this.#silence = null;
+      throw error;
+    }
+  };
 
-  /** For the reads of clients, and other work that may take longer. */
-  readonly read: Query = (text, values) =>
-    this.#with(this.#pools.reads, READ_MS, (query) => query(text, values));
+  /** For the reads of clients, and other work that may take longer. They fail when a statement of `query` times out. */
+  readonly read: Query = <Row>(text: string, values?: readonly unknown[]) =>
+    this.#silence !== null
+      ? Promise.reject(this.#silence)
+      : this.#with('reads', READ_MS, (query) => query<Row>(text, values)).catch((error) => {
+          throw this.#silence ?? error;
+        });
 
   /** Calls a function of the schema that returns one value. */
   async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
@@ -103,7 +136,7 @@ export class Database {
    * @throws DatabaseFailure, or what `run` throws
    */
   transaction<T>(mode: string, idleMs: number, run: (query: Query) => Promise<T>): Promise<T> {
-    return this.#with(this.#pools.reads, 10 * READ_MS, async (query) => {
+    return this.#with('transactions', 10 * READ_MS, async (query) => {
       await query(`begin isolation level ${mode}; set local idle_in_transaction_session_timeout = ${idleMs}`);
       const result = await run(query);
       await query('commit');
@@ -129,7 +162,8 @@ export class Database {
     } catch (error) {
       if (!(error instanceof DatabaseFailure)) throw error;
       const advice =
-        ADVICE.find(([code]) => code.test(error.code))?.[1] ?? 'check the URL, and see docs/postgres.md';
+        ADVICE.find(([code]) => code.test(error.code || error.message))?.[1] ??
+        'check the URL, and see docs/postgres.md';
       throw this.#refusal(error.message, advice.replaceAll('$schema', this.#options.schema));
     }
   }
@@ -143,19 +177,41 @@ export class Database {
 
   /** Gives up the statements that are under way. It leaves a pool of the application open. */
   async close(): Promise<void> {
-    for (const destroy of this.#busy) destroy();
+    for (const destroy of this.#busy.keys()) destroy();
     if (typeof this.#options.store === 'string')
-      await Promise.all([this.#pools.owner.end(), this.#pools.reads.end()]);
+      await Promise.all(Object.values(this.#pools).map((pool) => pool.end()));
   }
 
-  async #with<T>(pool: pg.Pool, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
-    const client = await pool.connect().catch((error) => {
+  /** A host that has gone away closes no connection. Without this, each one would have to time out by itself. */
+  #onTimeout(): void {
+    const text = `it has not answered within ${this.#options.timeoutMs} ms`;
+    this.#silence = new DatabaseFailure(new Error(text), false);
+    this.#timeouts += 1;
+    for (const [destroy, use] of this.#busy) if (use === 'reads') destroy();
+  }
+
+  /** A connection that is new, or was used after the latest timeout. */
+  async #connect(pool: pg.Pool): Promise<pg.PoolClient> {
+    const { store, timeoutMs } = this.#options;
+    for (;;) {
+      const client = await (typeof store === 'string'
+        ? pool.connect()
+        : connectWithin(pool, Math.max(timeoutMs, CONNECT_MS)));
+      const isStale = (this.#timeoutsAtUse.get(client) ?? this.#timeouts) < this.#timeouts;
+      this.#timeoutsAtUse.set(client, this.#timeouts);
+      if (!isStale) return client;
+      client.release(true);
+    }
+  }
+
+  async #with<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+    const client = await this.#connect(this.#pools[use]).catch((error) => {
       throw new DatabaseFailure(error, false);
     });
     // Without a listener, a connection that breaks between two statements would end the process.
     client.on('error', ignore);
     const destroy = () => void (this.#busy.delete(destroy) && client.release(true));
-    this.#busy.add(destroy);
+    this.#busy.set(destroy, use);
     const query: Query = async (statement, values = []) => {
       const text = statement.replaceAll('$schema', `"${this.#options.schema}"`);
       const config = { text, values: values as unknown[], types: TYPES, query_timeout: timeoutMs };
@@ -258,6 +314,10 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/^42501/, 'let an administrator run CREATE SCHEMA $schema AUTHORIZATION USER, and connect as that user'],
   [/^42/, 'the schema $schema has tables of another program; choose another schema'],
   [/^E(?!RR_)/, 'check the host and the port, and that the server runs'],
+  [
+    /does not support SSL/,
+    'the driver does not fall back as psql does; write sslmode=disable, or turn TLS on in the server',
+  ],
   [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
 ];
 
@@ -272,6 +332,8 @@ function configOf(store: string, option: string): pg.PoolConfig {
     if (value && !given.has(name)) more.set(name, value);
   }
   try {
+    // With a bare / or # in the password, its parts would be the port and the database, which messages name.
+    if (/^[^/]*\/\/[^/?#@]*:[^/?#@]*[/#][^?]*@/.test(store)) throw new TypeError();
     const config = toClientConfig(parse(`${store}${store.includes('?') ? '&' : '?'}${more}`));
     return { fallback_application_name: 'actorum', keepAlive: true, ...config };
   } catch (error) {
@@ -283,6 +345,18 @@ function configOf(store: string, option: string): pg.PoolConfig {
       'write postgres://USER:PASSWORD@HOST:PORT/DATABASE, with percent-encoded parts',
     );
   }
+}
+
+/** The pool of an application may wait for a connection without end. */
+function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
+  const [connecting, timers] = [pool.connect(), new NamedTimers()];
+  return new Promise((resolve, reject) => {
+    timers.set('connect', ms, () => {
+      reject(new Error(`the pool had no free connection for ${ms} ms`));
+      connecting.then((client) => client.release(), ignore);
+    });
+    connecting.then(resolve, reject).finally(() => timers.clearAll());
+  });
 }
 
 function callOf(name: string, values: readonly unknown[]): string {

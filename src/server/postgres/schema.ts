@@ -6,12 +6,19 @@
  * keeps the plans of functions, which also works behind PgBouncer. Texts are escaped by `toText` of rows.ts.
  */
 
-/** The tables are empty when the first plans are made, and a plan that scans them would stay. */
-const PLANNED = `set search_path = $schema, pg_temp
+/**
+ * The tables may be empty when a plan is made, and a plan that scans them would stay. These settings still allow a scan of a
+ * whole index. So a query reaches a large table only by its key, or in a lateral subquery that `offset 0` or `limit` keeps
+ * apart. The server does not notice that a worker has given up a statement which waits for a lock, so that wait has an end.
+ */
+const PLANNED = `set search_path = $schema, pg_temp set lock_timeout = '2s'
   set plan_cache_mode = force_generic_plan set enable_seqscan = off set enable_bitmapscan = off
   set enable_hashjoin = off set enable_mergejoin = off set jit = off`;
 const WRITES = `language plpgsql ${PLANNED}`;
 const READS = `language plpgsql stable ${PLANNED}`;
+
+/** A function that returns large rows stops after so many bytes, so that it ends well within a lease. */
+export const PART_BYTES = 4_000_000;
 
 const TABLES = `
 create table store (
@@ -67,8 +74,9 @@ create table actor_rows (
   view text not null,
   details text not null
 ) with (fillfactor = 70);
-create index on actor_rows (summary, name);
-create index on actor_rows (summary, since_ms, name);
+-- The condition keeps a search by name from reading one of these through.
+create index on actor_rows (summary, name) where summary is not null;
+create index on actor_rows (summary, since_ms, name) where summary is not null;
 create index on actor_rows (due_ms, name) where due_ms is not null;
 create index on actor_rows (partition) where needs_recovery;
 
@@ -131,7 +139,7 @@ create table outbox (
   id text collate "C" primary key,
   message text not null
 );
-create index on outbox (partition, epoch, position, index, place);
+create index on outbox (partition, epoch desc, position, index, place);
 `;
 
 const SESSIONS = `
@@ -158,7 +166,8 @@ create function topology() returns json ${READS} as $$ begin
     'owners', (select json_agg(session order by partition) from partitions)) from store where is_one);
 end $$;
 
--- known_index is the latest commit that the database has confirmed to this process, in known_session.
+-- known_index is the latest commit that the database has confirmed to this process, in known_session. That is null if the
+-- session had no commit of its own.
 create function join_cluster(
   own text, own_process text, own_worker text, own_address text, lease_ms int, known_session text, known_index bigint
 ) returns json ${WRITES} as $$
@@ -170,7 +179,8 @@ begin
   if state.restore_time > clock_timestamp() - interval '10 seconds' then return null; end if;
   if state.restore_time is not null then perform abort_restore(); end if;
   perform end_sessions(array(select session from sessions where ended_at is null and process = own_process));
-  kept := coalesce((select last_index from sessions where session = known_session), 0);
+  kept := case when known_session is null then highest_index()
+    else coalesce((select last_index from sessions where session = known_session), 0) end;
   if kept < known_index and state.floor <= known_index then
     -- Clients have seen the lost indexes, so no later step gets one of them.
     perform end_sessions(array(select session from sessions where ended_at is null));
@@ -275,8 +285,21 @@ begin
   return true;
 end $$;
 
-create function load_actors(names text[]) returns setof actor_rows ${READS} as $$ begin
-  return query select * from actor_rows where name = any(names);
+-- With the type of the table as its result, a call would wait for a lock before lock_timeout applies.
+create function load_actors(names text[]) returns table (
+  index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint, due_ms double precision,
+  partition smallint, needs_recovery boolean, name text, summary text, view text, details text
+) ${READS} as $$
+declare
+  bytes int := 0;
+begin
+  for index, born, first_step, next_step, since_ms, due_ms, partition, needs_recovery, name, summary, view, details in
+    select * from actor_rows a where a.name = any(names)
+  loop
+    return next;
+    bytes := bytes + octet_length(view) + octet_length(details);
+    exit when bytes >= ${PART_BYTES};
+  end loop;
 end $$;
 
 -- The record of each request that has one, by its place in the lists. It has no outcome if it is below the floor.
@@ -284,8 +307,8 @@ create function load_requests(keys text[], numbers bigint[])
 returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} as $$ begin
   return query
     select k.place, r.index, r.hash, case when r.number >= 0 then r.outcome end
-    from unnest(keys, numbers) with ordinality k (key, number, place)
-    join requests r on r.key = k.key and r.number = any(array[-1, k.number])
+    from unnest(keys, numbers) with ordinality k (key, number, place),
+      lateral (select * from requests where key = k.key and number = any(array[-1, k.number]) offset 0) r
     where r.number >= 0 or r.index > k.number;
 end $$;
 
@@ -297,14 +320,25 @@ create function highest_numbers(keys text[]) returns table (highest bigint) ${RE
     from unnest(keys) with ordinality k (key, place) order by place;
 end $$;
 
--- Marks the messages that the owner has, and returns the next ones.
+-- Marks the messages that the owner has, and returns the next ones. Each owner marks the oldest messages of a partition
+-- first, so a higher epoch means an older message. No partition always comes last.
 create function fetch_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
-returns table (id text, partition smallint, message text) ${WRITES} as $$ begin
-  update outbox o set epoch = k.epoch from unnest(known, known_epochs) k (id, epoch) where o.id = k.id and o.epoch < k.epoch;
-  return query
-    select o.id, o.partition, o.message from unnest(held, epochs) h (partition, epoch)
-    join outbox o on o.partition = h.partition and o.epoch < h.epoch
-    order by o.position, o.index, o.place limit most;
+returns table (id text, partition smallint, message text) ${WRITES} as $$
+declare
+  marks jsonb := jsonb_object(known, known_epochs::text[]);
+  bytes int := 0;
+begin
+  update outbox o set epoch = (marks ->> o.id)::bigint where o.id = any(known) and o.epoch < (marks ->> o.id)::bigint;
+  for id, partition, message in
+    select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
+      select o.id, o.partition, o.message from outbox o where o.partition = h.partition and o.epoch < h.epoch
+      order by o.epoch desc, o.position, o.index, o.place limit most) o
+    limit most
+  loop
+    return next;
+    bytes := bytes + octet_length(message);
+    exit when bytes >= ${PART_BYTES};
+  end loop;
 end $$;
 
 -- The due timers after a position of the index, and one more.
@@ -329,7 +363,9 @@ declare
 begin
   insert into requests select -1, f.floor, 0, now(), f.key, f.series, '' from unnest(floor_keys, floor_series, floors) f (key, series, floor)
     order by f.key on conflict (key, number) do update set index = greatest(requests.index, excluded.index), time = now();
-  delete from requests r using unnest(floor_keys, floors) f (key, floor) where r.key = f.key and r.number between 0 and f.floor - 1;
+  for place in 1 .. cardinality(floor_keys) loop
+    delete from requests where key = floor_keys[place] and number between 0 and floors[place] - 1;
+  end loop;
   delete from requests where ctid = any(array(
     select ctid from requests where time < now() - interval '1 hour' order by time limit most for update skip locked));
   get diagnostics expired = row_count;
@@ -372,7 +408,8 @@ create function read_actors(names text[], homes smallint[])
 returns table ("position" bigint, index bigint, since_ms bigint, view text, details text) ${READS} as $$ begin
   return query
     select p.position, a.index, a.since_ms, a.view, a.details
-    from positions(names, homes) p left join actor_rows a on a.name = names[p.place] order by p.place;
+    from positions(names, homes) p
+    left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place;
 end $$;
 
 -- For each stream: whether it can get all steps after its index, and whether it has them all.
@@ -390,11 +427,11 @@ returns table ("position" bigint, is_complete boolean, is_current boolean) ${REA
     order by w.place;
 end $$;
 
--- The next steps of each stream: at most 100, and about a megabyte.
+-- The next steps of each stream: at most 100, and about a megabyte. A stream from before a loss of commits finds a gap.
 create function next_steps(names text[], cursors bigint[])
 returns table (place bigint, index bigint, before bigint, view text, emitted text) ${READS} as $$ begin
   return query
-    select w.place, s.index, s.before, s.view, s.emitted
+    select w.place, s.index, greatest(s.before, (select floor from store where is_one)), s.view, s.emitted
     from unnest(names, cursors) with ordinality w (name, cursor, place) cross join lateral (
       select s.*, sum(octet_length(s.view) + octet_length(s.emitted)) over (
         order by s.index rows between unbounded preceding and 1 preceding) earlier

@@ -17,6 +17,7 @@ import {
   toText,
   Writes,
 } from './rows.ts';
+import { PART_BYTES } from './schema.ts';
 import type { Session } from './session.ts';
 
 /** What a store needs of its worker. */
@@ -67,6 +68,7 @@ const MAX_SERIES = 10_000;
 /** A series with so many numbers above its floor is read again. */
 const MAX_COMMITTED = 1000;
 const MAX_FETCHED = 1000;
+const RETRY_MS = 200;
 /** The memory for actors that have no work. */
 const CACHE_BYTES = 32 * 1024 * 1024;
 const ENTRY_BYTES = 500;
@@ -133,22 +135,14 @@ export class PostgresStore implements ActorStore {
 
   /** Begins to serve partitions. */
   adopt(claims: readonly Claim[]): void {
-    const { id, database } = this.#session;
+    const { id } = this.#session;
     for (const [number, epoch] of claims)
       this.#partitions.set(number, { number, epoch, token: id + epoch.toString(36), isDraining: false });
     this.#series.clear();
     this.#inTurn(async () => {
       this.#timers = new DueTimers();
-      const text =
-        'select name from $schema.actor_rows where needs_recovery and partition = any($1) order by name';
-      const rows = await this.#session.insist(() =>
-        database.read<{ name: string }>(text, [claims.map(([one]) => one)]),
-      );
-      this.#onScan(
-        rows.map(({ name }) => fromText(name)),
-        [],
-      );
     });
+    this.#session.run(() => this.#findUnfinished(claims.map(([one]) => one)));
     this.fetchMessages();
   }
 
@@ -259,8 +253,22 @@ export class PostgresStore implements ActorStore {
           [],
           kept.map(({ message }) => JSON.parse(message) as OutboxMessage),
         );
-      if (rows.length === MAX_FETCHED) this.fetchMessages();
+      if (rows.length === MAX_FETCHED || mayBeCut(rows.map(({ message }) => message))) this.fetchMessages();
     });
+  }
+
+  /** This can take long, and shares its connections with the reads of clients. So neither commits nor the lease wait for it. */
+  async #findUnfinished(partitions: readonly number[]): Promise<void> {
+    const text =
+      'select name from $schema.actor_rows where needs_recovery and partition = any($1) order by name';
+    const session = this.#session;
+    const rows = await session.attempt(() => session.database.read<{ name: string }>(text, [partitions]));
+    const again = () => session.run(() => this.#findUnfinished(partitions));
+    if (rows === undefined) return session.timers.set(`unfinished ${partitions}`, RETRY_MS, again);
+    this.#onScan(
+      rows.map(({ name }) => fromText(name)),
+      [],
+    );
   }
 
   #isNew({ series, number }: Once): boolean {
@@ -270,7 +278,6 @@ export class PostgresStore implements ActorStore {
       return number > known.highest && number >= known.floor && !known.committed.includes(number);
     const fresh = { highest: Number.POSITIVE_INFINITY, floor: 0, committed: [] };
     this.#series.set(series, fresh);
-    // In its turn, the read sees all changes that `committed` lacks.
     if (this.#unread.size === 0) this.#inTurn(() => this.#readSeries());
     this.#unread.set(series, fresh);
     return false;
@@ -278,6 +285,10 @@ export class PostgresStore implements ActorStore {
 
   async #readSeries(): Promise<void> {
     const unread = [...this.#unread];
+    // In its turn, the read sees all changes but these, which may be older than their series.
+    for (const { changes } of this.#batches)
+      for (const { request } of changes)
+        if (request !== undefined && this.#unread.has(request.once.series)) this.#note(request.once);
     this.#unread.clear();
     const rows = await this.#rows<{ highest: number }>('highest_numbers', [
       unread.map(([series]) => keyOf(series).key),
@@ -367,8 +378,9 @@ export class PostgresStore implements ActorStore {
     );
     if (missing.size === 0) return;
     const rows = await this.#rows<ActorColumns>('load_actors', [[...missing.keys()]]);
-    for (const entry of missing.values()) entry.stored = null;
     for (const columns of rows) (missing.get(columns.name) as Entry).stored = storedIn(columns);
+    if (mayBeCut(rows.flatMap(({ view, details }) => [view, details]))) return this.#fill(loads);
+    for (const entry of missing.values()) entry.stored ??= null;
   }
 
   async #firstsOf(loads: readonly Load[]): Promise<ReadonlyMap<Load, Loaded['first']>> {
@@ -401,6 +413,11 @@ export class PostgresStore implements ActorStore {
     );
     return { ...outcome, view: fromText(step?.view ?? '') };
   }
+}
+
+/** Whether a function may have stopped after rows with these texts. A character has at most three bytes. */
+function mayBeCut(texts: readonly string[]): boolean {
+  return 3 * texts.reduce((sum, { length }) => sum + length, 0) >= PART_BYTES;
 }
 
 function loadedOf({ stored }: Entry, first: Loaded['first']): Loaded {

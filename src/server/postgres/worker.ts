@@ -85,8 +85,9 @@ export class Worker {
   readonly #timers = new NamedTimers();
   readonly #stopped = new ReplaySubject<void>(1);
   #ownership: Ownership | null = null;
-  /** The latest session with a commit, until the database has shown that it still has that commit. */
-  #unverified: Session | null = null;
+  /** The latest commit that the database has confirmed, and its session if that was the previous one of this worker. */
+  #known: readonly [session: string | null, index: number] = [null, 0];
+  #announcedMs = Number.NEGATIVE_INFINITY;
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
@@ -134,6 +135,10 @@ export class Worker {
     return new Promise((resolve) => this.#stopped.subscribe(resolve));
   }
 
+  get #tickMs(): number {
+    return Math.min(LONGEST_TICK_MS, this.#options.leaseMs / RENEWALS_PER_LEASE);
+  }
+
   #tell(event: OwnershipEvent): void {
     if (this.#chart.snapshot.status === 'active') this.#chart.inbox.next(event);
     if (this.#chart.snapshot.status === 'active') return;
@@ -143,10 +148,7 @@ export class Worker {
 
   #carryOut(effect: OwnershipEffect): void {
     if (effect.type === 'join') return void this.#join();
-    if (effect.type === 'wait') {
-      const ms = Math.min(LONGEST_TICK_MS, this.#options.leaseMs / RENEWALS_PER_LEASE);
-      return this.#timers.set('tick', ms, () => this.rebalance());
-    }
+    if (effect.type === 'wait') return this.#timers.set('tick', this.#tickMs, () => this.rebalance());
     const ownership = this.#ownership as Ownership;
     if (effect.type === 'abandon') this.#abandon(ownership);
     else if (effect.type === 'drain') this.#drain(ownership, effect.claims);
@@ -162,8 +164,8 @@ export class Worker {
 
   async #join(): Promise<void> {
     const { id, process, address, database, leaseMs, log } = this.#options;
-    const [own, sentMs, earlier] = [randomId(), monotonicMs(), this.#unverified];
-    const values = [own, process, id, address, leaseMs, earlier?.id, earlier?.confirmedIndex ?? 0];
+    const [own, sentMs] = [randomId(), monotonicMs()];
+    const values = [own, process, id, address, leaseMs, ...this.#known];
     const joined = await database
       .call<{ index: number; hasLost: boolean } | null>('join_cluster', ...values)
       .then(
@@ -179,7 +181,7 @@ export class Worker {
         },
       );
     if (joined === null) return this.#tell({ type: 'join.failed' });
-    this.#unverified = null;
+    this.#known = [null, joined.hasLost ? 0 : this.#known[1]];
     if (joined.hasLost) {
       this.counts.rollbacks += 1;
       log.error(
@@ -201,6 +203,7 @@ export class Worker {
       onLost: (reason) => {
         log.warn(`this worker has lost its ${counted(this.partitions, 'partition')}: ${reason}`);
         this.counts.lostSessions += 1;
+        this.trouble ??= `this worker has lost its session in the database: ${reason}`;
         this.#tell({ type: 'lost' });
       },
     });
@@ -252,7 +255,11 @@ export class Worker {
     }
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
     this.events.next({ type: 'topology', topology });
-    if (this.partitions === 0) this.events.next({ type: 'rebalance' });
+    // The others renew when they hear this. Two workers without partitions must not keep each other at it.
+    if (this.partitions === 0 && monotonicMs() >= this.#announcedMs + this.#tickMs) {
+      this.#announcedMs = monotonicMs();
+      this.events.next({ type: 'rebalance' });
+    }
     // The notice of a sender may have been lost.
     store.fetchMessages();
     this.#wake();
@@ -305,7 +312,7 @@ export class Worker {
 
   #abandon({ session, store, owner }: Ownership): void {
     this.#ownership = null;
-    if (session.hasCommitted) this.#unverified = session;
+    if (session.hasCommitted) this.#known = [session.id, session.confirmedIndex];
     const invocations = owner.close();
     while (invocations.hasWork) invocations.work();
     session.close();

@@ -33,6 +33,11 @@ export class DatabaseProxy {
     return (await Promise.all(this.#held.splice(0).map((send) => send()))).length;
   }
 
+  /** The open connections pass nothing from now on, and do not end. That is what a host does that has lost its power. */
+  silence(): void {
+    for (const socket of this.#sockets) socket.removeAllListeners('data').removeAllListeners('close');
+  }
+
   end(): void {
     this.#server.close();
     for (const socket of this.#sockets) socket.destroy();

@@ -8,7 +8,9 @@ import { firstValueFrom, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
+import { Database } from '../../../src/server/postgres/database.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import {
@@ -236,6 +238,73 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     proxy.end();
   });
 
+  it('takes over large actors and their large events in parts, so no statement outlasts its lease', async () => {
+    const big = createMachine({
+      context: { text: 'x'.repeat(1_500_000) },
+      on: {
+        TELL: {
+          actions: sendTo(
+            ({ system }) => system.get('register/a'),
+            ({ context }) => write(context.text),
+          ),
+        },
+      },
+    });
+    const { client, sql, restart, ask } = await workers(1, { big, register });
+    const ids = range(4).map(String);
+    await client.actor('register', 'a').create();
+    await client.actor('register', 'a').pause();
+    for (const id of ids) await client.actor('big', id).send({ type: 'TELL' });
+    expect([
+      (
+        await sql(
+          'select from $schema.load_actors(array(select name from $schema.actor_rows where name like $$big/%$$))',
+        )
+      ).length,
+      (
+        await sql(
+          `select from $schema.fetch_messages('{${partitionOf('register/a')}}', '{9}', '{}', '{}', 9)`,
+        )
+      ).length,
+    ]).toEqual([3, 3]);
+    await restart();
+    const created = await Promise.allSettled(ids.map((id) => client.actor('big', id).create()));
+    expect(created).toMatchObject(ids.map(() => ({ reason: { status: 409 } })));
+    await ask('POST', '/actors/register/a/resume', {});
+    await expect.poll(() => sql('select from $schema.outbox'), PATIENT).toEqual([]);
+  });
+
+  it('serves reads while backups wait for their clients', async () => {
+    const { store, storeSchema: schema } = await newSchema();
+    const database = new Database({
+      store,
+      schema,
+      timeoutMs: 3000,
+      option: 'store',
+      log: createLogger('silent'),
+    });
+    onTestFinished(() => database.close());
+    const begun = range(8).map(
+      () =>
+        new Promise((resolve, reject) =>
+          database
+            .transaction('read committed', 60_000, () => new Promise(() => resolve(null)))
+            .catch(reject),
+        ),
+    );
+    await Promise.all(begun);
+    expect(await database.read('select 1 as one')).toEqual([{ one: 1 }]);
+  });
+
+  it('leaves no statements behind that wait for a lock', async () => {
+    const { store, storeSchema, sql } = await workers();
+    const locker = new pg.Client(store);
+    await locker.connect();
+    onTestFinished(() => locker.end());
+    await locker.query(`begin; lock table ${storeSchema}.actor_rows`);
+    await expect(sql("select $schema.load_actors('{a}')")).rejects.toThrow('lock timeout');
+  }, 20_000);
+
   it('is fenced: a commit that arrives after its lease overwrites nothing', async () => {
     const { server, store, storeSchema } = await newSchema();
     const proxy = await DatabaseProxy.start(server.port);
@@ -300,6 +369,21 @@ describe.skipIf(!hasPostgres)('several workers', () => {
         (a: number, b: number) => a - b,
       );
     await expect.poll(heard, PATIENT).toEqual(ids.map((number) => 3 * number));
+  });
+
+  it('that wait for partitions do not keep each other renewing', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    await (await worker({ store, storeSchema })).stop();
+    await server.sql(`set search_path = ${storeSchema};
+      select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', 600000, null, 0); select acquire('dead', 256)`);
+    const calls = vi.spyOn(Database.prototype, 'call');
+    onTestFinished(() => calls.mockRestore());
+    const beganMs = performance.now();
+    await Promise.all(range(2).map(() => worker({ store, storeSchema })));
+    const renewals = () => calls.mock.calls.filter(([name]) => name === 'renew').length;
+    await expect.poll(renewals, PATIENT).toBeGreaterThan(14);
+    // In each tick of 500 ms, a worker renews once for itself, and at most once for the other.
+    expect(renewals()).toBeLessThanOrEqual(4 * (2 + (performance.now() - beganMs) / 500));
   });
 
   it('take no request from a stranger on their peer port', async () => {
@@ -421,6 +505,8 @@ describe.skipIf(!hasPostgres)('trouble', () => {
         /database shop at 127.0.0.1:1: .*ECONNREFUSED.*that the server runs/,
       ],
       [{ store: 'postgres://me:s3cret@host:port/shop' }, /store: it is no URL/],
+      [{ store: 'postgres://me:1/s3cret@host/shop' }, /store: it is no URL/],
+      [{ store: `${store}?sslmode=prefer` }, /does not support SSL.*sslmode=disable/],
       [{ store: 'mysql://me:s3cret@host/shop' }, /store is not for PostgreSQL; it takes a URL/],
       [{ store: server.urlOf('app:s3cret', 'none') }, /"none" does not exist; create it/],
       [{ store: server.urlOf('app', storeSchema) }, /encoding is LATIN1/],
@@ -476,6 +562,36 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       .toEqual([]);
   });
 
+  it('with a silent database ends the open reads, and the worker does not try its other old connections', async () => {
+    const { server, storeSchema } = await newSchema();
+    const proxy = await DatabaseProxy.start(server.port);
+    onTestFinished(() => proxy.end());
+    const node = await worker({ store: proxy.url, storeSchema, leaseMs: 1000 });
+    const list = async () => {
+      const answer = await fetch(`${node.url}/actors/register`);
+      return `${answer.status} ${await answer.text()}`;
+    };
+    await Promise.all(range(6).map(list));
+    proxy.silence();
+    expect(await list()).toMatch(/^503 .*has not answered within 1000 ms/);
+    await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(200);
+    expect((await Promise.all(range(6).map(list))).join()).not.toContain('Query read timeout');
+  });
+
+  it('with an exhausted pool does not keep a worker from stopping', async () => {
+    const { store, storeSchema } = await newSchema();
+    const pool = new pg.Pool({ connectionString: store, max: 1 });
+    const node = await worker({ store: pool, storeSchema, leaseMs: 500 });
+    const held = await pool.connect();
+    const ready = async () => (await fetch(`${node.url}/ready`)).text();
+    await expect
+      .poll(ready, { ...PATIENT, timeout: 20_000 })
+      .toContain('no free connection')
+      .finally(() => held.release());
+    await node.stop();
+    await pool.end();
+  });
+
   it('is survived: an outage gives 503, and a database that went back in time is noticed', async () => {
     const server = await PostgresServer.start('synchronous_commit=off');
     const proxy = await DatabaseProxy.start(server.port);
@@ -497,10 +613,17 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       applied: false,
     });
     await server.run();
-    expect(await (await read()).json()).toMatchObject({ context: { value: 'durable' } });
+    await expect
+      .poll(async () => (await read()).json(), PATIENT)
+      .toMatchObject({ context: { value: 'durable' } });
     const { index: latest } = await node.send('register', 'b', write(1), { idempotencyKey: 'k' });
     expect(log.join()).not.toContain('back in time');
 
+    // The session that meets the loss has no commit of its own.
+    const live = () => server.sql('select from actorum.sessions where ended_at is null');
+    await server.sql('select actorum.end_sessions(array(select session from actorum.sessions))');
+    await expect.poll(live, PATIENT).toHaveLength(1);
+    const open = await fetch(`${node.url}/actors/register/a`, { headers: { accept: 'text/event-stream' } });
     proxy.target = earlier.port;
     await server.crash();
     await expect.poll(() => log.join(), PATIENT).toContain('has gone back in time');
@@ -511,5 +634,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       headers: { accept: 'text/event-stream' },
     });
     expect(stream.status).toBe(410);
+    // A stream that was open ends, and does not go on as if nothing was lost.
+    for await (const chunk of open.body ?? []) expect(Buffer.from(chunk).toString()).not.toContain('later');
   });
 });

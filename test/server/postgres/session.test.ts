@@ -1,0 +1,75 @@
+import { setImmediate } from 'node:timers/promises';
+import { expect, it, onTestFinished } from 'vitest';
+import type { ActorChange } from '../../../machines/durable/changes.ts';
+import { monotonicMs } from '../../../src/host/clock.ts';
+import type { Database } from '../../../src/server/postgres/database.ts';
+import { partitionOf } from '../../../src/server/postgres/rows.ts';
+import { Session } from '../../../src/server/postgres/session.ts';
+import { PostgresStore } from '../../../src/server/postgres/store.ts';
+
+/** The store of a session on a scripted database, for orders of events that a real one seldom shows. */
+
+const once = (series: string, number: number) => ({ series, number, floor: 1 });
+const change = (series: string, number: number): ActorChange => ({
+  name: 'a/b',
+  timeMs: 0,
+  request: { once: once(series, number), hash: 0, outcome: { type: 'delete_ok' } },
+});
+
+async function turns(): Promise<void> {
+  for (let turn = 0; turn < 5; turn += 1) await setImmediate();
+}
+
+/** @param read answers the statements on the connections for clients */
+function scripted(read: () => Promise<unknown[]>) {
+  const commits: (() => void)[] = [];
+  const lookups: unknown[] = [];
+  const database = {
+    read,
+    call: () => new Promise((resolve) => commits.push(() => resolve(true))),
+    async rows(name: string, [keys, numbers]: [unknown[], unknown[]]) {
+      if (name === 'load_requests') lookups.push(...numbers);
+      return name === 'highest_numbers' ? keys.map(() => ({ highest: 0 })) : [];
+    },
+  } as unknown as Database;
+  const session = new Session('s', 0, monotonicMs(), {
+    database,
+    leaseMs: 1e6,
+    onLost() {},
+    onStatement() {},
+  });
+  onTestFinished(() => session.close());
+  const store = new PostgresStore(session, { onCommit() {}, onSent() {}, isFull: () => false });
+  store.adopt([[partitionOf('a/b'), 1]]);
+  return { store, commits, lookups };
+}
+
+it('does not take a numbered request for new if its commit has queued behind the read of its series', async () => {
+  const { store, commits, lookups } = scripted(async () => []);
+  const load = (series: string, number: number) => {
+    store.load('a/b', once(series, number), () => {});
+    return turns();
+  };
+  await load('client', 5);
+  store.commit([{ name: 'a/b', timeMs: 0 }], () => {});
+  await load('other', 1);
+  // The store forgets all series, so the commit of 5 is not noted.
+  store.adopt([[partitionOf('a/b') + 1, 1]]);
+  store.commit([change('client', 5)], () => {});
+  await load('client', 6);
+  for (const _ of [1, 2]) {
+    commits.shift()?.();
+    await turns();
+  }
+  lookups.length = 0;
+  await load('client', 5);
+  await load('client', 7);
+  expect(lookups).toEqual([5]);
+});
+
+it('commits while the search for the invocations of a new partition waits for a connection', async () => {
+  const { store, commits } = scripted(() => new Promise(() => {}));
+  store.load('a/b', null, () => store.commit([change('client', 1)], () => {}));
+  await turns();
+  expect(commits).toHaveLength(1);
+});
