@@ -1166,8 +1166,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a step runs on the committed state, and misses the uncommitted ones',
     file: 'src/actors/owner.ts',
-    search: 'if (actor.row === undefined) Object.assign(actor, { row, index });',
-    replace: 'Object.assign(actor, { row, index });',
+    search: 'if (actor.row === undefined) {',
+    replace: '{',
     ...DEPLOYS,
   },
   {
