@@ -94,7 +94,7 @@ export class Owner {
   readonly #outbox: Outbox;
   readonly #actors = new TransientMap<string, Owned>();
   /** For each request under way, the copies that wait for its end. */
-  readonly #copies = new TransientMap<string, (() => void)[]>();
+  readonly #copies = new TransientMap<string, ((index: number) => void)[]>();
   /** The actors that this code cannot read, as far as that was logged. */
   readonly #unreadable = new Set<string>();
   #queue: Job[] = [];
@@ -166,7 +166,13 @@ export class Owner {
     if (once === null) return this.#submit(name, op, { once, hash: 0, ifIndex, first: null, reply });
     const id = `${once.number} ${once.series}`;
     const copies = this.#copies.get(id);
-    if (copies !== undefined) return void copies.push(() => this.request(op, once, reply));
+    // A request for another actor is no copy, and that actor may move to another owner meanwhile.
+    if (copies !== undefined)
+      return void copies.push((index) =>
+        this.#actors.has(name) || this.#holds(name)
+          ? this.request(op, once, reply)
+          : reply(reusedKey(once), index),
+      );
     this.#copies.set(id, []);
     this.#submit(name, op, {
       once,
@@ -177,7 +183,7 @@ export class Owner {
         const waiting = this.#copies.get(id) ?? [];
         this.#copies.delete(id);
         reply(outcome, index);
-        for (const again of waiting) again();
+        for (const again of waiting) again(index);
       },
     });
   }

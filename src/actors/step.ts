@@ -172,7 +172,7 @@ export function titleOf(name: string): string {
 }
 
 function withoutType(name: string, cause: Cause): StepResult {
-  const text = `${titleOf(name)} cannot be read: the leader has no machine "${partsOf(name)[0]}"; start it with that machine`;
+  const text = `${titleOf(name)} cannot be read: the process that runs it has no machine "${partsOf(name)[0]}"; start it with that machine`;
   const failure = { text, isUnreadable: true };
   if (cause.type === 'message') return { failure, isHeld: true };
   return { failure, refusal: { type: 'error', code: ERROR.keyDoesNotExist, text } };

@@ -140,7 +140,8 @@ function usageError(definition: CommandUnknownOpts, { code, message }: Commander
       );
     case 'commander.excessArguments':
       return new UsageError(
-        `unexpected argument "${definition.args[definition.registeredArguments.length]}"`,
+        // A URL may have a password.
+        `unexpected argument "${definition.args[definition.registeredArguments.length]?.replace(/:\/\/.*@/s, '://…@')}"`,
         hint,
       );
     default:

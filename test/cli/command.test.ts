@@ -59,6 +59,10 @@ test.each([
   [['f', '--ofset', '1'], 'there is no option --ofset; did you mean --offset?'],
   [['--frob', '--help'], 'there is no option --frob; try: npx actorum try --help'],
   [['f', '-q', '--mode', 'vv'], '--quiet does not work with --mode; leave one of the two out'],
+  [
+    ['f', 'postgres://me:s3/cr@t@db/shop'],
+    'unexpected argument "postgres://…@db/shop"; try: npx actorum try --help',
+  ],
   [['f', 'stray'], 'unexpected argument "stray"; try: npx actorum try --help'],
   [[], 'the file is missing; write: npx actorum try [options] <file>'],
   [['f', '\u2013-rate'], '"\u2013-rate" has an en dash (U+2013) in place of a hyphen; type it again: --rate'],

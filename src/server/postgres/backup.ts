@@ -6,8 +6,9 @@ import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import { type ActorColumns, fromText, MAX_TYPE_BYTES, rowIn, stepIn, toText, Writes } from './rows.ts';
 
-/** Rows may have several megabytes each. */
-const PAGE_ROWS = 64;
+/** The rows of one page. A large row may have 12 MB. */
+const PAGE_ROWS = { small: 64, large: 2 } as const;
+const LARGE_BYTES = 100_000;
 /** The server ends a backup or a part of a restore when its worker is silent for so long. */
 const IDLE_MS = { backup: 90_000, restore: 10_000 } as const;
 
@@ -43,14 +44,27 @@ export function backupStore(database: Database, cluster: string): BackupStore {
 }
 
 async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
-  async function* all<Row>(select: string, recordsOf: (row: Row) => BackupRecord | readonly BackupRecord[]) {
-    await query(`declare found no scroll cursor for ${select}`);
-    const next = () => query<Row>(`fetch ${PAGE_ROWS} from found`);
-    for (let rows = await next(); rows.length > 0; rows = await next())
-      yield rows.flatMap(recordsOf).map((record) => JSON.stringify(record));
-    await query('close found');
+  /** @param texts the columns that can be long. The rows in which they are come last. */
+  async function* all<Row>(
+    select: string,
+    texts: readonly string[],
+    recordsOf: (row: Row) => BackupRecord | readonly BackupRecord[],
+  ) {
+    const bytes = [0, ...texts.map((text) => `octet_length(${text})`)].join(' + ');
+    for (const [is, count] of [
+      ['<=', PAGE_ROWS.small],
+      ['>', PAGE_ROWS.large],
+    ]) {
+      await query(
+        `declare found no scroll cursor for select * from (${select}) t where ${bytes} ${is} ${LARGE_BYTES}`,
+      );
+      const next = () => query<Row>(`fetch ${count} from found`);
+      for (let rows = await next(); rows.length > 0; rows = await next())
+        yield rows.flatMap(recordsOf).map((record) => JSON.stringify(record));
+      await query('close found');
+    }
   }
-  yield* all<ActorColumns>('select * from $schema.actor_rows', (columns) => ({
+  yield* all<ActorColumns>('select * from $schema.actor_rows', ['view', 'details'], (columns) => ({
     actor: fromText(columns.name),
     index: columns.index,
     since: columns.since_ms,
@@ -59,6 +73,7 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
   }));
   yield* all<{ name: string; number: number; index: number; before: number } & Parameters<typeof stepIn>[0]>(
     'select s.* from $schema.steps s join $schema.actor_rows a using (name) where s.index >= a.born and s.number >= a.first_step',
+    ['cause', 'view', 'emitted'],
     ({ name, number, index, before, ...step }) => ({
       history: fromText(name),
       number,
@@ -68,20 +83,17 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
     }),
   );
   // The indexes of different senders cannot be compared, so the places give the order.
-  let place = 0;
-  yield* all<{ message: string }>(
-    'select message from $schema.outbox order by position, index, place',
-    ({ message }) => ({
-      message: JSON.parse(message),
-      index: 0,
-      place: place++,
-    }),
+  yield* all<{ message: string; place: number }>(
+    'select message, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
+    ['message'],
+    ({ message, place }) => ({ message: JSON.parse(message), index: 0, place }),
   );
   yield* all<{ series: string; floor: number; results: [number, First][] }>(
     `select coalesce(max(series), key) as series, coalesce(max(index) filter (where number < 0), 0) as floor,
        coalesce(json_agg(json_build_array(number, json_build_array(index, nullif(outcome, '')::json, hash)) order by number)
          filter (where number >= 0), '[]') as results
      from $schema.requests group by key`,
+    [],
     ({ series, floor, results }) => seriesRecords(fromText(series), floor, results),
   );
 }

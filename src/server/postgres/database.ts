@@ -94,7 +94,7 @@ export class Database {
       reads: poolOf(CONNECTIONS.reads),
       transactions: poolOf(CONNECTIONS.transactions),
     };
-    this.title = `the database ${database} at ${host}:${port}`;
+    this.title = `the database ${database ?? 'without a name'} at ${host}:${port}`;
   }
 
   /** For leases, loads and commits. */

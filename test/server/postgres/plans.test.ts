@@ -49,6 +49,8 @@ it.skipIf(!hasPostgres).each([0, 3])('plans that are made for %i rows fit large 
   await client.query(fill(1, 2500));
   const costly = [];
   for (const call of CALLS) {
+    // A call may also have to read the catalog again.
+    await client.query(`select * from ${call}`);
     const { rows } = await client.query(`explain (analyze, buffers, format json) select * from ${call}`);
     const [{ Plan: plan }] = rows[0]['QUERY PLAN'];
     const pages = plan['Shared Hit Blocks'] + plan['Shared Read Blocks'];

@@ -7,9 +7,11 @@ import pg from 'pg';
 import { firstValueFrom, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
+import { Owner } from '../../../src/actors/owner.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
+import { backupStore } from '../../../src/server/postgres/backup.ts';
 import { Database } from '../../../src/server/postgres/database.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
 import { createAuthority } from '../../support/certificates.ts';
@@ -54,6 +56,18 @@ async function worker(options: NodeOptions): Promise<EmbeddedNode> {
   });
   onTestFinished(() => node.stop());
   return node;
+}
+
+function connected(store: string, schema: string): Database {
+  const database = new Database({
+    store,
+    schema,
+    timeoutMs: 3000,
+    option: 'store',
+    log: createLogger('silent'),
+  });
+  onTestFinished(() => database.close());
+  return database;
 }
 
 /** What the process writes to a stream, until the end of the test. */
@@ -250,7 +264,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
         },
       },
     });
-    const { client, sql, restart, ask } = await workers(1, { big, register });
+    const { client, sql, restart, ask, store, storeSchema } = await workers(1, { big, register });
     const ids = range(4).map(String);
     await client.actor('register', 'a').create();
     await client.actor('register', 'a').pause();
@@ -267,6 +281,15 @@ describe.skipIf(!hasPostgres)('a worker', () => {
         )
       ).length,
     ]).toEqual([3, 3]);
+    const database = connected(store, storeSchema);
+    const lengths: number[] = [];
+    await backupStore(database, '').backup(async (_header, pages) => {
+      for await (const page of pages) lengths.push(page.join().length);
+    });
+    expect([lengths.reduce((a, b) => a + b) > 12 * 1_500_000, Math.max(...lengths) < 4_000_000]).toEqual([
+      true,
+      true,
+    ]);
     await restart();
     const created = await Promise.allSettled(ids.map((id) => client.actor('big', id).create()));
     expect(created).toMatchObject(ids.map(() => ({ reason: { status: 409 } })));
@@ -275,15 +298,8 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   });
 
   it('serves reads while backups wait for their clients', async () => {
-    const { store, storeSchema: schema } = await newSchema();
-    const database = new Database({
-      store,
-      schema,
-      timeoutMs: 3000,
-      option: 'store',
-      log: createLogger('silent'),
-    });
-    onTestFinished(() => database.close());
+    const { store, storeSchema } = await newSchema();
+    const database = connected(store, storeSchema);
     const begun = range(8).map(
       () =>
         new Promise((resolve, reject) =>
@@ -384,6 +400,34 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     await expect.poll(renewals, PATIENT).toBeGreaterThan(14);
     // In each tick of 500 ms, a worker renews once for itself, and at most once for the other.
     expect(renewals()).toBeLessThanOrEqual(4 * (2 + (performance.now() - beganMs) / 500));
+  });
+
+  it('refuse a reused key whose actor has moved while it waited for the first request', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    const proxy = await DatabaseProxy.start(server.port);
+    onTestFinished(() => proxy.end());
+    const node = await worker({ store: proxy.url, storeSchema });
+    const idIn = (isKept: boolean) => range(20).find((id) => partitionOf(`register/${id}`) < 128 === isKept);
+    const send = async (isKept: boolean) => {
+      const headers = { 'idempotency-key': 'c-1', 'idempotency-floor': '1' };
+      const request = { method: 'POST', headers, body: JSON.stringify(write(1)) };
+      return (await fetch(`${node.url}/actors/register/${idIn(isKept)}`, request)).status;
+    };
+    const requests = vi.spyOn(Owner.prototype, 'request');
+    onTestFinished(() => requests.mockRestore());
+    proxy.onCommit = () => 'drop';
+    const statuses = [];
+    for (const isKept of [true, false]) {
+      statuses.push(send(isKept));
+      await expect.poll(() => requests.mock.calls.length, PATIENT).toBe(statuses.length);
+    }
+    await worker({ store, storeSchema });
+    const health = async () => (await fetch(`${node.url}/health`)).json();
+    await expect.poll(health, PATIENT).toMatchObject({ partitions: 128 });
+    proxy.onCommit = () => 'pass';
+    // On a busy machine, the requests time out before.
+    expect((await Promise.all(statuses)).join()).toMatch(/^(200|504),(409|504)$/);
+    await node.send('register', `${idIn(true)}`, write(2));
   });
 
   it('take no request from a stranger on their peer port', async () => {
