@@ -139,6 +139,11 @@ export class Owner {
     return this.#actors.size === 0;
   }
 
+  /** The number of steps that wait for `work`. */
+  get queued(): number {
+    return this.#queue.length;
+  }
+
   /** The receivers for which no more messages may be sent. */
   get fullMailboxes(): readonly string[] {
     return this.#outbox.full;

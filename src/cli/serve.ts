@@ -191,7 +191,7 @@ export type Supervisor = {
 export async function serveCommand(args: readonly string[], supervisor?: Supervisor): Promise<number> {
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
-  tuneHeap();
+  tuneHeap(options.actors.length > 0 ? 'actors' : 'keys');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
   const types = new ActorTypes(await loadMachines(options.actors));

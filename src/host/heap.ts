@@ -1,23 +1,23 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
-/** The young generation stops growing when both its halves together have this size. */
-const YOUNG_BYTES = 30 * 1024 * 1024;
+/** The young generation stops growing when both its halves together have this size. Steps allocate more than writes of keys. */
+const YOUNG_BYTES = { actors: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
 const CHECK_MS = 50;
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */
-export function tuneHeap(): void {
+export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
   // V8 would allocate the short-lived objects of events among the old ones, and leave most of those pages empty.
   setFlagsFromString('--no-allocation-site-pretenuring');
   // Few young objects survive. Helper threads then cost more than they save, and a pause waits for the slowest one.
   setFlagsFromString('--no-parallel-scavenge');
   // By default, the heap may grow to four times its live size between two collections.
-  setFlagsFromString('--heap-growing-percent=70');
+  setFlagsFromString(`--heap-growing-percent=${load === 'actors' ? 70 : 40}`);
   // The executable allows a young generation of 128 MiB, for Maelstrom nodes. That would be a third of this process.
   // V8 reads the limit only at its start, and the factor at each growth.
   let factor = 2;
   const limitGrowth = () => {
     const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
-    const wanted = (young?.space_size ?? 0) < YOUNG_BYTES ? 2 : 1;
+    const wanted = (young?.space_size ?? 0) < YOUNG_BYTES[load] ? 2 : 1;
     if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${wanted}`);
     factor = wanted;
   };

@@ -1,5 +1,5 @@
 import type { Workload } from '../../machines/operations.ts';
-import { pause, wallMs } from '../host/clock.ts';
+import { NamedTimers, pause, wallMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { partOfPackage } from '../host/package.ts';
 import type { NodeOptions } from '../replica/replica.ts';
@@ -61,6 +61,7 @@ export async function directoryStorage(
   for (const copy of found.repaired) warn(`${path}: ${copy} was damaged; restored from its other copy`);
   let disk: Disk | null = null;
   let isClosed = false;
+  const timers = new NamedTimers();
   async function scrub(opened: DurableDisk<Uint8Array>): Promise<void> {
     let result: boolean | DiskFailure = true;
     while (result === true) {
@@ -77,6 +78,7 @@ export async function directoryStorage(
         openDisk(engine, codec, found, { identity: { node, cluster }, nowMs: wallMs() }, (result) => {
           if (!('disk' in result)) return opened(result);
           disk = result.disk;
+          result.disk.pace(timers);
           // Writes keep their order, so the name is durable before any data of the workload.
           if (workload in HANDLERS) disk.write({ type: 'store', changes: [], counters: { workload } });
           opened({ disk, restored: result.restored, isDurable: true });
@@ -89,6 +91,7 @@ export async function directoryStorage(
     async close() {
       isClosed = true;
       if (disk !== null) await synced(disk);
+      timers.clearAll();
       await close();
     },
   };

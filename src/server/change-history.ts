@@ -12,17 +12,26 @@ export type Change = {
 /** A change with its value as JSON text; null for a deletion. */
 export type RecordedChange = { readonly index: number; readonly key: string; readonly value: string | null };
 
-/** About what an entry needs in memory besides its texts. */
+/** What a change counts towards the limit, besides its texts. */
 const ENTRY_BYTES = 100;
-/** Removed entries are cut off when they are this many, and half of the list. */
-const CUT = 1024;
+/** A history has about so many blocks, and drops one at a time. */
+const BLOCKS = 1024;
+
+type Block = {
+  /** The index of its last change. */
+  readonly last: number;
+  readonly bytes: number;
+  /** As text, many small changes take a fifth of the memory, and the garbage collector does not have to visit them. */
+  readonly changes: readonly RecordedChange[] | string;
+};
 
 /** The recent changes of all keys, in the order of the log. Clients that reconnect get from it what they missed. */
 export class ChangeHistory {
   readonly #limitBytes: number;
-  #entries: RecordedChange[] = [];
-  /** The position of the oldest entry. */
-  #start = 0;
+  #blocks: Block[] = [];
+  /** The changes after the last block, and their size. */
+  #open: RecordedChange[] = [];
+  #openBytes = 0;
   #bytes = 0;
   #floor: number;
   #latest: number;
@@ -50,46 +59,48 @@ export class ChangeHistory {
       key,
       value: text ?? (value === undefined ? null : JSON.stringify(value satisfies Json)),
     };
-    this.#entries.push(entry);
+    this.#open.push(entry);
     this.#latest = index;
-    this.#bytes += sizeOf(entry);
-    while (this.#bytes > this.#limitBytes && this.#start < this.#entries.length) this.#removeOldest();
-    if (this.#start >= CUT && this.#start * 2 > this.#entries.length) {
-      this.#entries = this.#entries.slice(this.#start);
-      this.#start = 0;
-    }
+    this.#openBytes += ENTRY_BYTES + key.length + (entry.value?.length ?? 0);
+    if (this.#openBytes >= this.#limitBytes / BLOCKS) this.#closeBlock();
     return entry;
   }
 
   /** Starts again at `index`, because changes before it are not known. */
   reset(index: number): void {
-    this.#entries = [];
-    this.#start = 0;
-    this.#bytes = 0;
+    [this.#blocks, this.#open, this.#openBytes, this.#bytes] = [[], [], 0, 0];
     this.#floor = index;
     this.#latest = index;
   }
 
   /** The changes after `index`, oldest first. */
   *after(index: number): Generator<RecordedChange, void> {
-    let low = this.#start;
-    let high = this.#entries.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#entries[middle] as RecordedChange).index <= index) low = middle + 1;
-      else high = middle;
-    }
-    for (; low < this.#entries.length; low += 1) yield this.#entries[low] as RecordedChange;
+    const blocks = this.#blocks.slice(this.#blocks.findLastIndex(({ last }) => last <= index) + 1);
+    for (const { changes } of [...blocks, { changes: this.#open }])
+      for (const change of unpacked(changes)) if (change.index > index) yield change;
   }
 
-  #removeOldest(): void {
-    const oldest = this.#entries[this.#start] as RecordedChange;
-    this.#start += 1;
-    this.#bytes -= sizeOf(oldest);
-    this.#floor = oldest.index;
+  #closeBlock(): void {
+    const [open, bytes] = [this.#open, this.#openBytes];
+    const isPacked = open.length > 1 && bytes < 2 * ENTRY_BYTES * open.length;
+    const changes = isPacked
+      ? JSON.stringify(open.map(({ index, key, value }) => [index, key, value]))
+      : open;
+    this.#blocks.push({ last: this.#latest, bytes, changes });
+    [this.#open, this.#openBytes] = [[], 0];
+    for (this.#bytes += bytes; this.#bytes > this.#limitBytes; ) {
+      const oldest = this.#blocks.shift() as Block;
+      this.#bytes -= oldest.bytes;
+      this.#floor = oldest.last;
+    }
   }
 }
 
-function sizeOf({ key, value }: RecordedChange): number {
-  return ENTRY_BYTES + key.length + (value?.length ?? 0);
+function unpacked(changes: Block['changes']): readonly RecordedChange[] {
+  if (typeof changes !== 'string') return changes;
+  return (JSON.parse(changes) as [number, string, string | null][]).map(([index, key, value]) => ({
+    index,
+    key,
+    value,
+  }));
 }

@@ -17,6 +17,10 @@ const SLICE_ITEMS = 128;
 /** The approximate limit for the bytes of so many items. */
 const SLICE_BYTES = 256 * 1024;
 
+/** Under load, a checkpoint is written so many times as fast as the log brings changes for the next one. */
+const PACE = 3;
+const LEAST_SLICE = 1 / 8;
+
 /** A checkpoint that is being written. Each commit contains the next slice of it. */
 type CheckpointJob<V> = {
   readonly checkpoint: Checkpoint;
@@ -44,6 +48,8 @@ export class Contents<V> {
   #job: CheckpointJob<V> | null = null;
   /** The writer of the latest complete checkpoint. */
   #written: Table<V> | null = null;
+  /** The items of the checkpoint are so large that its latest slice had fewer than it needs to keep up. */
+  isLagging = false;
   /** How many items the latest checkpoint has changed for each entry of the log. */
   #itemsPerEntry = 1;
 
@@ -77,9 +83,12 @@ export class Contents<V> {
     this.#head = { ...this.#head, state };
   }
 
-  /** How many slices of the usual size a batch needs, so that checkpoints and removals keep up with the log. */
-  slicesIn(draft: Draft<V>): number {
-    return Math.max(1, (2 * this.#itemsPerEntry * draft.entries) / SLICE_ITEMS);
+  /**
+   * How many slices of the usual size a batch needs, so that checkpoints and removals keep up with the log. Clients wait for
+   * a batch with entries, so it gets no more than that.
+   */
+  slicesIn({ entries }: Draft<V>): number {
+    return entries === 0 ? 1 : Math.max(LEAST_SLICE, (PACE * this.#itemsPerEntry * entries) / SLICE_ITEMS);
   }
 
   /**
@@ -224,7 +233,8 @@ export class Contents<V> {
     const slices = this.slicesIn(draft);
     let bytes = 0;
     for (const [name, value, isNew] of changes.slice(job.written, job.written + slices * SLICE_ITEMS)) {
-      if (bytes >= slices * SLICE_BYTES) break;
+      this.isLagging = bytes >= Math.max(1, slices) * SLICE_BYTES;
+      if (this.isLagging) break;
       job.written += 1;
       const { put, garbage } =
         isNew && value !== undefined

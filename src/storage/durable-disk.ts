@@ -7,6 +7,7 @@ import type {
   Restored,
   SnapshotReader,
   StateChange,
+  Timers,
 } from '../runtime/ports.ts';
 import { Contents } from './contents.ts';
 import { Callbacks, type Done, Draft } from './draft.ts';
@@ -22,6 +23,8 @@ import { Audit, latestVersions, openState, readItemRecord } from './table.ts';
 
 /** The most garbage records that one commit removes, for each slice of a checkpoint that it has room for. */
 const REMOVALS_MAX = 256;
+/** For so long after a write of the log, checkpoints and removals get no commits of their own. */
+const BUSY_MS = 20;
 
 /**
  * Durable state on any storage engine. Writes collect in a draft while the previous batch is committed. Then the
@@ -52,6 +55,8 @@ export class DurableDisk<V> implements Disk {
   #isFirst = true;
   /** Whether commits take place in the background. Then idle time is used for removing garbage. */
   #isSlow = false;
+  #timers: Timers | null = null;
+  #isBusy = false;
   #scrubber: Scrubber<V> | null = null;
   /** Tells whether the scrubber's garbage has been taken; null while it looks for more, and afterwards. */
   #isScrubbed: (() => boolean) | null = null;
@@ -76,6 +81,11 @@ export class DurableDisk<V> implements Disk {
     for (const key of torn) draft.put([key, null]);
     draft.garbage.push(...garbage);
     this.sync(done);
+  }
+
+  /** From now on, background work keeps pace with the log while that is written, and does not compete with it. */
+  pace(timers: Timers): void {
+    this.#timers = timers;
   }
 
   write(write: DiskWrite): void {
@@ -174,6 +184,7 @@ export class DurableDisk<V> implements Disk {
     // Writes without a `sync` wait for one, because more writes may belong to them.
     if (this.#draft !== null)
       return this.#isSyncRequested || (!this.#expectsSync && this.#contents.job !== null);
+    if (this.#isBusy && !this.#contents.isLagging) return false;
     return this.#contents.job !== null || (this.#isSlow && !this.#garbage.isEmpty);
   }
 
@@ -183,6 +194,10 @@ export class DurableDisk<V> implements Disk {
     this.#isSyncRequested = false;
     this.#expectsSync = false;
     this.#committing = draft;
+    if (this.#timers !== null && draft.entries > 0) {
+      this.#isBusy = true;
+      this.#timers.set('idle disk', BUSY_MS, this.#onIdle);
+    }
     this.#failing(() => this.#contents.slice(draft));
     if (this.#failure !== null) return;
     // Earlier commits are durable, and with them the removals that they have taken.
@@ -201,6 +216,12 @@ export class DurableDisk<V> implements Disk {
     });
     if (!isOver) this.#isSlow = true;
   }
+
+  readonly #onIdle = () => {
+    this.#isBusy = false;
+    this.#pump();
+    this.#callbacks.call();
+  };
 
   #committed(draft: Draft<V>, head: Superblock, failure: DiskFailure | null): void {
     // After a failure, the result of this commit is ignored. Its callbacks have had the failure already.

@@ -122,6 +122,10 @@ export class PostgresStore implements ActorStore {
     return this.#partitions.get(partitionOf(name))?.token ?? this.#session.id;
   }
 
+  get isCommitting(): boolean {
+    return this.#batches.length > 0;
+  }
+
   /** The actors with changes that may or may not be committed. */
   get inDoubt(): ReadonlySet<string> {
     const [batch] = this.#batches;

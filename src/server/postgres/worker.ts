@@ -61,6 +61,7 @@ type Ownership = { readonly session: Session; readonly store: PostgresStore; rea
 
 const RENEWALS_PER_LEASE = 6;
 const LONGEST_TICK_MS = 500;
+const WORTH_A_BATCH = 16;
 const DRAIN_POLL_MS = 2;
 const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
 /** An outage is logged when statements have failed for so long. */
@@ -210,6 +211,7 @@ export class Worker {
     const store = new PostgresStore(session, {
       onCommit: (changes, ms) => {
         this.commitTimes.next(ms);
+        this.#wake();
         this.events.next({ type: 'committed', changes });
       },
       onSent: (partitions) => this.events.next({ type: 'sent', partitions }),
@@ -231,7 +233,10 @@ export class Worker {
     afterThisTurn(() => {
       this.#isAwake = false;
       // A process that was frozen runs no step before the timer of its lease fires.
-      if (this.hasLease) this.owner?.work();
+      if (!this.hasLease) return;
+      // Each batch of steps has a fixed cost, and its commit must wait for the one that is under way anyway.
+      const { owner, store } = this.#ownership as Ownership;
+      if (!store.isCommitting || owner.queued === 0 || owner.queued >= WORTH_A_BATCH) owner.work();
     });
   }
 
