@@ -4,6 +4,8 @@ import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import order from '../../../examples/order/order.ts';
 import { catalogue } from '../../../machines/index.ts';
 import { accelerate, createScope } from '../../../src/runtime/accelerate/index.ts';
+import { check, type Model } from '../../../src/testing/model-check/index.ts';
+import { ownershipModel } from '../../../src/testing/model-check/protocols/ownership.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { SOAK } from '../../support/more.ts';
@@ -105,6 +107,9 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
       simulateActors(order, 1, { nodes: '3', 'time-limit': '4', rate: '100', nemesis: 'kill:leader' })
         .failure,
     ).toBeNull();
+    // The simulator has no PostgreSQL, so these steps come from the model checker.
+    const workers = { nodes: 2, partitions: 2, writes: 0, timeouts: 0, stops: 1, duplicates: 0 };
+    expect(check(ownershipModel(workers) as unknown as Model).verdict).toBe('holds');
   });
 
   for (const { name, machine } of catalogue) {
