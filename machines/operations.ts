@@ -270,6 +270,8 @@ export type Outcome =
       readonly view: string;
       /** The emitted events, as a JSON list. */
       readonly emitted: string;
+      /** The request is a repetition whose first view is no longer known. `view` is the present one. */
+      readonly isPresent?: true;
     }
   | {
       readonly type: 'look_ok';

@@ -45,7 +45,8 @@ function eventText(
 ): string {
   // The machine may have modified the object.
   const sent = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
-  if (sent.startsWith('{') && sent.length <= MAX_EVENT_LENGTH) return sent;
+  const isPlain = sent.startsWith('{') && sent.length <= MAX_EVENT_LENGTH;
+  if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : sent;
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = eventOf(types, cause, before, event) ?? shown;

@@ -540,7 +540,7 @@ export class Owner {
     if (first.hash !== hash) return reply(reusedKey(once as Once), index);
     if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, first.index);
     // The record of a large actor lacks its state, and the history no longer has it. Only the index and the emitted events are those of the first time.
-    reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW }, first.index);
+    reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW, isPresent: true }, first.index);
   }
 
   #stepOf({ job, cause, result }: Done, row: ActorRow, emitted: string): ActorStep {

@@ -55,6 +55,14 @@ export async function validated(schema: StandardSchemaV1, value: unknown): Promi
   return { issues };
 }
 
+/** The input of an actor that an event creates: `{ id }`, as its schema returns it. A step cannot wait for an async schema. */
+export function implicitInput(schemas: Schemas | null | undefined, id: string): unknown {
+  const result = schemas?.input?.['~standard'].validate({ id });
+  if (result instanceof Promise) result.catch(() => {});
+  else if (result !== undefined && result.issues === undefined) return result.value;
+  return { id };
+}
+
 export async function validatedEvent(
   events: NonNullable<Schemas['events']>,
   event: AnyEventObject,
@@ -70,5 +78,5 @@ export async function validatedEvent(
   let result = await validated(schema, fields);
   if (result.issues?.some(({ path }) => path[0] === 'type')) result = await validated(schema, event);
   if (result.issues !== undefined) return result;
-  return { value: Object.assign({ type }, result.value, { type }) };
+  return { value: { ...{ type }, ...(result.value as object), ...{ type } } };
 }

@@ -26,6 +26,7 @@ import {
   rowOf,
   viewOf,
 } from './record.ts';
+import { implicitInput } from './schemas.ts';
 import { reasonOf, Unstorable } from './values.ts';
 import { isRunning, nodesOf, REJECTED, RESOLVED, snapshotOf } from './xstate-internals.ts';
 
@@ -260,8 +261,10 @@ function runMachine(
 
 function inputOf({ types, name }: LiveActor, cause: Cause): unknown {
   if (cause.type === 'create' && cause.input !== undefined) return types.codec.decode(cause.input);
-  const [, id] = partsOf(name);
-  return types.standIns === null ? { id } : types.standIns.inputOf(name, id);
+  const [type, id] = partsOf(name);
+  return types.standIns === null
+    ? implicitInput(types.get(type)?.schemas, id)
+    : types.standIns.inputOf(name, id);
 }
 
 /** The event of a cause. `run` gives it to the actor, and returns whether the result counts. Null for a cause without one. */

@@ -39,6 +39,8 @@ const MAX_ACTORS = 1000;
 /** The request is made again when no actor has joined for `QUIET_MS`, and at the latest `LONGEST_MS` after one has. */
 const QUIET_MS = 15;
 const LONGEST_MS = 200;
+/** The request is made again after this time if a node has failed for one of its actors. */
+const RETRY_MS = 1000;
 
 const streamsOf = new WeakMap<Connection, SharedStream[]>();
 
@@ -70,6 +72,7 @@ class SharedStream {
   #subscription: Subscription | undefined;
   /** The number of actors in the open request. */
   #asked = 0;
+  #cancelRetry: (() => void) | null = null;
   #renewal: { readonly latestMs: number; cancel(): void } | null = null;
 
   constructor(connection: Connection) {
@@ -96,6 +99,8 @@ class SharedStream {
   #close(): void {
     this.#renewal?.cancel();
     this.#renewal = null;
+    this.#cancelRetry?.();
+    this.#cancelRetry = null;
     this.#subscription?.unsubscribe();
   }
 
@@ -127,13 +132,16 @@ class SharedStream {
       watcher.error(new RequestFailed({ ...details, applied: false, attempts: watcher.misses + 1 }, reason));
     };
     let isConnected = false;
+    const failed = new Set<Watcher>();
     const onEvent = ({ data }: { readonly data?: string | undefined }) => {
-      if (!isConnected) {
+      const line = data === undefined ? null : (JSON.parse(data) as Line);
+      // The refusals come first.
+      if (!isConnected && (line === null || 'snapshot' in line)) {
         isConnected = true;
         this.#nodes.answered(node);
-        for (const watcher of asked) if (this.#watchers.has(watcher)) watcher.onConnection?.(true);
+        for (const watcher of asked)
+          if (this.#watchers.has(watcher) && !failed.has(watcher)) watcher.onConnection?.(true);
       }
-      const line = data === undefined ? null : (JSON.parse(data) as Line);
       const watcher = asked[line?.actor ?? -1];
       if (line === null || watcher === undefined || !this.#watchers.has(watcher)) return;
       if ('snapshot' in line) {
@@ -145,13 +153,17 @@ class SharedStream {
         throw new Error('another node may still have the snapshots');
       }
       const answer = { status: line.status, header: () => null, body: line.error, text: '' };
-      fail(watcher, line.status, refusal(request, answer).reason);
+      const { reason, isTransient } = refusal(request, answer);
+      if (!isTransient) return fail(watcher, line.status, reason);
+      failed.add(watcher);
+      this.#cancelRetry ??= after(RETRY_MS, () => this.#renewSoon());
+      watcher.onConnection?.(false);
     };
     return eventsFrom(this.#connection, node, request, AT_ONCE).pipe(
       tap(onEvent),
       catchError((error) => {
         const { reason, status, isTransient } = failureOf(request, error);
-        this.#nodes.failed(node, startedAtMs);
+        this.#nodes.failed(node, startedAtMs, failed.size === asked.length ? RETRY_MS : 0);
         for (const watcher of [...this.#watchers]) {
           if (isTransient) watcher.onConnection?.(false);
           else fail(watcher, status, reason);

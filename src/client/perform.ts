@@ -86,8 +86,8 @@ export async function perform(
 ): Promise<Reply> {
   const { nodes, options, closed, batches } = connection;
   const deadlineMs = checkDeadline(call.deadlineMs ?? options.deadlineMs);
-  const named = given.method === 'GET' ? null : connection.named(given);
-  const request = named?.request ?? given;
+  let named: ReturnType<Connection['named']> | undefined;
+  let request = given;
   const life = new Lifetime(connection, deadlineMs, call.signal);
   let { timeoutMs } = options;
   let [attempts, mayBeApplied] = [0, false];
@@ -95,6 +95,9 @@ export async function perform(
   let why = 'the one before it has no answer yet';
   try {
     if (turn !== null) await life.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
+    // The cluster remembers a limited range of numbers, which other writes would use up while this one waits.
+    named = given.method === 'GET' ? undefined : connection.named(given);
+    request = named?.request ?? given;
     while (!life.isOver && last?.failure.isTransient !== false) {
       why = 'all nodes have failed recently';
       const startedAtMs = nowMs();

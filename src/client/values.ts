@@ -11,6 +11,8 @@ export const RICH_JSON = 'application/vnd.actorum+json';
 /** For each value that JSON changes: its kind, and its path in the plain JSON. Outer values come first. */
 export type Types = (readonly [kind: string, ...path: string[]])[];
 
+const OWN_FIELD = '$types';
+
 type Fields = { [name: string]: unknown };
 
 const KINDS: readonly (readonly [kind: string, of: abstract new (...args: never[]) => object])[] = [
@@ -91,7 +93,13 @@ export function withTypes(text: string, types: Types): string {
 /** An object as JSON with `$types`. */
 export function richText(value: object): string {
   const types: Types = [];
-  return withTypes(plainText(value, types), types);
+  return withAllTypes(value, plainText(value, types), types);
+}
+
+/** A parser keeps the last of two fields `$types`. So ours carries the plain JSON of one that the object has itself. */
+function withAllTypes(value: object, text: string, types: Types): string {
+  const own = (value as Fields).$types;
+  return withTypes(text, own === undefined ? types : [...types, [OWN_FIELD, plainText(own)]]);
 }
 
 /**
@@ -111,8 +119,7 @@ export function bodyOf(
   };
   const body = plainText(value, types, [], refuse);
   if (types.length === 0) return { body };
-  if ('$types' in value) refuse('a reserved name', ['$types']);
-  return { body: withTypes(body, types), headers: { 'content-type': RICH_JSON } };
+  return { body: withAllTypes(value, body, types), headers: { 'content-type': RICH_JSON } };
 }
 
 const isPlain = (value: unknown): value is Fields =>
@@ -145,9 +152,18 @@ function restored(kind: unknown, plain: unknown): unknown {
   throw new Error(`the value is no ${String(kind)}`);
 }
 
+/** Whether a value may take far longer to parse than its length suggests. A pattern or a long number can take seconds. */
+function isCostly(kind: unknown, plain: unknown): boolean {
+  if (typeof plain !== 'string') return false;
+  if (kind === 'BigInt') return !/^-?\d{1,1000}$/.test(plain);
+  // Parsers skip tabs and line breaks, so these could hide a long host.
+  if (kind === 'URL') return /^(?!data:)[^:]*:[/\\]*[^/\\?#]{400}|[\t\n\r]/.test(plain);
+  return kind === 'RegExp';
+}
+
 /**
  * Brings back the values that `$types` of a parsed object names, in place, and removes that field.
- * @param onFault called for each entry that does not fit; its value stays plain
+ * @param onFault for the body of a request: called for each entry that does not fit or is costly; its value stays plain
  */
 export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
   if (!isPlain(parsed) || !Array.isArray(parsed.$types)) return parsed;
@@ -156,6 +172,10 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
   for (const entry of types.reverse()) {
     try {
       const [kind, ...path] = entry as string[];
+      if (kind === OWN_FIELD) {
+        (parsed as Fields).$types = JSON.parse(path[0] as string);
+        continue;
+      }
       let [holder, value]: [Fields | null, unknown] = [null, parsed];
       for (const name of path) {
         if (!(isPlain(value) || Array.isArray(value)) || !Object.hasOwn(value, name))
@@ -163,6 +183,7 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
         holder = value as Fields;
         value = holder[name];
       }
+      if (onFault !== undefined && isCostly(kind, value)) throw new Error('the value is costly');
       (holder as Fields)[path.at(-1) as string] = restored(kind, value);
     } catch {
       onFault?.(entry);

@@ -2,14 +2,14 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { AnyEventObject } from 'xstate';
 import { type ActorOperation, ERROR } from '../../machines/operations.ts';
 import type { ActorType } from '../actors/actor-types.ts';
-import { answerText, nameOf } from '../actors/record.ts';
+import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts';
 import { type Schemas, type Validated, validated, validatedEvent } from '../actors/schemas.ts';
 import { revive } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import { type Audience, limitedRefusal, shownTo } from './actor-answers.ts';
 import { traceRequest } from './actor-monitor.ts';
 import type { ActorService } from './actor-service.ts';
-import type { Ask, AuthorizedSnapshot, Question } from './authorization.ts';
+import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question } from './authorization.ts';
 import { HttpError, malformed } from './errors.ts';
 import { checkKey, ownedBy } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './key-routes.ts';
@@ -57,7 +57,7 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   let call = type.schemas === null ? given : await fitted(type.schemas, given);
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encoded(actors, call[field as keyof ActorCall], field) : null;
-  const limited = ask === null ? null : (await ask(questionOf(call))).limited;
+  let limited = ask === null ? null : (await ask(questionOf(call))).limited;
   if (ask !== null && call.once !== undefined)
     call = { ...call, once: ownedBy(nameOf(call.actor, call.id), call.once) };
   if (call.type === 'send' && type.schemas?.input !== undefined && !type.isExplicit)
@@ -76,11 +76,26 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   if (index === null || outcome.type === 'error')
     throw limitedRefusal(failure(outcome), `${call.actor} ${call.id}`, limited);
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
-  const answer = answerText(index, outcome.view, 'emitted', outcome.emitted);
-  return {
-    index,
-    body: shownTo({ machine: caller.isRich ? type.machine : null, limited }, answer, outcome.view),
-  };
+  let { view } = outcome;
+  if (outcome.isPresent && ask !== null && view !== DELETED_VIEW) {
+    // By now, the actor may belong to another user.
+    const grant = await grantFor(caller, { action: 'read', type: call.actor, id: call.id }, view);
+    if (grant === null) view = viewText(null, 'active', 'null');
+    else limited = grant.limited ?? limited;
+  }
+  const answer = answerText(index, view, 'emitted', outcome.emitted);
+  return { index, body: shownTo({ machine: caller.isRich ? type.machine : null, limited }, answer, view) };
+}
+
+/** Asks the hook about this very snapshot. Null if it refuses. @param text JSON with the fields of a view */
+export async function grantFor({ ask }: Caller, question: Question, text: string): Promise<Grant | null> {
+  const { value, status, context } = revive(JSON.parse(text));
+  try {
+    return await (ask as Ask)(question, { value, status, context });
+  } catch (error) {
+    if (isDenial(error)) return null;
+    throw error;
+  }
 }
 
 function questionOf(call: ActorCall): Question {

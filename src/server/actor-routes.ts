@@ -13,6 +13,7 @@ import {
   callActor,
   checkState,
   checkStatus,
+  grantFor,
   readActor,
 } from './actor-calls.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from './actor-service.ts';
@@ -107,7 +108,11 @@ function valueIn(request: FastifyRequest): unknown {
   const body = jsonIn(request);
   if (!request.headers['content-type']?.startsWith(RICH_JSON)) return body;
   return revive(body, (entry) => {
-    throw malformed(`$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body`);
+    const limits =
+      'clients cannot send a RegExp, a BigInt of over 1000 digits, or a URL with a host of 400 characters';
+    throw malformed(
+      `$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body or the limits: ${limits}`,
+    );
   });
 }
 
@@ -186,11 +191,19 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const { actor, id } = actorIn(request, 'history');
   const after = indexIn(queryIn(request, QUERIES.history).after, 'after') ?? 0;
   const { limit } = pageOf(request);
-  const { audience } = await admit(caller, { action: 'history', type: actor, id });
+  const question = { action: 'history', type: actor, id } as const;
+  const { audience, dependsOnActor } = await admit(caller, question);
   const found = await caller.actors.history(actor, id, { after, limit }, seenIn(request));
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
-  const texts = items.map((item) => shownTo(audience, historyText(item.index, item.step), item.step[1]));
+  // An earlier step may belong to another user.
+  const grants = dependsOnActor
+    ? await Promise.all(items.map(({ step }) => grantFor(caller, question, step[1])))
+    : items.map(() => audience);
+  const texts = items.flatMap(({ index: at, step }, place) => {
+    const grant = grants[place];
+    return grant ? shownTo({ ...audience, limited: grant.limited }, historyText(at, step), step[1]) : [];
+  });
   return pageText(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
 }
 

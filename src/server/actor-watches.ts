@@ -3,13 +3,12 @@ import { headOf } from '../../machines/durable/changes.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { type ActorType, statesOf } from '../actors/actor-types.ts';
 import { isActiveIn } from '../actors/migration.ts';
-import { revive } from '../client/values.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { isCount, isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { shownTo, stateOf } from './actor-answers.ts';
-import { admit, type Caller, checkStatus, readActor } from './actor-calls.ts';
-import type { ChangeSink, PreparedStream } from './actor-service.ts';
+import { admit, type Caller, checkStatus, grantFor, readActor } from './actor-calls.ts';
+import type { ChangeSink } from './actor-service.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
 import { checkKey, etag, indexIn, jsonIn } from './headers.ts';
 import { beginEvents } from './key-routes.ts';
@@ -20,6 +19,9 @@ import type { RouteContext } from './route-context.ts';
 /** The hook is asked again about an open stream after this time, because a session may have ended. */
 const RECHECK_MS = 60_000;
 
+/** A sink that can tell its client why the hook has ended the stream. Other sinks just end. */
+type ActorSink = ChangeSink & { fail?(error: unknown): void };
+
 /**
  * Prepares the snapshots of an actor, as a client may see them.
  * @throws HttpError when the client may not read the actor, or its steps after that index are no longer known
@@ -29,7 +31,7 @@ export async function prepareActor(
   type: string,
   id: string,
   after: number | null,
-): Promise<PreparedStream> {
+): Promise<{ readonly index: number; open(sink: ActorSink): void }> {
   const question = { action: 'read', type, id } as const;
   const admitted = await admit(caller, question);
   const { index, open } = await caller.actors.watch(type, id, after);
@@ -41,39 +43,46 @@ export async function prepareActor(
       let checkedMs = monotonicMs();
       let isDeciding = false;
       let resume = () => {};
+      let hasFailed = false;
+      const fail = (error: unknown) => {
+        if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
+        hasFailed = true;
+        return false;
+      };
       const show = (at: number, data: string, to = audience) => {
         try {
-          return sink.change(at, shownTo(to, data));
-        } catch {
-          // A read of the actor fails alike, and logs the error.
-          sink.destroy();
-          return false;
+          return !hasFailed && sink.change(at, shownTo(to, data));
+        } catch (error) {
+          return fail(error);
         }
       };
       const recheck = async () => {
         checkedMs = monotonicMs();
         ({ audience, dependsOnActor } = await admit(caller, question));
       };
+      // A client that reads slowly gets changes, but no keep-alives.
+      const recheckIfDue = () => {
+        if (ask !== null && monotonicMs() - checkedMs >= RECHECK_MS) recheck().catch(fail);
+      };
       /** The stream waits while the hook decides on this very snapshot. */
       const decide = async (at: number, data: string) => {
-        const { value, status, context } = revive(JSON.parse(data));
-        const grant =
-          value === null ? audience : await ask?.(question, { value, status, context }).catch(refusal);
-        const isDenied = grant instanceof HttpError || grant === undefined;
-        if (isDenied) await recheck();
+        const isDeleted = headIn(data).value === null;
+        const grant = isDeleted ? audience : await grantFor(caller, question, data);
+        if (grant === null) await recheck();
         isDeciding = false;
-        if (isDenied || show(at, data, { ...audience, limited: grant.limited })) resume();
+        if (grant === null || show(at, data, { ...audience, limited: grant.limited })) resume();
       };
       open({
         change(at, data) {
+          recheckIfDue();
           if (!dependsOnActor) return show(at, data);
           isDeciding = true;
-          decide(at, data).catch(() => sink.end());
+          decide(at, data).catch(fail);
           return false;
         },
         progress(at) {
-          if (ask !== null && monotonicMs() - checkedMs >= RECHECK_MS) recheck().catch(() => sink.end());
-          return sink.progress(at);
+          recheckIfDue();
+          return !hasFailed && sink.progress(at);
         },
         on(event, listener) {
           if (event === 'close') return sink.on(event, listener);
@@ -87,10 +96,9 @@ export async function prepareActor(
   };
 }
 
-/** An error that holds for one actor, and that a repetition would get, too. Throws all others. */
-function refusal(error: unknown): HttpError {
-  if (error instanceof HttpError && error.status < 429) return error;
-  throw error;
+/** @param text a snapshot that begins with its index */
+function headIn(text: string): ReturnType<typeof headOf> {
+  return headOf(`{${text.slice(text.indexOf(',') + 1)}`);
 }
 
 /** The most actors of one stream. */
@@ -105,48 +113,74 @@ export async function watchMany(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
+  const failureOf = (error: unknown) => routes.failureOf(error, request, reply);
   const streams = await Promise.all(
     watchedIn(request).map(({ type, id, since }) =>
-      prepareActor(caller, type, id, since ?? null).catch(refusal),
+      prepareActor(caller, type, id, since ?? null).catch((error) => {
+        // Another node may answer. Any other error concerns this actor alone.
+        if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
+        return failureOf(error);
+      }),
     ),
   );
   const response = beginEvents(routes, reply);
   if (response === null) return reply;
-  const write = (text: string) => {
-    if (reply.raw.writableLength > MAX_UNREAD_BYTES) response.destroy();
-    return response.destroyed || response.writableEnded || response.write(text);
+  /** The streams that wait for the client, in the order in which they go on. */
+  const blocked = new Set<() => void>();
+  /** Ends each open stream. */
+  const closers = new Map<number, () => void>();
+  let isFull = false;
+  const closeAll = () => {
+    for (const close of closers.values()) close();
+    closers.clear();
   };
-  const [blocked, closers] = [new Set<() => void>(), [] as (() => void)[]];
-  response.on('drain', () => {
-    const waiting = [...blocked];
-    blocked.clear();
-    for (const resume of waiting) resume();
-  });
-  response.on('close', () => {
-    for (const close of closers) close();
-  });
-  write(': open\n\n');
-  const first = streams.findIndex((stream) => !(stream instanceof HttpError));
-  for (const [actor, stream] of streams.entries()) {
-    if (stream instanceof HttpError) {
-      write(`data: ${JSON.stringify({ actor, status: stream.status, error: stream.body })}\n\n`);
-      continue;
+  const write = (text: string) => {
+    if (reply.raw.writableLength > MAX_UNREAD_BYTES) {
+      response.destroy();
+      closeAll();
     }
+    if (response.destroyed || response.writableEnded || !response.write(text)) isFull = true;
+  };
+  const refuse = (actor: number, { status, body }: HttpError) =>
+    write(`data: ${JSON.stringify({ actor, status, error: body })}\n\n`);
+  response.on('drain', () => {
+    isFull = false;
+    for (const resume of [...blocked]) if (!isFull && blocked.delete(resume)) resume();
+  });
+  response.on('close', closeAll);
+  for (const [actor, stream] of streams.entries()) {
+    if (stream instanceof HttpError) refuse(actor, stream);
+    else closers.set(actor, () => {});
+  }
+  write(': open\n\n');
+  for (const [actor, stream] of streams.entries()) {
+    if (stream instanceof HttpError || response.destroyed) continue;
     let onDrain = () => {};
     const resume = () => onDrain();
-    const offer = (text: string) => write(text) || !blocked.add(resume);
+    const offer = (text: string | null) => {
+      if (text !== null) write(text);
+      if (isFull) blocked.add(resume);
+      return !isFull;
+    };
     stream.open({
       change: (_index, data) => offer(`data: {"actor":${actor},"snapshot":${data}}\n\n`),
-      progress: () => actor !== first || offer(': keep-alive\n\n'),
+      progress: () => offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null),
       on(event, listener) {
-        if (event === 'close') closers.push(listener);
+        if (event === 'close') closers.set(actor, listener);
         else onDrain = listener;
+      },
+      fail(error) {
+        refuse(actor, failureOf(error));
+        blocked.delete(resume);
+        closers.get(actor)?.();
+        closers.delete(actor);
+        if (closers.size === 0) this.end();
       },
       end: () => response.writableEnded || response.end(),
       destroy: () => response.destroy(),
     });
   }
-  if (first < 0) response.end();
+  if (closers.size === 0 && !response.writableEnded) response.end();
   return reply;
 }
 
@@ -192,7 +226,7 @@ export async function waitFor(
   let last: ReturnType<typeof headOf> | null = null;
   /** Whether the wait is over with this snapshot. */
   const take = (index: number, text: string): boolean => {
-    last = headOf(`{${text.slice(text.indexOf(',') + 1)}`);
+    last = headIn(text);
     if (isMet(last)) {
       reply
         .header('actorum-index', index)
@@ -218,7 +252,7 @@ export async function waitFor(
     });
     reply.raw.once('close', () => reject(unavailable('the connection is closed', 429)));
     const lost = () => reject(unavailable('this node cannot follow the actor at the moment'));
-    const sink: ChangeSink = {
+    const sink: ActorSink = {
       change(index, data) {
         try {
           if (!take(index, data)) return true;
@@ -230,6 +264,7 @@ export async function waitFor(
       },
       progress: () => true,
       on: (event, listener) => event === 'close' && closers.push(listener),
+      fail: reject,
       end: lost,
       destroy: lost,
     };

@@ -32,8 +32,6 @@ const NO_QUERY = Object.freeze({});
 export type BatchPorts = {
   /** @throws HttpError 429 when the node takes no further request of this client */
   admit(request: FastifyRequest): void;
-  /** The answer to an error. It logs those of the node. */
-  failureOf(error: unknown, request: FastifyRequest, reply: FastifyReply): HttpError;
   answered(method: string, route: string, status: number, seconds: number): void;
 };
 
@@ -93,7 +91,7 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
           );
         length += answer.body.length;
       } catch (error) {
-        answer.fail(ports.failureOf(error, request, reply));
+        answer.fail(routes.failureOf(error, request, reply));
       }
       if (found !== undefined)
         ports.answered(found.call.method, found.url, answer.status, reply.elapsedTime / 1000);

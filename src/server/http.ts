@@ -155,13 +155,14 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     openResponses,
     closing: closing.signal,
     clientRoutes: new Map(),
+    failureOf,
     ...checksOf(access, hookOf, backend.actors),
   };
   const all = addRoutes(routes, () => {
     addActorRoutes(routes);
     addConsoleRoutes(routes);
     backend.addRoutes(routes);
-    addBatchRoute(routes, { admit, failureOf, answered: metrics.answered });
+    addBatchRoute(routes, { admit, answered: metrics.answered });
     addResource(routes, '/metrics', {
       GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
     });

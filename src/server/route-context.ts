@@ -21,6 +21,8 @@ export type RouteContext = {
   readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
   /** Asks the application's hook for this client. Null without a hook, and for an administrator. */
   readonly askerOf: (request: FastifyRequest) => Ask | null;
+  /** The answer to an error. It logs those of the node. */
+  readonly failureOf: (error: unknown, request: FastifyRequest, reply: FastifyReply) => HttpError;
   /** The handlers of `addClientResource`, by their URLs. */
   readonly clientRoutes: Map<string, Handlers>;
 };

@@ -77,6 +77,7 @@ const actors = {
   lamp,
   notes,
   forgetful: createMachine({ ...notes.config, meta: { history: 0 } } as never),
+  echo: createMachine({ on: { A: { actions: emit(({ event }) => event) } } }),
   explicit: createMachine({ meta: { creation: 'explicit' }, context: ({ input }) => input as object }),
 };
 
@@ -212,9 +213,11 @@ test('any value comes back from its rich text, which has the plain text in it', 
   ];
   fc.assert(
     fc.property(fc.anything({ ...options, key, values: leaves }), (value) => {
-      const { body } = bodyOf({ value }, 'event');
-      expect(revive(JSON.parse(body))).toEqual({ value });
-      expect(withoutTypes(body)).toBe(plainText({ value }));
+      for (const event of [{ value }, { $types: value }]) {
+        const { body, headers } = bodyOf(event, 'event');
+        expect(headers ? revive(JSON.parse(body)) : JSON.parse(body)).toEqual(event);
+        expect(withoutTypes(body)).toBe(plainText(event));
+      }
     }),
     { numRuns: 300 * MORE },
   );
@@ -234,6 +237,40 @@ test.each([
     body: JSON.stringify({ type: 'ADD', item: 'x', $types: [entry] }),
   });
   expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('does not fit')]);
+});
+
+test('a node refuses values that may take long to parse, and takes their usual forms', async () => {
+  const actor = client().cluster.actor<typeof notes>('notes', 'costly');
+  for (const item of [/a/, 10n ** 1000n, new URL(`https://${'a.'.repeat(200)}example/`)])
+    await expect(actor.send({ type: 'ADD', item })).rejects.toMatchObject({ status: 400 });
+  const long = 'a'.repeat(500);
+  const item = [-(10n ** 999n), new URL(`https://a.example/${long}`), new URL(`data:,${long}`)];
+  expect((await actor.send({ type: 'ADD', item })).context.items).toEqual([item]);
+});
+
+test("an event's own field $types stays data", async () => {
+  const actor = client().cluster.actor('echo', 'a');
+  const plain = { type: 'A', n: '1', $types: [['BigInt', 'n']] };
+  const events = [plain, { ...plain, $types: { at: new Date(1) } }];
+  for (const event of events) expect((await actor.send(event)).emitted).toEqual([event]);
+  expect((await actor.history()).map(({ event }) => event)).toEqual(events);
+  const answer = await fetch(`${node.url}/actors/echo/a/history?limit=1`);
+  expect(await answer.json()).toMatchObject({ items: [{ event: plain, emitted: [plain] }] });
+});
+
+test('an event gets its number when it is sent, so a queue does not make the cluster forget it', async () => {
+  const sent: string[] = [];
+  const { cluster } = client(node.url, {
+    batch: false,
+    fetch(address, init) {
+      const headers = new Headers(init?.headers);
+      sent.push(`${headers.get('idempotency-key')?.split('-')[1]} from ${headers.get('idempotency-floor')}`);
+      return fetch(address, init);
+    },
+  });
+  const actor = cluster.actor<typeof notes>('notes', 'queue');
+  await Promise.all([1, 2, 3].map((item) => actor.send({ type: 'ADD', item })));
+  expect(sent).toEqual(['1 from 1', '2 from 2', '3 from 3']);
 });
 
 test('events keep their order through an outage, each is applied once, and no snapshot is missed', async () => {

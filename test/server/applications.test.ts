@@ -51,6 +51,7 @@ const actors = {
     ]),
   }),
   'a b': cartWith({}),
+  defaults: cartWith({ input: z.object({ id: z.string(), limit: z.number().default(3) }) }),
 };
 
 const dataDir = mkdtempSync(join(tmpdir(), 'actorum-applications-'));
@@ -131,6 +132,11 @@ describe.each(['zod', 'valibot'])('the schemas of %s', (type) => {
     for (const event of [{ type: 'ADD', items: [], at: new Date(1) }, { type: 'CLEAR' }])
       expect((await actor.send(event)).context.last).toEqual(event);
   });
+});
+
+it('gives an actor that an event creates the defaults of its input', async () => {
+  const { body } = await ask('POST', '/actors/defaults/a', { type: 'CLEAR' });
+  expect(body.context.input).toEqual({ id: 'a', limit: 3 });
 });
 
 it('refuses a machine of which only some schemas can be checked', () => {

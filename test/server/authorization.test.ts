@@ -319,6 +319,83 @@ it('ends the stream of an actor that has got another owner, before its next snap
   expect(cards).toEqual(['1', '2', '3']);
 });
 
+it('keeps the steps of an earlier owner out of a history', async () => {
+  const path = '/actors/account/bought';
+  await asOperator(
+    ['POST', path, { type: 'SET', owner: 'hal', card: SECRET }],
+    ['POST', path, { type: 'SET', owner: 'ivy', card: 'new' }],
+  );
+  hook = byContext;
+  const steps = await clientOf('ivy').actor('account', 'bought').history({ limit: 1 });
+  expect(steps.map(({ context }) => context.card)).toEqual(['new']);
+});
+
+// PostgreSQL keeps the steps of a deleted actor for a while, so it still has the first answer.
+it.skipIf(ON_POSTGRES)(
+  "shows nothing of another user's actor in the answer to a repeated request",
+  async () => {
+    const path = '/actors/account/again';
+    // The record of this request lacks its large snapshot, and the history goes with the actor.
+    const first: Call = [
+      'POST',
+      path,
+      { type: 'SET', owner: 'jo', card: 'c'.repeat(3000) },
+      { 'idempotency-key': 'k' },
+    ];
+    await asOperator(first, ['DELETE', path], ['POST', path, { type: 'SET', owner: 'kim', card: SECRET }]);
+    hook = (request) => request.event?.owner === userOf(request) || byContext(request);
+    const { status, text } = await ask('jo', first);
+    expect([status, JSON.parse(text)]).toMatchObject([200, { value: null, context: null }]);
+    expect(text).not.toContain(SECRET);
+    hook = () => true;
+    expect((await ask('jo', first)).text).toContain(SECRET);
+  },
+);
+
+it.each(['read', 'snapshot', 'limit'])(
+  'goes on with the other refs of a client while the hook fails for one, in its %s',
+  async (where) => {
+    const [cluster, ids] = [clientOf(''), [`${where}-bad`, `${where}-good`]];
+    let isBroken = false;
+    const check = (fails: boolean): undefined => {
+      if (isBroken && fails) throw new Error('a bug');
+    };
+    hook = async ({ action, id, snapshot }) => {
+      if (action !== 'read' || id !== ids[0]) return true;
+      check(where === 'read');
+      check(where === 'snapshot' && (await snapshot())?.context.card === '1');
+      return { context: ({ card }) => check(where === 'limit' && card === '1') ?? { card } };
+    };
+    const set = (id: string, card: string) =>
+      cluster.actor('account', id).send({ type: 'SET', owner: '', card });
+    const bad = await cluster.actor('account', ids[0] as string).ref();
+    isBroken = true;
+    for (const card of ['1', '2']) await set(bad.id, card);
+    const good = await cluster.actor('account', ids[1] as string).ref();
+    const statuses: string[] = [];
+    good.connection.subscribe(({ status }) => statuses.push(status));
+    await expect.poll(() => bad.connection.getSnapshot().status, { timeout: 30_000 }).toBe('reconnecting');
+    await set(good.id, '1');
+    await waitFor(good, ({ context }) => context.card === '1', { timeout: 30_000 });
+    expect(statuses).not.toContain('reconnecting');
+    isBroken = false;
+    await waitFor(bad, ({ context }) => context.card === '2');
+    await expect.poll(() => bad.connection.getSnapshot().status, { timeout: 30_000 }).toBe('connected');
+  },
+);
+
+it('does not prepare a thousand large snapshots for a client that reads none', async () => {
+  const card = 'c'.repeat(100_000);
+  await asOperator(['POST', '/actors/account/large', { type: 'SET', owner: '', card }]);
+  let shown = 0;
+  hook = () => ({ context: (context) => ({ ...context, count: shown++ }) });
+  const body = JSON.stringify({ actors: Array(1000).fill({ type: 'account', id: 'large', since: 0 }) });
+  const answer = await fetch(`${serving.url}/actors`, { method: 'POST', body });
+  await expect.poll(() => shown, { timeout: 30_000 }).toBeGreaterThan(0);
+  await answer.body?.cancel();
+  expect(shown).toBeLessThan(500);
+});
+
 it("keeps a user from spoiling another's numbered requests", async () => {
   const numbered = (n: number) => ({ 'idempotency-key': `client-${n}`, 'idempotency-floor': `${n}` });
   for (const path of ['/actors/account/USER/n', ...(ON_POSTGRES ? [] : ['/kv/USER/n'])]) {
