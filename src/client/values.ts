@@ -93,11 +93,8 @@ export function withTypes(text: string, types: Types): string {
 /** An object as JSON with `$types`. */
 export function richText(value: object): string {
   const types: Types = [];
-  return withAllTypes(value, plainText(value, types), types);
-}
-
-/** A parser keeps the last of two fields `$types`. So ours carries the plain JSON of one that the object has itself. */
-function withAllTypes(value: object, text: string, types: Types): string {
+  const text = plainText(value, types);
+  // A parser keeps the last of two fields `$types`. So ours carries the plain JSON of one that the object has itself.
   const own = (value as Fields).$types;
   return withTypes(text, own === undefined ? types : [...types, [OWN_FIELD, plainText(own)]]);
 }
@@ -119,7 +116,8 @@ export function bodyOf(
   };
   const body = plainText(value, types, [], refuse);
   if (types.length === 0) return { body };
-  return { body: withAllTypes(value, body, types), headers: { 'content-type': RICH_JSON } };
+  if ('$types' in value) refuse('a reserved name', ['$types']);
+  return { body: withTypes(body, types), headers: { 'content-type': RICH_JSON } };
 }
 
 const isPlain = (value: unknown): value is Fields =>
@@ -172,7 +170,8 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
   for (const entry of types.reverse()) {
     try {
       const [kind, ...path] = entry as string[];
-      if (kind === OWN_FIELD) {
+      // In a request, this JSON would escape the checks of the body.
+      if (kind === OWN_FIELD && onFault === undefined) {
         (parsed as Fields).$types = JSON.parse(path[0] as string);
         continue;
       }

@@ -19,7 +19,7 @@ import {
 } from 'xstate';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ConnectOptions, connect, type RefusedEvent } from '../../src/client/index.ts';
-import { bodyOf, plainText, revive } from '../../src/client/values.ts';
+import { plainText, revive, richText } from '../../src/client/values.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { ownNodes, sharedStore } from '../server/own-nodes.ts';
 import { MORE } from '../support/more.ts';
@@ -214,9 +214,9 @@ test('any value comes back from its rich text, which has the plain text in it', 
   fc.assert(
     fc.property(fc.anything({ ...options, key, values: leaves }), (value) => {
       for (const event of [{ value }, { $types: value }]) {
-        const { body, headers } = bodyOf(event, 'event');
-        expect(headers ? revive(JSON.parse(body)) : JSON.parse(body)).toEqual(event);
-        expect(withoutTypes(body)).toBe(plainText(event));
+        const text = richText(event);
+        expect(revive(JSON.parse(text))).toEqual(event);
+        expect(withoutTypes(text)).toBe(plainText(event));
       }
     }),
     { numRuns: 300 * MORE },
@@ -229,6 +229,7 @@ test.each([
   [['Set', 'constructor', 'prototype']],
   [['Function', 'item']],
   [['Date']],
+  [['$types', '[]']],
   [7],
 ])('a node refuses the type %j, which does not fit the body', async (entry) => {
   const answer = await fetch(`${node.url}/actors/notes/wrong`, {
@@ -252,7 +253,8 @@ test("an event's own field $types stays data", async () => {
   const actor = client().cluster.actor('echo', 'a');
   const plain = { type: 'A', n: '1', $types: [['BigInt', 'n']] };
   const events = [plain, { ...plain, $types: { at: new Date(1) } }];
-  for (const event of events) expect((await actor.send(event)).emitted).toEqual([event]);
+  const answers = [await actor.send(plain), await node.send('echo', 'a', events[1] as never)];
+  expect(answers.flatMap(({ emitted }) => emitted)).toEqual(events);
   expect((await actor.history()).map(({ event }) => event)).toEqual(events);
   const answer = await fetch(`${node.url}/actors/echo/a/history?limit=1`);
   expect(await answer.json()).toMatchObject({ items: [{ event: plain, emitted: [plain] }] });
