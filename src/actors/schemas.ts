@@ -46,7 +46,14 @@ export function schemasOf(name: string, machine: AnyStateMachine): Schemas | nul
 }
 
 export async function validated(schema: StandardSchemaV1, value: unknown): Promise<Validated> {
-  const result = await schema['~standard'].validate(value);
+  let result: StandardSchemaV1.Result<unknown>;
+  try {
+    result = await schema['~standard'].validate(value);
+  } catch (error) {
+    // Its message may have secrets, and the hook has not decided on this client yet.
+    const name = error instanceof Error ? error.name : 'an error';
+    return { issues: [{ path: [], message: `its schema throws ${name} for this value` }] };
+  }
   if (result.issues === undefined) return result;
   const issues = result.issues.map(({ message, path = [] }) => {
     const keys = Array.from(path, (part) => (typeof part === 'object' ? part.key : part));

@@ -19,7 +19,7 @@ import {
 import type { ActorFilter, FoundActor, ListOptions, Page } from './actor-service.ts';
 import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
 import { isDenial } from './authorization.ts';
-import { HttpError, malformed } from './errors.ts';
+import { HttpError, malformed, unavailable } from './errors.ts';
 import { etag, indexIn, jsonIn, keyIn, onceOf, queryIn, repetitionIn, wantsEvents } from './headers.ts';
 import { conditionIn, pageOf, pageText, watch, withConditions } from './key-routes.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
@@ -250,8 +250,9 @@ async function readablePage(
   type: string,
   filter: ActorFilter,
   options: ListOptions,
-  seen: number | null,
+  request: FastifyRequest,
 ): Promise<Page<FoundActor>> {
+  const seen = seenIn(request);
   if (ask === null) return actors.list(type, filter, options, seen);
   const items: FoundActor[] = [];
   const isReadable = ({ actor: { id } }: FoundActor) =>
@@ -269,6 +270,8 @@ async function readablePage(
       return { items: items.slice(0, options.limit), hasMore, index: page.index };
     after = page.items.at(-1)?.position ?? null;
     await eventsHeard();
+    // A client that times out asks again, and the scans would pile up.
+    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
   }
 }
 
@@ -291,7 +294,7 @@ async function list(
       await caller.ask?.({ action: 'backup' });
     }
     const page = { after, limit, withRows: isStored };
-    const { items, hasMore, index } = await readablePage(caller, type, filter, page, seen);
+    const { items, hasMore, index } = await readablePage(caller, type, filter, page, request);
     const texts = items.map(({ actor, row }) => JSON.stringify(isStored ? { ...actor, stored: row } : actor));
     return pageText(reply, texts, hasMore ? nextOf(items.at(-1)?.position ?? '') : null, index);
   }
@@ -322,7 +325,7 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   // Each actor has its own record of the key. A numbered key would have one record for all of them.
   const key = request.headers['idempotency-key'];
   const repetition = key === undefined ? {} : { once: onceOf(key) };
-  const found = await readablePage(caller, actor, filter, { after, limit, withRows: false }, seenIn(request));
+  const found = await readablePage(caller, actor, filter, { after, limit, withRows: false }, request);
   const page = found.items.map((item) => item.actor);
   // An actor that has had a step since the list may no longer match, and these two cannot be undone.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');

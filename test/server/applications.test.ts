@@ -51,6 +51,7 @@ const actors = {
     ]),
   }),
   'a b': cartWith({}),
+  throwing: cartWith({ events: { ADD: z.object({ url: z.string().transform((text) => new URL(text)) }) } }),
   defaults: cartWith({ input: z.object({ id: z.string(), limit: z.number().default(3) }) }),
 };
 
@@ -137,6 +138,13 @@ describe.each(['zod', 'valibot'])('the schemas of %s', (type) => {
 it('gives an actor that an event creates the defaults of its input', async () => {
   const { body } = await ask('POST', '/actors/defaults/a', { type: 'CLEAR' });
   expect(body.context.input).toEqual({ id: 'a', limit: 3 });
+});
+
+it('refuses a value for which a schema throws, so that no client repeats it', async () => {
+  expect(await ask('POST', '/actors/throwing/a', { type: 'ADD', url: 'none' })).toMatchObject({
+    status: 400,
+    body: { applied: false, text: 'event: its schema throws TypeError for this value' },
+  });
 });
 
 it('refuses a machine of which only some schemas can be checked', () => {

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -301,6 +302,21 @@ it("lists and repairs a user's own actors, page by page", async () => {
     changed: 2,
     refused: [{ id: 'eve/2' }],
   });
+});
+
+it('stops asking about the actors of a list when its client has gone', async () => {
+  await asOperator(...['a', 'b'].map((id): Call => ['PUT', `/actors/account/0gone-${id}`, {}]));
+  const [controller, asked] = [new AbortController(), [] as unknown[]];
+  hook = async ({ action, id, request }) => {
+    if (action === 'list') return true;
+    asked.push(id);
+    controller.abort();
+    if (!request.socket.destroyed) await once(request.socket, 'close').catch(() => {});
+    return false;
+  };
+  await fetch(`${serving.url}/actors/account?limit=1`, { signal: controller.signal }).catch(() => {});
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  expect(asked).toEqual(['0gone-a']);
 });
 
 it('ends the stream of an actor that has got another owner, before its next snapshot', async () => {
