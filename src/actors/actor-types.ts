@@ -127,6 +127,7 @@ export class ActorTypes {
         const { classes = {} } = (part.config.meta ?? {}) as DurableMeta;
         for (const [name, given] of Object.entries(classes)) this.codec.register(name, given);
         checkSources(part, namedLogics(part));
+        checkInitialStates(part);
       }
     }
   }
@@ -245,6 +246,18 @@ function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
     chain: chainOf(versions),
     isExplicit: creation === 'explicit',
   };
+}
+
+/** XState looks for an initial state only when an actor enters its parent. */
+function checkInitialStates(machine: AnyStateMachine): void {
+  for (const { id, type, config, states } of statesOf(machine.root)) {
+    const initial = typeof config.initial === 'object' ? config.initial.target : config.initial;
+    if (type === 'compound' && typeof initial === 'string' && states[initial] === undefined)
+      throw new UsageError(
+        `the initial state "${initial}" of ${id} does not exist`,
+        `its states are ${Object.keys(states).join(', ')}`,
+      );
+  }
 }
 
 /** The logics of a machine, by the names that `meta.sources` uses. */

@@ -2,7 +2,8 @@ import { type ActorRow, headOf } from '../../machines/durable/changes.ts';
 import type { Resting } from '../../machines/durable/durable-actor.machine.ts';
 import { type Json, withoutTypes } from '../../machines/json.ts';
 import type { ActorView } from '../../machines/operations.ts';
-import { type Types, withTypes } from '../client/values.ts';
+import { plainText, type Types, withTypes } from '../client/values.ts';
+import { decodePlain } from './values.ts';
 
 /**
  * The format of a stored actor. A change that earlier builds cannot read needs a new `FORMAT` in
@@ -165,6 +166,7 @@ export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): st
   const { version = null, timers = [], children = [], suspended, stack = null, data = '' } = detailsOf(row);
   // Other encodings run the user's code when they are read.
   const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
+  const contexts = children.some(({ value }) => value !== undefined) ? childContextsOf(data) : [];
   const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
   const { status } = headOf(row[0]);
   return JSON.stringify({
@@ -182,11 +184,35 @@ export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): st
       const ageMs = Math.max(0, Math.round(nowMs - since));
       return { id, src, kind, key, since, ageMs, attempts, waiting: isWaiting, error, retryAt: retryMs };
     }),
-    children: children.flatMap(({ id, src, value, parent, hasEnded = false }) =>
-      value === undefined ? [] : { id, src, value, parent: idOf(parent), ended: hasEnded },
+    children: children.flatMap(({ id, src, value, parent, hasEnded = false }, place) =>
+      value === undefined
+        ? []
+        : { id, src, value, context: contexts[place], parent: idOf(parent), ended: hasEnded },
     ),
     error: status === 'error' ? { message: suspended ?? viewOf(row).output, stack } : null,
   }).slice(1, -1);
+}
+
+/** How many values and characters of its children's contexts a read shows. */
+const MAX_SHOWN = 100_000;
+
+/** The contexts of the first children, as plain JSON. */
+function childContextsOf(data: string): readonly Json[] {
+  const contexts: Json[] = [];
+  let size = 0;
+  for (const { context = null } of (decodePlain(data) as Data | undefined)?.children ?? []) {
+    // JSON repeats an object wherever it occurs, so it can be far longer than the stored text.
+    const values: unknown[] = [context];
+    for (const value of values) {
+      const isList = value instanceof Map || value instanceof Set;
+      const inner = typeof value !== 'object' ? [] : isList ? [...value] : Object.entries(value ?? {}).flat();
+      size += typeof value === 'string' ? value.length : inner.length;
+      if (size > MAX_SHOWN) return contexts;
+      for (const one of inner) values.push(one);
+    }
+    contexts.push(JSON.parse(plainText(context)));
+  }
+  return contexts;
 }
 
 const RESTING = {

@@ -355,7 +355,9 @@ function nameOfCause(row: ActorRow | null, cause: Cause): string {
     const { type } = cause.event;
     const promise = invocationsOf(row).find(({ key }) => key === cause.from);
     if (promise === undefined || (type !== RESOLVED && type !== REJECTED)) return type;
-    return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${promise.id}`;
+    // XState numbers an `invoke` without an id, as in `0.order.charging`.
+    const name = /^\d+\./.test(promise.id) && !promise.src.startsWith('xstate.') ? promise.src : promise.id;
+    return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${name}`;
   }
   const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
   const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;

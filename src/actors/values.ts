@@ -167,6 +167,24 @@ export class Codec {
   }
 }
 
+/**
+ * Decodes a text for display, and runs no code of the user. An instance becomes its fields, and a ref its address.
+ * @returns undefined if the text cannot be read so
+ */
+export function decodePlain(text: string): unknown {
+  if (!text.startsWith(RICH)) return JSON.parse(text);
+  try {
+    return parse(text.slice(RICH.length), {
+      Ref: (address) => address,
+      Instance: ({ $class, $hidden, $data, stack, ...fields }: Fields) => $data ?? fields,
+      Buffer: ([base64]) => base64,
+      Entries: Object.fromEntries,
+    });
+  } catch {
+    return undefined;
+  }
+}
+
 function fillInstance(instance: object, { $class, $data, $hidden = [], ...fields }: Fields): void {
   for (const [stored, field] of Object.entries(fields)) {
     const name = stored.startsWith('$$') ? stored.slice(1) : stored;

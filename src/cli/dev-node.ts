@@ -6,6 +6,7 @@ import { isAbsolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { sleep } from '../host/clock.ts';
 import { requestJson } from '../host/request-json.ts';
+import { isToken } from '../host/token.ts';
 import { isUsageError } from '../util/usage.ts';
 import { serveCommand } from './serve.ts';
 
@@ -14,12 +15,16 @@ import { serveCommand } from './serve.ts';
  * timers of the old code. It loads the code first, and opens the store when its parent has stopped the previous one.
  */
 
-/** Marks the child process. Its arguments are those of `actorum serve`. */
+/** Marks the child process, and has the token of the console. Its arguments are those of `actorum serve`. */
 export const CHILD = 'ACTORUM_DEV_CHILD';
 
-export type Loaded =
-  | { readonly types: readonly string[]; readonly files: readonly string[]; readonly problem?: undefined }
-  | { readonly problem: string };
+export type Code = {
+  readonly types: readonly string[];
+  readonly files: readonly string[];
+  readonly hasHook: boolean;
+  readonly problem?: undefined;
+};
+export type Loaded = Code | { readonly problem: string };
 
 const READY_POLL_MS = 20;
 
@@ -31,8 +36,8 @@ export class DevNode {
   #hasEnded = false;
   #isStarted = false;
 
-  constructor(args: readonly string[]) {
-    const env = { ...process.env, [CHILD]: '1' };
+  constructor(args: readonly string[], token: string) {
+    const env = { ...process.env, [CHILD]: token };
     this.#child = fork(process.argv[1] as string, ['dev', ...args], { env });
     // A message to a process that has just ended fails. `ended` reports that.
     this.#child.on('error', () => {});
@@ -83,23 +88,26 @@ export class DevNode {
 
 /** The child. Resolves with its exit code. */
 export async function runDevNode(args: readonly string[]): Promise<number> {
+  const bearer = `Bearer ${process.env[CHILD]}`;
   delete process.env[CHILD];
   process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'));
   const tell = (message: Loaded | string) => new Promise((resolve) => process.send?.(message, resolve));
   let isLoaded = false;
   try {
     return await serveCommand(args, {
-      async onLoaded({ names }) {
+      async onLoaded({ names, authorize }) {
         isLoaded = true;
-        await Promise.all([once(process, 'message'), tell({ types: names, files: loadedFiles() })]);
+        const code = { types: names, files: loadedFiles(), hasHook: authorize !== undefined };
+        await Promise.all([once(process, 'message'), tell(code)]);
       },
       onListening: (url) => void tell(url),
+      wrap: (authorize) => (request) => isToken(request.headers.authorization, bearer) || authorize(request),
       // Of the routine lines, only the `log` actions of machines remain.
       filter: (log) => ({ ...log, info: (text, fields) => fields?.type && log.info(text, fields) }),
     });
   } catch (error) {
     if (isLoaded || !isUsageError(error)) throw error;
-    await tell({ problem: error.message });
+    await tell({ problem: `${error.message}; ${error.hint}` });
     return 2;
   }
 }

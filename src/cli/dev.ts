@@ -17,12 +17,13 @@ import {
 import { ERROR } from '../../machines/operations.ts';
 import { openBrowser } from '../host/browser.ts';
 import { monotonicMs } from '../host/clock.ts';
+import { newToken } from '../host/token.ts';
 import { DEFAULTS } from '../server/options.ts';
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { formatMs, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import { command, parse, repeated } from './command.ts';
-import { CHILD, DevNode, type Loaded, runDevNode } from './dev-node.ts';
+import { CHILD, type Code, DevNode, type Loaded, runDevNode } from './dev-node.ts';
 import { untilInterrupted } from './observers.ts';
 import { readServeOptions } from './serve.ts';
 
@@ -80,16 +81,16 @@ export async function devCommand(args: readonly string[]): Promise<number> {
   const url = `http://${formatHostAndPort({ ...options.http, port: (server.address() as AddressInfo).port })}`;
   const interrupted = untilInterrupted(process).then(() => null);
   try {
-    const types = await Promise.race([reloader.start(), interrupted]);
-    if (types === null) return 0;
-    if (types.length === 0) return 1;
-    process.stdout.write(`Console  ${url}/ui/
-${types.map((type) => `Actors   ${url}/actors/${encodeURIComponent(type)}/ID`).join('\n')}
+    const code = await Promise.race([reloader.start(url), interrupted]);
+    if (code === null) return 0;
+    if (code === undefined) return 1;
+    process.stdout.write(`Console  ${reloader.consoleUrl}
+${code.types.map((type) => `Actors   ${url}/actors/${encodeURIComponent(type)}/ID`).join('\n')}
 Process  ${reloader.pid}
 
 Save ${files.join(' or ')} to reload; the actors stay. Ctrl-C stops it.
 `);
-    if (open) openBrowser(`${url}/ui/`);
+    if (open) openBrowser(reloader.consoleUrl);
     await interrupted;
     return 0;
   } finally {
@@ -109,6 +110,10 @@ class Reloader {
   readonly #saves = new Subject<void>();
   readonly #nodes = new Set<DevNode>();
   readonly #watchers = new Map<string, FSWatcher>();
+  /** It lets the console pass the `authorize` hook of the application. */
+  readonly #token = newToken();
+  #url = '';
+  #hasHook = false;
   #files = new Set<string>();
   #current: DevNode | null = null;
   #isStopped = false;
@@ -119,14 +124,16 @@ class Reloader {
   }
 
   /**
-   * @returns the types of actors; none if the node has ended, and has said why
+   * @param url where clients reach the node
+   * @returns undefined if the node has ended, and has said why
    * @throws UsageError when the code cannot be loaded
    */
-  async start(): Promise<readonly string[]> {
+  async start(url: string): Promise<Code | undefined> {
+    this.#url = url;
     const node = this.#fork();
     const loaded = await node.loaded;
-    if (loaded.problem !== undefined) throw new UsageError(loaded.problem, 'correct it, and start again');
-    const first = this.#takeOver(node, loaded.files);
+    if (loaded.problem !== undefined) throw new UsageError(loaded.problem, 'then start again');
+    const first = this.#takeOver(node, loaded);
     this.#saves
       .pipe(
         debounceTime(SETTLE_MS),
@@ -135,7 +142,11 @@ class Reloader {
         concatMap((next) => first.then(() => this.#reload(...next))),
       )
       .subscribe();
-    return (await first) ? loaded.types : [];
+    return (await first) ? loaded : undefined;
+  }
+
+  get consoleUrl(): string {
+    return `${this.#url}/ui/${this.#hasHook ? `#token=${this.#token}` : ''}`;
   }
 
   /** The process id of the node. */
@@ -149,7 +160,7 @@ class Reloader {
   }
 
   #fork(): DevNode {
-    const node = new DevNode(this.#args);
+    const node = new DevNode(this.#args, this.#token);
     this.#nodes.add(node);
     void node.ended.then(() => {
       this.#nodes.delete(node);
@@ -175,6 +186,7 @@ class Reloader {
 
   async #reload(node: DevNode, loaded: Loaded, startMs: number): Promise<void> {
     if (this.#isStopped) return;
+    const { consoleUrl } = this;
     if (loaded.problem !== undefined) {
       this.problem = loaded.problem;
       // The mistake may be in a file that the old code does not import.
@@ -183,15 +195,17 @@ class Reloader {
       process.stderr.write(
         `✕ ${loaded.problem}\n${this.#current === null ? '' : '  The previous code runs on.\n'}`,
       );
-    } else if (await this.#takeOver(node, loaded.files)) {
+    } else if (await this.#takeOver(node, loaded)) {
       process.stdout.write(
         `✓ Reloaded ${loaded.types.join(', ')} in ${formatMs(monotonicMs() - startMs)}, as process ${node.pid}\n`,
       );
+      if (this.consoleUrl !== consoleUrl) process.stdout.write(`Console  ${this.consoleUrl}\n`);
     }
   }
 
   /** Resolves with whether the node serves. */
-  async #takeOver(node: DevNode, files: readonly string[]): Promise<boolean> {
+  async #takeOver(node: DevNode, { files, hasHook }: Code): Promise<boolean> {
+    this.#hasHook = hasHook;
     this.#watch([...this.#entries, ...files]);
     this.target.next(undefined);
     const old = this.#current;

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { ActorTypes } from '../actors/actor-types.ts';
 import { tuneHeap } from '../host/heap.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
+import type { Authorize } from '../server/authorization.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
 import type { Serving } from '../server/running-node.ts';
 import { serve } from '../server/serving.ts';
@@ -185,6 +186,8 @@ export type Supervisor = {
   /** Called in place of the welcome, when the node listens. */
   onListening(url: string): void;
   filter(log: Logger): Logger;
+  /** Returns what takes the place of the application's hook. */
+  wrap(authorize: Authorize): Authorize;
 };
 
 /** Runs a node until SIGTERM or SIGINT. Resolves with the exit code. */
@@ -194,7 +197,10 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   tuneHeap(options.actors.length > 0 ? 'actors' : 'keys');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
-  const types = new ActorTypes(await loadMachines(options.actors));
+  const machines = (await loadMachines(options.actors)).map((one) =>
+    supervisor && one.authorize ? { ...one, authorize: supervisor.wrap(one.authorize as Authorize) } : one,
+  );
+  const types = new ActorTypes(machines);
   await supervisor?.onLoaded(types);
   const serving = await serve(options, types, log);
   if (serving === null) return 1;

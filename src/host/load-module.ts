@@ -64,7 +64,9 @@ function explained(path: string, error: unknown): UsageError {
   }
   return new UsageError(
     `${path} cannot be loaded: ${reasonOf(error)}`,
-    'it must run in Node; if it needs a browser, see docs/charts.md',
+    /^ParseError/.test(message) || error instanceof SyntaxError
+      ? 'correct the syntax'
+      : 'it must run in Node; if it needs a browser, see docs/charts.md',
   );
 }
 

@@ -28,6 +28,10 @@ export function readToken(file: string | undefined): string {
   return token;
 }
 
+export function newToken(): string {
+  return randomBytes(32).toString('base64url');
+}
+
 /** The token for a server. @throws Error when it can be neither read nor created; the message says why */
 export function readOrCreateToken(file: string | undefined): string {
   const path = pathOf(file);
@@ -37,7 +41,7 @@ export function readOrCreateToken(file: string | undefined): string {
     // Written in full before it gets its final name: another process may read the file at once, or create it at the
     // same time.
     const own = `${path}.${process.pid}`;
-    writeFileSync(own, `${randomBytes(32).toString('base64url')}\n`, { mode: 0o600 });
+    writeFileSync(own, `${newToken()}\n`, { mode: 0o600 });
     try {
       linkSync(own, path);
     } catch (error) {

@@ -81,6 +81,8 @@ function limitedText(text: string, { context: select, show = [] }: Limited): str
   }
   if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
   else shown.output = show.includes('output') ? all.output : null;
+  // The hook limits only the context of the actor itself.
+  for (const child of all.children ?? []) delete child.context;
   if ('timers' in all && !hasDetails) {
     const error = all.error && { message: HIDDEN_ERROR, stack: null };
     Object.assign(shown, { timers: [], invocations: [], children: [], error });

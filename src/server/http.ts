@@ -145,7 +145,8 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     done();
   });
   app.setErrorHandler((error, request, reply) => send(reply, failureOf(error, request, reply)));
-  app.setNotFoundHandler(({ url }) => {
+  app.setNotFoundHandler(({ url, headers }, reply) => {
+    if (url === '/' && headers.accept?.includes('text/html')) return reply.redirect('ui/');
     const text = `there is no ${url.slice(0, 100)}; try /ui/, /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
     throw new HttpError(404, ERROR.notSupported, text);
   });

@@ -95,7 +95,9 @@ export const COMPONENTS = {
     version: orNull(TEXT),
     since: orNull(NUMBER),
     timers: listOf(fields({ key: TEXT, event: orNull(TEXT), due: NUMBER }, { child: TEXT })),
-    children: listOf(fields({ id: TEXT, src: TEXT, value: STATE_VALUE, ended: FLAG }, { parent: TEXT })),
+    children: listOf(
+      fields({ id: TEXT, src: TEXT, value: STATE_VALUE, ended: FLAG }, { parent: TEXT, context: ANY }),
+    ),
     invocations: listOf(
       fields({ id: TEXT, src: TEXT, key: TEXT, since: NUMBER, attempts: INDEX, waiting: FLAG }),
     ),

@@ -73,9 +73,23 @@ it('reloads when an import changes, keeps actors and timers, and outlasts a synt
   expect(await problem()).toContain('counter.ts:12');
   expect(await add()).toBe(2);
 
-  save('counter.ts', machine('./lib/step.mjs'));
-  await expect.poll(output, PATIENT).toContain('Reloaded counter');
+  // XState itself accepts this until an actor starts.
+  save('counter.ts', machine('./lib/step.mjs').replace("initial: 'open'", "initial: 'opne'"));
+  await expect
+    .poll(problem, PATIENT)
+    .toContain('"opne" of counter does not exist; its states are open, closed');
+
+  const hook = "export const authorize = ({ action }) => action !== 'count';";
+  save('counter.ts', machine('./lib/step.mjs') + hook);
+  const [, token] = await vi.waitUntil(
+    () => /Reloaded counter.*\nConsole .*#token=(\S+)/.exec(output()),
+    PATIENT,
+  );
   expect(await problem()).toBe('');
+  const count = async (bearer = '') =>
+    (await fetch(`${url}/actors/counter?count=true`, { headers: { authorization: `Bearer ${bearer}` } }))
+      .status;
+  expect([await count('wrong'), await count(token)]).toEqual([403, 200]);
 
   // No request fails during a reload, and each counts once.
   save('lib/step.mjs', 'export const STEP = 1_000_000;');
@@ -99,5 +113,5 @@ it('exits with 2 if there is no old code that could run on', async () => {
   save('counter.ts', machine('./absent.ts'));
   const { dev } = start('counter.ts');
   expect(await dev.exit()).toBe(2);
-  expect(dev.log).toContain('imports "./absent.ts", which was not found');
+  expect(dev.log).toContain('imports "./absent.ts", which was not found; correct the import');
 });

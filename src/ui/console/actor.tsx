@@ -1,13 +1,13 @@
 import { useState } from 'preact/hooks';
-import type { Json } from '../../../machines/json.ts';
 import { Drawing, Zoom } from '../inspect/page/chart.tsx';
 import { Fields } from '../inspect/page/context.tsx';
 import { useKeys } from '../inspect/page/playback-buttons.tsx';
 import type { Actor, Chart } from './answers.ts';
-import { change, pathOf, type Refused, request, useAction, usePolled } from './api.ts';
+import { change, pathOf, type Refused, RICH, request, useAction, usePolled } from './api.ts';
 import { ageText, timeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';
-import { isObject } from './history.ts';
+import { fieldsOf } from './history.ts';
+import { marked } from './kinds.ts';
 import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
 import { listLink } from './places.ts';
 import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
@@ -22,7 +22,7 @@ type Loaded = {
 };
 
 async function load(path: string, signal: AbortSignal, before: Loaded | undefined): Promise<Loaded> {
-  const actor = await request<Actor>(path, { signal }).catch((error: Refused) => {
+  const actor = await request<Actor>(path, { ...RICH, signal }).then(marked, (error: Refused) => {
     if (error.status === 404) return null;
     throw error;
   });
@@ -122,10 +122,6 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
       </div>
     </>
   );
-}
-
-function fieldsOf(value: Json): { readonly [name: string]: Json } {
-  return isObject(value) && Object.keys(value).length > 0 ? value : { value: value ?? null };
 }
 
 type HeadingProps = { readonly type: string; readonly id: string; readonly actor: Actor | null | undefined };

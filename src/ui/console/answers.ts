@@ -48,6 +48,7 @@ export type Actor = Summary &
       id: string;
       src: string;
       value: StateValue;
+      context?: Json;
       parent?: string;
       ended: boolean;
     }[];

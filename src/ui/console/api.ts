@@ -1,8 +1,11 @@
 import { useEffect, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
+import type { Json } from '../../../machines/json.ts';
 import { abortable } from '../../client/abort.ts';
+import { RICH_JSON } from '../../client/values.ts';
 import { messageOf } from '../../util/format.ts';
 import { setClock } from './clock.ts';
+import { unmarked } from './kinds.ts';
 import { encoded } from './places.ts';
 
 /** Requests to the node that has served this page. */
@@ -10,6 +13,9 @@ import { encoded } from './places.ts';
 const POLL_MS = 1000;
 /** The token lasts as long as the tab, and no other tab can read it. */
 const TOKEN = `actorum token ${location.pathname}`;
+
+/** Asks for the richer encoding. */
+export const RICH = { headers: { accept: RICH_JSON } };
 
 export class Refused extends Error {
   /** 0 without an answer. */
@@ -59,10 +65,13 @@ export async function request<T>(path: string, options: Options = {}): Promise<T
   throw new Refused(response.status, String(body?.text ?? `the node answers with status ${response.status}`));
 }
 
-/** Sends a change. @param ifIndex only if this is still the latest step of the actor */
+/** Sends a change. Its body may have the marks of `marked`. @param ifIndex only if this is still the latest step of the actor */
 export function change<T>(method: string, path: string, body?: unknown, ifIndex?: number): Promise<T> {
-  const headers = ifIndex === undefined ? {} : { 'if-match': `"${ifIndex}"` };
-  const content = body === undefined ? {} : { body: JSON.stringify(body) };
+  const headers = {
+    ...(ifIndex !== undefined && { 'if-match': `"${ifIndex}"` }),
+    ...(body !== undefined && { 'content-type': RICH_JSON }),
+  };
+  const content = body === undefined ? {} : { body: JSON.stringify(unmarked(body as Json)) };
   return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
 }
 

@@ -38,7 +38,10 @@ function JsonForm({ label, verb, text, setText, submit, children }: FormProps) {
       <textarea
         aria-label={label}
         spellcheck={false}
-        rows={Math.min(16, Math.max(2, text.split('\n').length))}
+        rows={Math.min(
+          16,
+          Math.max(2, text.split('\n').length, Math.ceil(text.replaceAll(' ', '').length / 32)),
+        )}
         value={text}
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
@@ -107,7 +110,7 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
     setText(JSON.stringify({ value: actor.value, context: actor.context }, null, 2));
   };
   const submit = async (given: unknown) => {
-    // JSON shows a date as a string. So a context that was not edited is not sent.
+    // JSON lacks refs and classes. So a context that was not edited is not sent.
     const edited = Object.entries(given ?? {}).filter(
       ([name, part]) => !isSame(part, base?.[name as keyof Actor]),
     );
@@ -124,7 +127,9 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
     <Sheet title="Replace the state" tools={tools}>
       {base === null ? null : (
         <JsonForm label="state" verb="Replace" text={text} setText={setText} submit={submit}>
-          <i>No action runs. An edited context becomes exactly this JSON, without dates, maps and refs.</i>
+          <i>
+            No action runs. An edited context keeps its marked dates and maps, but loses refs and classes.
+          </i>
         </JsonForm>
       )}
     </Sheet>

@@ -39,8 +39,13 @@ export function isSame(a: unknown, b: unknown): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-export function isObject(value: Json | undefined): value is { readonly [name: string]: Json } {
+function isObject(value: Json | undefined): value is { readonly [name: string]: Json } {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** A context or an output as the rows of a table. */
+export function fieldsOf(value: Json): { readonly [name: string]: Json } {
+  return isObject(value) && Object.keys(value).length > 0 ? value : { value: value ?? null };
 }
 
 /** `items[2].done` */

@@ -179,12 +179,14 @@ function SignIn({ problem }: { readonly problem: string | undefined }) {
     >
       <h1>This node needs a token</h1>
       <p class="quiet">
-        A read token shows the actors, a write token also changes them. Only this tab keeps it.
+        A read token shows the actors, a write token also changes them. Only this tab keeps it. With
+        <code> actorum dev</code>, open the address that it has printed.
       </p>
       <input
         name="token"
         type="password"
         aria-label="token"
+        placeholder="token"
         required
         pattern="\s*[!-~]+\s*"
         autocomplete="off"
@@ -197,5 +199,15 @@ function SignIn({ problem }: { readonly problem: string | undefined }) {
   );
 }
 
+/** `actorum dev` prints an address with a token. */
+function takeToken(): void {
+  const token = /^#token=([!-~]+)$/.exec(location.hash)?.[1];
+  if (token === undefined) return;
+  history.replaceState(null, '', '#/');
+  setToken(token);
+}
+
+takeToken();
+addEventListener('hashchange', takeToken);
 globalThis.drawDefinition = drawDefinition;
 render(<Console />, document.getElementById('root') as HTMLElement);

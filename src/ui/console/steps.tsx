@@ -1,12 +1,12 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
-import { RICH_JSON } from '../../client/values.ts';
 import { shortened } from '../../util/format.ts';
 import { eventText, valueText } from '../inspect/page/labels.ts';
 import type { Page, Step } from './answers.ts';
-import { pathOf, request, useAction } from './api.ts';
+import { pathOf, RICH, request, useAction } from './api.ts';
 import { timeText } from './clock.ts';
 import { type Change, changesOf, pathText, testOf } from './history.ts';
+import { marked } from './kinds.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
 
 /** The history of an actor. */
@@ -29,9 +29,10 @@ async function* pagesOf(path: string, after: number, options: Parameters<typeof 
 
 export async function withLaterSteps(path: string, known: readonly ShownStep[], signal: AbortSignal) {
   let steps: readonly (Step | ShownStep)[] = known;
-  for await (const { items, truncated } of pagesOf(path, known.at(-1)?.index ?? 0, { signal })) {
+  for await (const { items, truncated } of pagesOf(path, known.at(-1)?.index ?? 0, { ...RICH, signal })) {
+    const later = items.map((step) => ({ ...marked(step), event: marked(step.event) }));
     // After a gap, or a new actor with the same id, the earlier steps do not lead to these.
-    steps = [...(truncated || items[0]?.cause === 'create' ? [] : steps), ...items].slice(-MAX_SHOWN);
+    steps = [...(truncated || items[0]?.cause === 'create' ? [] : steps), ...later].slice(-MAX_SHOWN);
   }
   return steps.map((step, place): ShownStep => {
     if ('changes' in step) return step;
@@ -156,7 +157,7 @@ function Changes({ step: { event, changes, status, output } }: { readonly step: 
 async function download({ type, id, files }: StepsProps): Promise<void> {
   let steps: Step[] = [];
   let isTruncated = false;
-  for await (const { items, truncated } of pagesOf(pathOf(type, id), 0, { headers: { accept: RICH_JSON } })) {
+  for await (const { items, truncated } of pagesOf(pathOf(type, id), 0, RICH)) {
     if (truncated) [steps, isTruncated] = [[], true];
     steps.push(...items);
   }

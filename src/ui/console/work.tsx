@@ -1,8 +1,10 @@
 import { counted } from '../../util/format.ts';
+import { Fields } from '../inspect/page/context.tsx';
 import { eventText } from '../inspect/page/labels.ts';
 import type { Actor } from './answers.ts';
 import { change, useAction } from './api.ts';
 import { ageText, nowMs, spanText, timeText } from './clock.ts';
+import { fieldsOf } from './history.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
 
 /** An actor can have 10,000 timers and children. */
@@ -61,10 +63,13 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
       </Sheet>
       <Sheet title="Children" tools={number(children)}>
         <ul>
-          {children.slice(0, MAX_SHOWN).map(({ id, value, parent, ended }, place) => (
+          {children.slice(0, MAX_SHOWN).map(({ id, value, context, parent, ended }, place) => (
             <li key={place}>
               <b>{id}</b> {parent === undefined ? null : <i>of {parent} </i>}
               {statesText(value)} {ended ? <i>ended</i> : null}
+              {Object.keys(context ?? {}).length > 0 ? (
+                <Fields fields={fieldsOf(context ?? null)} changed={[]} />
+              ) : null}
             </li>
           ))}
         </ul>

@@ -69,7 +69,7 @@ describe.skipIf(executable === null)('the console', () => {
   });
 
   it('shows nothing without a token, and its charts hold no values of the machine', async () => {
-    await page.goto(home);
+    await page.goto(home.replace(/ui$/, ''));
     await signIn('wrong');
     await shows('.problem', 'the token is unknown');
     expect((await fetch(`${node.url}/charts/parcel`)).status).toBe(401);
@@ -100,18 +100,23 @@ describe.skipIf(executable === null)('the console', () => {
     await page.click('[data-marks="labelling"] .failed');
     await page.getByRole('link', { name: HOSTILE }).click();
     await shows('.problem', '<img src=x onerror=alert(1)> a planted bug');
+    await shows('.problem', 'its promise label:');
     await shows('[data-field="notes"]', '<img src=x');
     expect(await page.locator('img').count()).toBe(0);
     await press('Retry');
     await shows('.problem', 'this token allows "read"');
     await press('Sign out');
-    await signIn(ADMIN);
+    await page.getByLabel('token').waitFor();
+    await page.goto(`${home}/#token=${ADMIN}`);
+    await page.waitForURL(/#\/$/);
+    await page.goBack();
   });
 
   it('retries, pauses, sends events and fires a timer of 14 days', async () => {
     world.isBroken = false;
     await press('Retry');
     await shows('.work', 'courier driving');
+    await shows('.work [data-field="hired"]', '1970-01-01');
     await shows('.work', 'in 14 d');
     await page.waitForSelector('.active[data-state="parcel.underway"]');
     await press('Pause');
@@ -154,6 +159,19 @@ describe.skipIf(executable === null)('the console', () => {
     page.once('dialog', (dialog) => void dialog.accept());
     await press('Delete');
     await shows('.heading', 'does not exist');
+  });
+
+  it('keeps dates and maps in a context that it replaces', async () => {
+    const context = { notes: [new Date(5), new Map([[1n, new Date(6)]])], code: 'old', password: '' };
+    await node.replace('parcel', 'p-12', { context: context as never });
+    await page.goto(`${home}/#/actors/parcel/p-12`);
+    await shows('[data-field="notes"]', '$Date');
+    await press('Edit…');
+    const form = page.getByLabel('state');
+    await form.fill((await form.inputValue()).replace('"notes": [', '$& {"$Set": [1]},'));
+    await press('Replace');
+    await shows('[data-field="notes"]', '$Set');
+    expect((await node.pause('parcel', 'p-12')).context.notes).toEqual([new Set([1]), ...context.notes]);
   });
 
   it('has the live view of the cluster', async () => {

@@ -7,6 +7,7 @@ export function parcelFixture() {
     actors: { radio: fromCallback(({ sendBack }) => sendBack({ type: 'READY' })) },
   }).createMachine({
     id: 'courier',
+    context: { hired: new Date(0) },
     initial: 'asked',
     states: {
       asked: { invoke: { src: 'radio' }, on: { READY: 'driving' } },

@@ -29,13 +29,19 @@ type FieldsProps = {
 /** A longer value would keep the browser busy. */
 const MAX_CHARACTERS = 20_000;
 
+/** A list of objects has one on each line. */
+function linesOf(value: Json): string {
+  if (!Array.isArray(value) || value.length < 2 || typeof value[0] !== 'object') return valueText(value);
+  return `[ ${value.map(valueText).join(',\n  ')} ]`;
+}
+
 export function Fields({ fields, changed }: FieldsProps) {
   return (
     <dl class="scroller">
       {Object.entries(fields).map(([name, value]) => (
         <div key={name} class={`field ${changed.includes(name) ? 'changed' : ''}`} data-field={name}>
           <dt class="quiet">{name}</dt>
-          <dd>{truncated(valueText(value), MAX_CHARACTERS)}</dd>
+          <dd>{truncated(linesOf(value), MAX_CHARACTERS)}</dd>
         </div>
       ))}
     </dl>

@@ -86,7 +86,9 @@ function Welcome() {
 function Legend(props: Props) {
   const { picture } = props.recording;
   const { filter } = props.view;
-  const families = [...new Set([...picture.types].map(familyOf)), 'lost'];
+  const families = [...new Set([...picture.types].map(familyOf))];
+  // Alone, this entry would look like a status.
+  if (families.length > 0) families.push('lost');
   const zoom = (text: string, title: string, factor: number) => (
     <button type="button" title={title} onClick={() => props.setView(zoomed(props, factor))}>
       {text}

@@ -1,0 +1,36 @@
+import { expect, it } from 'vitest';
+import { explanationOf, rowOf, viewText } from '../../src/actors/record.ts';
+import { Codec } from '../../src/actors/values.ts';
+import { shownTo } from '../../src/server/actor-answers.ts';
+
+/** The answer to a read of an actor whose child machines have these contexts. */
+function answerOf(...contexts: unknown[]): string {
+  const view = viewText('open', 'active', '{}');
+  const data = new Codec().encode({ children: contexts.map((context) => ({ context })) }, String);
+  const children = contexts.map((_, place) => ({ key: `k${place}`, id: `c${place}`, src: 's', value: 'on' }));
+  return `{"index":1,${view.slice(1, -1)},${explanationOf(rowOf(view, { children, data }), 0, 0)}}`;
+}
+
+const contextsIn = (answer: string) =>
+  JSON.parse(answer).children.map((child: { context?: unknown }) => child.context);
+
+it('shows the contexts of child machines as plain JSON', () => {
+  expect(contextsIn(answerOf({ a: 1 }))).toEqual([{ a: 1 }]);
+  expect(contextsIn(answerOf({ a: new Map([[1n, new Error('no')]]) }))).toEqual([
+    { a: [['1', { name: 'Error', message: 'no' }]] },
+  ]);
+});
+
+it('leaves out a context whose JSON would be huge or endless', () => {
+  let doubled: unknown = [new Date(0)];
+  for (let depth = 0; depth < 20; depth += 1) doubled = new Set([[doubled, doubled]]);
+  const cycle = { next: {} };
+  cycle.next = cycle;
+  for (const context of [doubled, cycle])
+    expect(contextsIn(answerOf({ a: 1 }, context))).toEqual([{ a: 1 }, undefined]);
+});
+
+it('hides them from a client that sees only a part of the actor, also with the details', () => {
+  const limited = { context: () => ({}), show: ['details'] } as const;
+  expect(contextsIn(shownTo({ machine: null, limited }, answerOf({ card: 4111 })))).toEqual([undefined]);
+});
