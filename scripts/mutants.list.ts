@@ -1190,8 +1190,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/server/postgres/schema.ts',
     search: 'where p.session = own) then return false; end if;',
     replace: 'where p.session = own) then null; end if;',
-    test: 'test/server/postgres/faults.test.ts',
-    title: 'loses and doubles nothing',
+    test: 'test/server/postgres/store.test.ts',
+    title: 'is fenced',
   },
   {
     name: 'a worker passes a message on twice',

@@ -98,9 +98,9 @@ function runTests(
   mutant: Mutant,
   before: Run,
 ): { readonly verdict: Verdict; readonly text: string } {
-  if (before.passed === 0) return { verdict: 'BROKEN', text: 'no test has this name' };
   if (before.failed > 0 || before.timedOut)
     return { verdict: 'BROKEN', text: 'its test fails without the bug' };
+  if (before.passed === 0) return { verdict: 'BROKEN', text: 'no test has this name' };
   const path = join(copy, mutant.file);
   const source = readFileSync(path, 'utf8');
   const places = source.split(mutant.search).length - 1;
