@@ -42,7 +42,8 @@ describe.concurrent('nodes that are killed', () => {
 
   test('are not linearizable when they forget', async () => {
     const { code, results, text } = await tested('forgets', [
-      ...['--nemesis', 'kill:leader', '--time-limit', '5'],
+      // A write after the restart hides the loss, so most operations are reads.
+      ...['--nemesis', 'kill:leader', '--time-limit', '8', '--mix', '5:1:0'],
     ]);
     expect(results.anomalies.every(({ type }) => type === 'not-linearizable')).toBe(true);
     expect(code).toBe(1);
