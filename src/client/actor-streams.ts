@@ -1,4 +1,4 @@
-import { catchError, concatMap, defer, EMPTY, Observable, repeat, type Subscription, tap } from 'rxjs';
+import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import { refusal } from './answers.ts';
 import type { Connection } from './connection.ts';
@@ -131,25 +131,35 @@ class SharedStream {
       const details = { type: 'subscribe', key: `${watcher.type}/${watcher.id}`, node: node.url, status };
       watcher.error(new RequestFailed({ ...details, applied: false, attempts: watcher.misses + 1 }, reason));
     };
-    let isConnected = false;
+    let [isConnected, isMoving] = [false, false];
     const failed = new Set<Watcher>();
-    const onEvent = ({ data }: { readonly data?: string | undefined }) => {
+    /** The end of this request concerns only these. Actors that have joined since wait for the next one. */
+    const served = () => asked.filter((watcher) => this.#watchers.has(watcher) && !failed.has(watcher));
+    const onEvent = ({ data, reached }: { readonly [name: string]: string | undefined }) => {
+      if (reached !== undefined) {
+        const [actor, index] = reached.split(' ').map(Number) as [number, number];
+        const watcher = asked[actor];
+        if (watcher !== undefined && index > watcher.since) watcher.since = index;
+      }
       const line = data === undefined ? null : (JSON.parse(data) as Line);
       // The refusals come first.
       if (!isConnected && (line === null || 'snapshot' in line)) {
         isConnected = true;
         this.#nodes.answered(node);
-        for (const watcher of asked)
-          if (this.#watchers.has(watcher) && !failed.has(watcher)) watcher.onConnection?.(true);
+        for (const watcher of served()) {
+          watcher.misses = 0;
+          watcher.onConnection?.(true);
+        }
       }
       const watcher = asked[line?.actor ?? -1];
       if (line === null || watcher === undefined || !this.#watchers.has(watcher)) return;
       if ('snapshot' in line) {
-        [watcher.since, watcher.misses] = [line.snapshot.index, 0];
+        watcher.since = line.snapshot.index;
         return watcher.next(line.snapshot);
       }
       if (line.status === 410 && watcher.misses + 1 < this.#connection.urls.length) {
         watcher.misses += 1;
+        isMoving = true;
         throw new Error('another node may still have the snapshots');
       }
       const answer = { status: line.status, header: () => null, body: line.error, text: '' };
@@ -163,8 +173,13 @@ class SharedStream {
       tap(onEvent),
       catchError((error) => {
         const { reason, status, isTransient } = failureOf(request, error);
-        this.#nodes.failed(node, startedAtMs, failed.size === asked.length ? RETRY_MS : 0);
-        for (const watcher of [...this.#watchers]) {
+        this.#nodes.failed(node, startedAtMs);
+        if (served().length === 0) {
+          // The node has ended a stream without actors. The retry, or an actor that joins, asks the next one.
+          this.#nodes.choose(nowMs());
+          return NEVER;
+        }
+        for (const watcher of isMoving ? [] : served()) {
           if (isTransient) watcher.onConnection?.(false);
           else fail(watcher, status, reason);
         }

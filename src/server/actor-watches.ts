@@ -162,9 +162,18 @@ export async function watchMany(
       if (isFull) blocked.add(resume);
       return !isFull;
     };
+    // A store forgets which actor it has deleted. So an actor that may be missing can resume only from a recent index.
+    let reached = stream.index;
     stream.open({
-      change: (_index, data) => offer(`data: {"actor":${actor},"snapshot":${data}}\n\n`),
-      progress: () => offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null),
+      change(index, data) {
+        reached = data.startsWith('"value":null', data.indexOf(',') + 1) ? index : Number.POSITIVE_INFINITY;
+        return offer(`data: {"actor":${actor},"snapshot":${data}}\n\n`);
+      },
+      progress(index) {
+        if (index <= reached) return offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null);
+        reached = index;
+        return offer(`reached: ${actor} ${index}\n\n`);
+      },
       on(event, listener) {
         if (event === 'close') closers.set(actor, listener);
         else onDrain = listener;

@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { parseHTML } from 'linkedom';
 import { createElement } from 'react';
 import { createRoot } from 'react-dom/client';
+import { firstValueFrom, from } from 'rxjs';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import {
   type ActorRefFrom,
@@ -20,6 +21,7 @@ import {
 import { withoutTypes } from '../../machines/json.ts';
 import { type ConnectOptions, connect, type RefusedEvent } from '../../src/client/index.ts';
 import { plainText, revive, richText } from '../../src/client/values.ts';
+import { NamedTimers } from '../../src/host/clock.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { ownNodes, sharedStore } from '../server/own-nodes.ts';
 import { MORE } from '../support/more.ts';
@@ -350,10 +352,32 @@ test('a ref creates its actor, unless the type or the caller says no', async () 
   expect((await both[0])?.getSnapshot().getMeta()).toEqual({});
 });
 
-test('a ref goes on from the present snapshot when the cluster no longer has the missed ones', async () => {
+test('after a gap, a ref goes on from the present snapshot, and a missing actor gets no 410 for the deletion of another', async () => {
+  const { set } = NamedTimers.prototype;
+  let keepAlives = 0;
+  const timers = vi.spyOn(NamedTimers.prototype, 'set').mockImplementation(function (
+    this: NamedTimers,
+    name,
+    ms,
+    then,
+  ) {
+    const isKeepAlive = /keep.(actors )?alive/.test(name);
+    keepAlives += Number(isKeepAlive);
+    return set.call(this, name, isKeepAlive ? 50 : ms, then);
+  });
+  onTestFinished(() => timers.mockRestore());
   const own = await ownNodes(actors);
   const { cluster, net, cut } = client(own.urls[0]);
   const ref = await cluster.actor<typeof notes>('forgetful', 'a').ref();
+  const missing = firstValueFrom(from(cluster.actor('lamp', 'missing', { since: 0 }))).catch(
+    (error) => error,
+  );
+  await eventually(() => ref.connection.getSnapshot().status).toBe('connected');
+  // Both stores remember only the latest deletion among many names, and this name is among them.
+  await own.ask('PUT', '/actors/lamp/1151570', {});
+  await own.ask('DELETE', '/actors/lamp/1151570');
+  keepAlives = 0;
+  await eventually(() => keepAlives).toBeGreaterThan(3);
   cut();
   for (const item of [1, 2]) await own.ask('POST', '/actors/forgetful/a', { type: 'ADD', item });
   await own.forgetRecentSteps();
@@ -365,6 +389,8 @@ test('a ref goes on from the present snapshot when the cluster no longer has the
   ref.send({ type: 'ADD', item: 3 });
   await waitFor(ref, ({ context }) => context.items.length === 3);
   expect(lengths).toEqual([2, 3]);
+  await own.ask('PUT', '/actors/lamp/missing', {});
+  expect(await missing).toMatchObject({ value: 'new' });
 });
 
 test('a plain client waits for a state, a tag or the end', async () => {

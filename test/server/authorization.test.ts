@@ -388,10 +388,9 @@ it.each(['read', 'snapshot', 'limit'])(
     isBroken = true;
     for (const card of ['1', '2']) await set(bad.id, card);
     const good = await cluster.actor('account', ids[1] as string).ref();
-    await expect.poll(() => bad.connection.getSnapshot().status, { timeout: 30_000 }).toBe('reconnecting');
-    await expect.poll(() => good.connection.getSnapshot().status, { timeout: 30_000 }).toBe('connected');
     const statuses: string[] = [];
     good.connection.subscribe(({ status }) => statuses.push(status));
+    await expect.poll(() => bad.connection.getSnapshot().status, { timeout: 30_000 }).toBe('reconnecting');
     await set(good.id, '1');
     await waitFor(good, ({ context }) => context.card === '1', { timeout: 30_000 });
     expect(statuses).not.toContain('reconnecting');
