@@ -552,8 +552,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'changes discarded before the checkpoint contains them',
     file: 'src/replica/raft/state-items.ts',
-    search: 'if (!isNew || value !== undefined) changes.push(',
-    replace: 'if (changes.length === 0) changes.push(',
+    search: 'return sorted.valuesArray();',
+    replace: 'return sorted.valuesArray().slice(0, 1);',
     test: 'test/replica/raft/applied-state.property.test.ts',
     title: 'restored from a checkpoint is the same, and applies later entries alike',
   },

@@ -7,6 +7,7 @@ const summary = v.object({ value: v.string(), status: v.string(), version: v.str
 const typed = v.object({ type: v.string() });
 /** The idempotency records of a series. */
 const results = v.array(v.tuple([count, v.tuple([count, typed, v.number()])]));
+const steps = v.array(v.strictTuple([count, count, count, v.string(), v.string(), v.string()]));
 
 /** Whether this is an `ActorRow`. Nodes copy its texts without parsing them. */
 export function isActorRow(value: unknown): boolean {
@@ -31,7 +32,17 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, results])],
   ['actor/', v.tuple([count, v.custom(isActorRow)])],
-  ['actors/', v.tuple([count, v.tuple([v.custom(isActorRow), v.number(), count, count])])],
+  [
+    'actors/',
+    v.tuple([
+      count,
+      v.union([
+        v.tuple([v.custom(isActorRow), v.number(), v.tuple([count, count, count]), steps]),
+        v.tuple([v.custom(isActorRow), v.number(), count, count]),
+      ]),
+    ]),
+  ],
+  ['blocks/', v.tuple([count, steps])],
   ['history/', v.tuple([count, v.tuple([count, v.string(), v.string(), v.string()])])],
   ['count/', v.tuple([count, v.tuple([count, summary])])],
   ['minutes', v.tuple([count, v.tuple([count, v.array(count), v.nullable(v.string())])])],

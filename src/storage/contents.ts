@@ -236,10 +236,7 @@ export class Contents<V> {
       this.isLagging = bytes >= Math.max(1, slices) * SLICE_BYTES;
       if (this.isLagging) break;
       job.written += 1;
-      const { put, garbage } =
-        isNew && value !== undefined
-          ? { put: table.add(name, value, draft.batch), garbage: [] }
-          : table.change(name, value, draft.batch);
+      const { put, garbage } = table.change(name, value, draft.batch, isNew);
       draft.put(put);
       replaced.push(...garbage);
       bytes += this.#codec.bytes(put[1] as V);

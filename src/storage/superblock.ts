@@ -9,7 +9,7 @@ import { damaged, StorageError } from './storage-error.ts';
  * The version of the storage format. `test/storage/formats/` has a directory of each, which all later builds must open. The
  * node refuses one that it cannot read, and does not change it.
  */
-export const FORMAT = 5;
+export const FORMAT = 6;
 /**
  * The oldest format that this build reads. Its actors were a log of events; without actors, the next write converts it.
  * Formats 3 and 4 have other names for keys and actors, which `src/replica/raft/upgrade.ts` converts.

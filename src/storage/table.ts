@@ -196,14 +196,16 @@ export class Table<V> {
   /**
    * Changes or removes an item.
    * @param value undefined removes the item
+   * @param isNew the table lacks the item, which saves the search for it
    * @throws StorageError when the replaced version is damaged
    */
-  change(name: string, value: Json | undefined, batch: number): Change<V> {
+  change(name: string, value: Json | undefined, batch: number, isNew = false): Change<V> {
     const versions = versionsOf(this.#name, name);
-    const before =
-      this.#underway.get(versions.from) ??
-      this.#known(versions.from) ??
-      this.#latest(versions.from, versions.to);
+    const before = isNew
+      ? null
+      : (this.#underway.get(versions.from) ??
+        this.#known(versions.from) ??
+        this.#latest(versions.from, versions.to));
     if (before !== null && before.fingerprint !== null) this.#tally(-1, -before.fingerprint);
     const key = itemKey(versions, batch);
     const sealed = this.#codec.seal(key, value === undefined ? [name] : [name, value]);
@@ -218,7 +220,7 @@ export class Table<V> {
     return { put: [key, sealed], garbage };
   }
 
-  /** Adds an item whose name is new in this table. */
+  /** Adds an item of a snapshot. There may be millions, so the table does not remember them. */
   add(name: string, value: Json, batch: number): Put<V> {
     const key = itemKey(versionsOf(this.#name, name), batch);
     const sealed = this.#codec.seal(key, [name, value]);

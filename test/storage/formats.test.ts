@@ -34,7 +34,7 @@ it('the present format has a fixture', () => {
   expect(existsSync(`${FOLDER}/${FORMAT}.tar.gz`)).toBe(true);
 });
 
-it.each(['3-keys', ...soakOnly('4'), '4-checkpoint', '5'])(
+it.each(['3-keys', ...soakOnly('4', '5'), '4-checkpoint', '6'])(
   'format %s keeps its keys and their idempotency records, also after a restart',
   async (fixture) => {
     await open(fixture);
@@ -53,6 +53,7 @@ it.each([
   ['4', 'job/a/call/19w8ngt1-1c.1'],
   ['4-checkpoint', 'job/a/call/0o909ka1-1c.1'],
   ['5', 'job/a/call/09cmncy1-1c.1'],
+  ['6', 'job/a/call/0mekp101-1c.1'],
 ])(
   'format %s keeps an actor with its child, its timer, its open promise, its outbox and its idempotency record',
   async (fixture, key) => {

@@ -8,30 +8,34 @@ import {
   summaryOf,
 } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
+import type { StateItem } from '../../../machines/raft/types.ts';
 import { hash } from '../../util/hash.ts';
 import { merged } from '../../util/sorted-map.ts';
 import { fromSortable, sortable } from './key-registers.ts';
-import { type StateItems, take } from './state-items.ts';
+import { type FrozenItems, type StateItems, take } from './state-items.ts';
 
 /**
  * The prefixes of the items that hold durable actors. `name` is `type/id`, and `group` stands for a type, a status, a
  * version and a state value. Each value is a pair of a revision and the content.
  *
- * | item                   | content                                        |
- * | ---------------------- | ---------------------------------------------- |
- * | `actors/name`          | `[row, sinceMs, firstStep, nextStep]`          |
- * | `history/name/step`    | `[revision of the step before, ...StoredStep]` |
- * | `outbox/id`            | `[place in its commit, message]`               |
- * | `deleted/bucket`       | nothing; the revision is that of the deletion  |
- * | `count/type/group`     | `[count, summary]`                             |
- * | `state/group/id`       | nothing                                        |
- * | `age/group/sinceMs/id` | nothing                                        |
- * | `timers/dueMs/name`    | nothing                                        |
- * | `recover/name`         | nothing                                        |
+ * | item                   | content                                                  |
+ * | ---------------------- | -------------------------------------------------------- |
+ * | `actors/name`          | `[row, sinceMs, [firstStep, nextStep, singleEnd], open]` |
+ * | `blocks/name/step`     | the short steps among `BLOCK` steps from that one on     |
+ * | `history/name/step`    | a long step: `[revision of the one before, ...its texts]` |
+ * | `outbox/id`            | `[place in its commit, message]`                         |
+ * | `deleted/bucket`       | nothing; the revision is that of the deletion            |
+ * | `count/type/group`     | `[count, summary]`                                       |
+ * | `state/group/id`       | nothing                                                  |
+ * | `age/group/sinceMs/id` | nothing                                                  |
+ * | `timers/dueMs/name`    | nothing                                                  |
+ * | `recover/name`         | nothing                                                  |
  *
+ * An item costs a checkpoint as much as 3 kB of content. So short steps stay in their actor (`open`) until a block is full.
  * The last five are indexes, which `put` derives from the actors.
  */
 export const ACTORS = 'actors/';
+const BLOCKS = 'blocks/';
 const HISTORY = 'history/';
 export const OUTBOX = 'outbox/';
 const DELETED = 'deleted/';
@@ -41,7 +45,7 @@ const AGE = 'age/';
 const TIMERS = 'timers/';
 const RECOVER = 'recover/';
 /** All that belongs to the actors that exist. */
-export const ACTOR_PREFIXES = [ACTORS, HISTORY, OUTBOX, COUNT, STATE, AGE, TIMERS, RECOVER];
+export const ACTOR_PREFIXES = [ACTORS, BLOCKS, HISTORY, OUTBOX, COUNT, STATE, AGE, TIMERS, RECOVER];
 
 const NOTHING = [0, null] as const;
 const TIME_DIGITS = 16;
@@ -49,6 +53,9 @@ const TIME_DIGITS = 16;
 const DELETION_BUCKETS = 4096;
 /** The most steps that one change removes from a history, after its limit was lowered. */
 const MAX_TRIMMED = 100;
+/** The number of steps that a block covers, and the most characters of a step in it. Stored data depend on the first. */
+const BLOCK = 8;
+const SHORT_STEP = 400;
 
 /** A committed actor. */
 export type StoredActor = {
@@ -62,6 +69,15 @@ export type StoredActor = {
   readonly nextStep: number;
 };
 
+/** An actor, and where its steps are. */
+type Actor = StoredActor & {
+  /** No step from this number on has an item of its own. */
+  readonly singleEnd: number;
+  /** The short steps of the block that is not full yet. */
+  readonly open: readonly Step[];
+};
+type Step = readonly [number: number, revision: number, before: number, ...StoredStep];
+
 /** A step in the history of an actor. */
 export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
 
@@ -70,7 +86,15 @@ export type ActorGroup = ActorSummary & { readonly key: string; readonly count: 
 
 type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
 type OutboxItem = readonly [number, readonly [place: number, OutboxMessage]];
-type ActorItem = readonly [number, readonly [ActorRow, number, number, number]];
+type ActorItem = readonly [
+  number,
+  (
+    | readonly [ActorRow, number, readonly [number, number, number], readonly Step[]]
+    // Format 5 has no blocks.
+    | readonly [ActorRow, number, firstStep: number, nextStep: number]
+  ),
+];
+type BlockItem = readonly [number, readonly Step[]];
 type HistoryItem = readonly [number, readonly [before: number, ...StoredStep]];
 type CountItem = readonly [number, readonly [number, ActorSummary]];
 
@@ -83,7 +107,7 @@ export class ActorTables {
   }
 
   /** Null if the actor does not exist. @param name `type/id` */
-  get(name: string): StoredActor | null {
+  get(name: string): Actor | null {
     const item = this.#items.get<ActorItem>(ACTORS + sortable(name));
     return item === undefined ? null : actorIn(item);
   }
@@ -96,17 +120,36 @@ export class ActorTables {
     if (row === undefined) return;
     const before = this.get(name);
     if (row === null) return before === null ? undefined : this.#delete(name, before, revision);
-    let { index = revision, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
+    let {
+      index = revision,
+      sinceMs = 0,
+      firstStep = 0,
+      nextStep = 0,
+      singleEnd = 0,
+      open = [],
+    } = before ?? {};
     if (step !== undefined) {
       if (before === null || summaryOf(before.row).value !== summaryOf(row).value) sinceMs = timeMs;
-      const [text, limit] = step;
+      const [[cause, limit], [view], events] = [step, row, emitted ?? '[]'];
       const previous = before === null ? 0 : index;
-      this.#items.add(stepName(name, nextStep++), [revision, [previous, text, row[0], emitted ?? '[]']]);
-      for (let left = MAX_TRIMMED; nextStep - firstStep > limit && left > 0; left -= 1)
-        this.#items.set(stepName(name, firstStep++), undefined);
+      if (cause.length + view.length + events.length <= SHORT_STEP)
+        open = [...open, [nextStep, revision, previous, cause, view, events]];
+      else {
+        this.#items.add(stepName(HISTORY, name, nextStep), [revision, [previous, cause, view, events]]);
+        singleEnd = nextStep + 1;
+      }
+      nextStep += 1;
+      const kept = Math.min(Math.max(firstStep, nextStep - limit), firstStep + MAX_TRIMMED);
+      if ((open[0]?.[0] ?? kept) < kept) open = open.filter(([number]) => number >= kept);
+      this.#trim(name, firstStep, kept, singleEnd);
+      firstStep = kept;
+      if (nextStep % BLOCK === 0 && open.length > 0) {
+        this.#items.add(stepName(BLOCKS, name, nextStep - BLOCK), [revision, open]);
+        open = [];
+      }
     }
     if (emitted !== undefined) index = revision;
-    this.put(name, before, { row, index, sinceMs, firstStep, nextStep });
+    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open });
   }
 
   /** Adds a record of a backup. */
@@ -119,18 +162,26 @@ export class ActorTables {
         since: sinceMs,
         steps: [firstStep, nextStep],
       } = record;
-      this.put(actor, this.get(actor), { row, index, sinceMs, firstStep, nextStep });
+      this.adopt(actor, { row, index, sinceMs, firstStep, nextStep });
     } else if ('history' in record)
-      this.#items.set(stepName(record.history, record.number), [index, [record.before, ...record.step]]);
+      this.#items.set(stepName(HISTORY, record.history, record.number), [
+        index,
+        [record.before, ...record.step],
+      ]);
     else this.#items.set(OUTBOX + record.message.id, [index, [record.place, record.message]]);
   }
 
+  /** Adds an actor from a backup or an earlier format. Each of its steps has an item of its own. */
+  adopt(name: string, actor: StoredActor): void {
+    this.#put(name, this.get(name), { ...actor, singleEnd: actor.nextStep, open: [] });
+  }
+
   /** Replaces an actor, and updates the indexes. Null stands for an actor that does not exist. */
-  put(name: string, before: StoredActor | null, after: StoredActor | null): void {
+  #put(name: string, before: Actor | null, after: Actor | null): void {
     const items = this.#items;
     const own = sortable(name);
     if (after === null) items.set(ACTORS + own, undefined);
-    else items.set(ACTORS + own, [after.index, [after.row, after.sinceMs, after.firstStep, after.nextStep]]);
+    else items[before === null ? 'add' : 'set'](ACTORS + own, itemOf(after));
     const move = (from: string | null, to: string | null) => {
       if (from === to) return;
       if (from !== null) items.set(from, undefined);
@@ -162,22 +213,30 @@ export class ActorTables {
     after: number,
   ): { readonly isComplete: boolean; readonly isTruncated: boolean; steps(): Iterable<HistoryEntry> } {
     const items = this.#items;
-    const { index = 0, firstStep = 0, nextStep = 0 } = this.get(name) ?? {};
-    const itemAt = (step: number) => items.get<HistoryItem>(stepName(name, step)) as HistoryItem;
+    const { index = 0, firstStep = 0, nextStep = 0, open = [] } = this.get(name) ?? {};
+    const stepAt = (number: number): Step => {
+      const start = number - (number % BLOCK);
+      const block =
+        start + BLOCK > nextStep ? open : items.get<BlockItem>(stepName(BLOCKS, name, start))?.[1];
+      const short = block?.find(([own]) => own === number);
+      if (short !== undefined) return short;
+      const [revision, rest] = items.get<HistoryItem>(stepName(HISTORY, name, number)) as HistoryItem;
+      return [number, revision, ...rest];
+    };
     let [low, high] = [index <= after ? nextStep : firstStep, nextStep];
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
-      if (itemAt(middle)[0] <= after) low = middle + 1;
+      if (stepAt(middle)[1] <= after) low = middle + 1;
       else high = middle;
     }
-    const previous = low < nextStep ? itemAt(low)[1][0] : index;
+    const previous = low < nextStep ? stepAt(low)[2] : index;
     const deleted = () => items.get<readonly [number]>(deletionName(name))?.[0] ?? 0;
     return {
       isComplete: (previous || deleted()) <= after,
       isTruncated: previous > after,
       *steps() {
         for (let step = low; step < nextStep; step += 1) {
-          const [revision, [, ...stored]] = itemAt(step);
+          const [, revision, , ...stored] = stepAt(step);
           yield { index: revision, step: stored };
         }
       },
@@ -247,11 +306,18 @@ export class ActorTables {
       .map(([, [, message]]) => message);
   }
 
-  #delete(name: string, actor: StoredActor, revision: number): void {
-    for (let step = actor.firstStep; step < actor.nextStep; step += 1)
-      this.#items.set(stepName(name, step), undefined);
+  #delete(name: string, actor: Actor, revision: number): void {
+    this.#trim(name, actor.firstStep, actor.nextStep, actor.singleEnd);
     this.#items.set(deletionName(name), [revision, null]);
-    this.put(name, actor, null);
+    this.#put(name, actor, null);
+  }
+
+  /** Removes the items of the steps from `from` up to, and without, `to`. A block goes with its last step. */
+  #trim(name: string, from: number, to: number, singleEnd: number): void {
+    for (let step = from; step < to; step += 1) {
+      if (step < singleEnd) this.#items.set(stepName(HISTORY, name, step), undefined);
+      if ((step + 1) % BLOCK === 0) this.#items.set(stepName(BLOCKS, name, step + 1 - BLOCK), undefined);
+    }
   }
 
   /** Changes the size of a group. @returns its key */
@@ -279,36 +345,46 @@ export function groupKey(type: string, { status, value, version }: ActorSummary)
   return `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
 }
 
-/** An item as a record of a backup; null for one of an index. */
-export function actorRecordOf(name: string, item: Json): ActorRecord | null {
+/**
+ * An item as records of a backup; null for one of an index.
+ * @param items has the actor of a block
+ */
+export function actorRecordsOf(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
+  if (name.startsWith(OUTBOX)) {
+    const [index, [place, message]] = item as OutboxItem;
+    return [{ message, index, place }];
+  }
   if (name.startsWith(ACTORS)) {
-    const { row, index, sinceMs, firstStep, nextStep } = actorIn(item as ActorItem);
-    return {
-      actor: fromSortable(name.slice(ACTORS.length)),
-      index,
-      since: sinceMs,
-      steps: [firstStep, nextStep],
-      row,
-    };
+    const { row, index, sinceMs: since, firstStep, nextStep, open } = actorIn(item as ActorItem);
+    const actor = fromSortable(name.slice(ACTORS.length));
+    const steps = open.map((step) => stepRecord(actor, step));
+    return [{ actor, index, since, steps: [firstStep, nextStep], row }, ...steps];
   }
+  const cut = name.lastIndexOf('/');
+  const actor = name.slice(name.indexOf('/') + 1, cut);
   if (name.startsWith(HISTORY)) {
-    const [index, [before, ...step]] = item as HistoryItem;
-    const cut = name.lastIndexOf('/');
-    return {
-      history: name.slice(HISTORY.length, cut),
-      number: Number(name.slice(cut + 1)),
-      index,
-      before,
-      step,
-    };
+    const [revision, rest] = item as HistoryItem;
+    return [stepRecord(actor, [Number(name.slice(cut + 1)), revision, ...rest])];
   }
-  if (!name.startsWith(OUTBOX)) return null;
-  const [index, [place, message]] = item as OutboxItem;
-  return { message, index, place };
+  if (!name.startsWith(BLOCKS)) return null;
+  const [[, own]] = take(items.scan(ACTORS + sortable(actor)), 1) as [StateItem];
+  const { firstStep } = actorIn(own as ActorItem);
+  return (item as BlockItem)[1].flatMap((step) => (step[0] < firstStep ? [] : stepRecord(actor, step)));
 }
 
-function actorIn([index, [row, sinceMs, firstStep, nextStep]]: ActorItem): StoredActor {
-  return { row, index, sinceMs, firstStep, nextStep };
+function stepRecord(history: string, [number, index, before, ...step]: Step): ActorRecord {
+  return { history, number, index, before, step };
+}
+
+function actorIn([index, [row, sinceMs, steps, last]]: ActorItem): Actor {
+  if (typeof steps === 'number')
+    return actorIn([index, [row, sinceMs, [steps, last as number, last as number], []]]);
+  const [firstStep, nextStep, singleEnd] = steps;
+  return { row, index, sinceMs, firstStep, nextStep, singleEnd, open: last as readonly Step[] };
+}
+
+function itemOf({ row, index, sinceMs, firstStep, nextStep, singleEnd, open }: Actor): ActorItem {
+  return [index, [row, sinceMs, [firstStep, nextStep, singleEnd], open]];
 }
 
 /** The position before all actors that have got their state at this time or later. */
@@ -320,8 +396,8 @@ function timerName(name: string, dueMs: number | null): string | null {
   return dueMs === null ? null : `${TIMERS}${timeField(dueMs)}/${name}`;
 }
 
-function stepName(name: string, step: number): string {
-  return `${HISTORY}${name}/${step}`;
+function stepName(prefix: typeof BLOCKS | typeof HISTORY, name: string, step: number): string {
+  return `${prefix}${name}/${step}`;
 }
 
 function deletionName(name: string): string {

@@ -3,7 +3,7 @@ import type { Json } from '../../../machines/json.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import type { Stored } from '../actor-type.ts';
-import { ACTOR_PREFIXES, ACTORS, type ActorTables, actorRecordOf, OUTBOX } from './actor-tables.ts';
+import { ACTOR_PREFIXES, ACTORS, type ActorTables, actorRecordsOf, OUTBOX } from './actor-tables.ts';
 import { ONCE } from './idempotency.ts';
 import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
@@ -13,7 +13,7 @@ import type { FrozenItems, StateItems } from './state-items.ts';
 const KEY_PREFIXES = [STRING_KEYS, OTHER_KEYS];
 /** All that a restore writes. */
 const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, ONCE];
-/** A page of a backup has at most so many items, and about so many characters. */
+/** A page of a backup has about so many records, or characters. */
 const PAGE = { items: 500, characters: 256 * 1024 } as const;
 /** How many items one `abort` looks at. */
 export const ABORTED_ITEMS = 1000;
@@ -26,12 +26,14 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
       let characters = 0;
       isLast = true;
       for (const item of items.scan(prefix, after)) {
-        const record = recordOf(item);
+        const records = recordsOf(item, items);
         // An index.
-        if (record === null) break;
-        const text = JSON.stringify(record);
-        page.push(text);
-        characters += text.length;
+        if (records === null) break;
+        for (const record of records) {
+          const text = JSON.stringify(record);
+          page.push(text);
+          characters += text.length;
+        }
         after = item[0].slice(prefix.length);
         isLast = page.length < PAGE.items && characters < PAGE.characters;
         if (!isLast) break;
@@ -41,14 +43,14 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
   }
 }
 
-function recordOf([name, item]: StateItem): BackupRecord | null {
+function recordsOf([name, item]: StateItem, items: FrozenItems): readonly BackupRecord[] | null {
   if (name.startsWith(ONCE)) {
     const [, floor, results] = item as readonly [number, number, readonly Json[]];
-    return { requests: name.slice(ONCE.length), floor, results };
+    return [{ requests: name.slice(ONCE.length), floor, results }];
   }
-  if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return actorRecordOf(name, item);
+  if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return actorRecordsOf(name, item, items);
   const [index, value] = item as Stored;
-  return { key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index };
+  return [{ key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index }];
 }
 
 /** The latest restore, as an item of the state. */

@@ -9,29 +9,26 @@ const CACHE_CHARACTERS = 20 * 1024 * 1024;
 /** About what an entry of the cache needs besides its name and its value. */
 const ENTRY_CHARACTERS = 350;
 
-type Change = {
-  /** Undefined for a deleted item. */
-  value: Json | undefined;
-  /** The item did not exist before this layer. */
-  readonly isNew: boolean;
-};
+/** The value is undefined for a deleted item. `isNew`: the item did not exist before this layer. */
+type Change = [name: string, value: Json | undefined, isNew: boolean];
 
-/** The changes between two checkpoints. */
+/** The changes between two checkpoints. They are sorted as they come: sorting them all at once would stop the node. */
 class Layer {
   readonly changes = new Map<string, Change>();
-  readonly #sorted = sortedMap<Change>();
-  /** Most layers are never scanned, so names are sorted only then. */
-  #unsorted: string[] = [];
+  readonly sorted = sortedMap<Change>();
 
-  add(name: string, change: Change): void {
-    this.changes.set(name, change);
-    this.#unsorted.push(name);
+  add(change: Change): void {
+    this.changes.set(change[0], change);
+    this.sorted.set(change[0], change);
+  }
+
+  delete(name: string): void {
+    this.changes.delete(name);
+    this.sorted.delete(name);
   }
 
   *scan(prefix: string, from: string): Generator<readonly [string, Json | undefined]> {
-    for (const name of this.#unsorted) this.#sorted.set(name, this.changes.get(name) as Change);
-    this.#unsorted = [];
-    for (const [name, { value }] of this.#sorted.entries(from)) {
+    for (const [name, [, value]] of this.sorted.entries(from)) {
       if (!name.startsWith(prefix)) return;
       yield [name, value];
     }
@@ -63,7 +60,7 @@ export class StateItems {
   get<T = Json>(name: string): T | undefined {
     for (const { changes } of this.#layers) {
       const change = changes.get(name);
-      if (change !== undefined) return change.value as T | undefined;
+      if (change !== undefined) return change[1] as T | undefined;
     }
     if (this.#checkpoint === null) return undefined;
     let cached = this.#cache.get(name);
@@ -113,7 +110,7 @@ export class StateItems {
   freeze(checkpoint: SnapshotReader | null): FrozenItems {
     const copy = new Layer();
     for (const { changes } of this.#layers)
-      for (const [name, change] of changes) if (!copy.changes.has(name)) copy.add(name, { ...change });
+      for (const [name, change] of changes) if (!copy.changes.has(name)) copy.add([...change]);
     return {
       scan: (prefix, after = null) => scanOf([copy], checkpoint, prefix, after),
       close: () => checkpoint?.close(),
@@ -122,18 +119,16 @@ export class StateItems {
 
   /** The changes since the last call, for a checkpoint. They stay in memory until `settle`. */
   takeChanges(): readonly StateChange[] {
-    const changes: StateChange[] = [];
-    for (const [name, { value, isNew }] of this.#layers[0].changes)
-      if (!isNew || value !== undefined) changes.push([name, value, isNew]);
+    const [{ sorted }] = this.#layers;
     this.#layers.unshift(new Layer());
     // In this order, the disk writes each of its pages once.
-    return changes.sort((a, b) => (a[0] < b[0] ? -1 : 1));
+    return sorted.valuesArray();
   }
 
   /** Continues with the checkpoint that has all changes of `takeChanges`. */
   settle(checkpoint: SnapshotReader): void {
     for (const { changes } of this.#layers.splice(1).reverse()) {
-      for (const [name, { value, isNew }] of changes) {
+      for (const [name, value, isNew] of changes.values()) {
         // Indexes and histories are added, and seldom read.
         if (isNew || value === undefined) this.#cache.delete(name);
         else this.#cache.set(name, { value });
@@ -153,8 +148,9 @@ export class StateItems {
   #put(name: string, value: Json | undefined, isNew: boolean): void {
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
-    if (change === undefined) layer.add(name, { value, isNew });
-    else change.value = value;
+    if (change === undefined) layer.add([name, value, isNew]);
+    else if (change[2] && value === undefined) layer.delete(name);
+    else change[1] = value;
   }
 
   #report(error: unknown): unknown {
@@ -206,6 +202,8 @@ function* scanOf(
 
 /** Small values are measured without building their text. */
 function sizeOf(value: Json | undefined, depth = 0): number {
-  if (!Array.isArray(value) || value.length > 4 || depth > 2) return lengthOf(value ?? null);
-  return value.reduce((sum: number, part: Json) => sum + sizeOf(part, depth + 1), 0);
+  if (!Array.isArray(value) || value.length > 8 || depth > 3) return lengthOf(value ?? null);
+  let size = 0;
+  for (const part of value) size += sizeOf(part, depth + 1);
+  return size;
 }

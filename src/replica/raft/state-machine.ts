@@ -270,8 +270,9 @@ export class ReplicatedState {
 
   /** @param stored undefined deletes it */
   #set(name: string, stored: Stored | undefined): void {
-    if (stored === undefined && this.items.get(name) === undefined) return;
-    this.items.set(name, stored);
+    if (this.items.get(name) !== undefined) this.items.set(name, stored);
+    else if (stored !== undefined) this.items.add(name, stored);
+    else return;
     this.onChange?.({ name, index: this.revision, stored });
   }
 }

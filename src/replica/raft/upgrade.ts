@@ -16,6 +16,6 @@ export function upgrade(items: StateItems, actors: ActorTables): void {
   for (const [name, [index, row]] of [...items.scan<Stored>('actor/')]) {
     items.set(name, undefined);
     const actor = { row: row as ActorRow, index, sinceMs: 0, firstStep: 0, nextStep: 0 };
-    actors.put(name.slice('actor/'.length), null, actor);
+    actors.adopt(name.slice('actor/'.length), actor);
   }
 }
