@@ -1071,6 +1071,22 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'behave like a sorted map',
   },
   {
+    name: 'a read takes the cached item, though the latest checkpoint has a newer one',
+    file: 'src/replica/raft/state-items.ts',
+    search: 'if (settled !== undefined) return settled[1] as T | undefined;',
+    replace: '',
+    test: 'test/replica/raft/state-items.property.test.ts',
+    title: 'behave like a sorted map',
+  },
+  {
+    name: 'the blocks of a history stay after their steps',
+    file: 'src/replica/raft/actor-tables.ts',
+    search: 'if ((step + 1) % BLOCK === 0) this',
+    replace: 'if ((step + 1) % BLOCK === 0 && step > BLOCK) this',
+    test: 'test/replica/raft/actor-tables.property.test.ts',
+    title: 'leave nothing behind',
+  },
+  {
     name: 'disk: aborted batches are forgotten before their records are removed',
     file: 'src/storage/durable-disk.ts',
     search: 'if (this.#isScrubbed?.()) {',

@@ -8,6 +8,8 @@ import { merged, sortedMap } from '../../util/sorted-map.ts';
 const CACHE_CHARACTERS = 20 * 1024 * 1024;
 /** About what an entry of the cache needs besides its name and its value. */
 const ENTRY_CHARACTERS = 350;
+/** Each change moves so many items of the latest checkpoint to the cache. Moving them all at once would stop the node. */
+const MOVED_ITEMS = 4;
 
 /** The value is undefined for a deleted item. `isNew`: the item did not exist before this layer. */
 type Change = [name: string, value: Json | undefined, isNew: boolean];
@@ -46,6 +48,9 @@ export class StateItems {
   #checkpoint: SnapshotReader | null = null;
   /** The newest first. All but that one are on their way to the disk. */
   #layers: [Layer, ...Layer[]] = [new Layer()];
+  /** The changes that the checkpoint has, and the cache lacks so far. */
+  #settled = new Map<string, Change>();
+  #unmoved = this.#settled.values();
   /** Also remembers that an item does not exist. */
   readonly #cache: LRUCache<string, { readonly value: Json | undefined }>;
 
@@ -62,11 +67,12 @@ export class StateItems {
       const change = changes.get(name);
       if (change !== undefined) return change[1] as T | undefined;
     }
-    if (this.#checkpoint === null) return undefined;
+    const settled = this.#settled.get(name);
+    if (settled !== undefined) return settled[1] as T | undefined;
     let cached = this.#cache.get(name);
     if (cached === undefined) {
       try {
-        cached = { value: this.#checkpoint.get(name) };
+        cached = { value: this.#checkpoint?.get(name) };
       } catch (error) {
         throw this.#report(error);
       }
@@ -128,11 +134,8 @@ export class StateItems {
   /** Continues with the checkpoint that has all changes of `takeChanges`. */
   settle(checkpoint: SnapshotReader): void {
     for (const { changes } of this.#layers.splice(1).reverse()) {
-      for (const [name, value, isNew] of changes.values()) {
-        // Indexes and histories are added, and seldom read.
-        if (isNew || value === undefined) this.#cache.delete(name);
-        else this.#cache.set(name, { value });
-      }
+      this.#move(Number.POSITIVE_INFINITY);
+      [this.#settled, this.#unmoved] = [changes, changes.values()];
     }
     this.#checkpoint?.close();
     this.#checkpoint = checkpoint;
@@ -141,6 +144,7 @@ export class StateItems {
   /** Replaces all items by those of a checkpoint. */
   reset(checkpoint: SnapshotReader): void {
     this.#layers = [new Layer()];
+    this.#settled.clear();
     this.#cache.clear();
     this.settle(checkpoint);
   }
@@ -151,6 +155,17 @@ export class StateItems {
     if (change === undefined) layer.add([name, value, isNew]);
     else if (change[2] && value === undefined) layer.delete(name);
     else change[1] = value;
+    this.#move(MOVED_ITEMS);
+  }
+
+  #move(count: number): void {
+    for (let left = count; left > 0 && this.#settled.size > 0; left -= 1) {
+      const [name, value, isNew] = this.#unmoved.next().value as Change;
+      this.#settled.delete(name);
+      if (value === undefined) this.#cache.delete(name);
+      // Indexes and histories are added without a read, and seldom read later.
+      else if (!isNew || this.#cache.has(name)) this.#cache.set(name, { value });
+    }
   }
 
   #report(error: unknown): unknown {

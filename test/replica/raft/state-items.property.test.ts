@@ -51,8 +51,8 @@ class Node {
       this.disk = (opened as Opened<Uint8Array>).disk;
     });
     this.engine.complete();
-    // A cache of a few items.
-    this.items = new StateItems(2000);
+    // A cache of a few items, or of all.
+    this.items = new StateItems(this.#last % 2 === 0 ? 2000 : 1e6);
     const reader = this.disk.openSnapshot();
     if (reader !== null) this.items.reset(reader);
     this.model = new Map(this.#checkpoints.get(reader?.checkpoint.index ?? 0));
@@ -90,6 +90,7 @@ it.each(Array.from({ length: 4 * MORE }, (_, seed) => seed))(
       const { items, model, engine, disk } = node;
       for (let left = prng.pick([0, 5, 300]); left > 0; left -= 1) {
         const [one, value] = [name(), prng.chance(0.4) ? undefined : prng.below(1e6)];
+        if (items.get(one) !== model.get(one)) expect.fail(`${one.slice(-20)} is stale in round ${round}`);
         if (value === undefined) model.delete(one);
         if (value !== undefined && !model.has(one) && prng.chance(0.5)) items.add(one, value);
         else items.set(one, value);
