@@ -544,8 +544,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'checkpoint without the changed origins',
     file: 'src/replica/raft/origins.ts',
-    search: '    this.#changed.add(node);\n    requests.applied.add(number);',
-    replace: '    requests.applied.add(number);',
+    search: '    this.#changed.add(node);\n    requests.applied.set(number, true);',
+    replace: '    requests.applied.set(number, true);',
     test: 'test/replica/raft/applied-state.property.test.ts',
     title: 'restored from a checkpoint is the same, and applies later entries alike',
   },

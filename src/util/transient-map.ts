@@ -9,8 +9,12 @@ const DELETIONS = 64;
  * until the next major collection (Node 20 and 24). A copy ends this chain.
  */
 export class TransientMap<K, V> {
-  #map = new Map<K, V>();
+  #map: Map<K, V>;
   #deletions = 0;
+
+  constructor(entries?: Iterable<readonly [K, V]>) {
+    this.#map = new Map(entries);
+  }
 
   get size(): number {
     return this.#map.size;
@@ -45,5 +49,10 @@ export class TransientMap<K, V> {
   /** @see keys */
   values(): MapIterator<V> {
     return this.#map.values();
+  }
+
+  /** @see keys */
+  entries(): MapIterator<[K, V]> {
+    return this.#map.entries();
   }
 }

@@ -2,6 +2,7 @@ import type { BackupRecord } from '../../../machines/backup.ts';
 import { type Json, lengthOf } from '../../../machines/json.ts';
 import { ERROR, type Once, type Outcome } from '../../../machines/operations.ts';
 import { hash } from '../../util/hash.ts';
+import { TransientMap } from '../../util/transient-map.ts';
 import type { StateItems } from './state-items.ts';
 
 /** The first result of a request, and a hash of the request. */
@@ -11,7 +12,7 @@ type Series = {
   index: number;
   /** The application has an answer for each request with a lower number, and never repeats it. */
   floor: number;
-  readonly first: Map<number, First>;
+  readonly first: TransientMap<number, First>;
   /** The state has no item for it yet. */
   readonly isNew: boolean;
 };
@@ -144,7 +145,11 @@ export class IdempotencyRecords {
   /** Writes the changed series to the items. */
   flush(): void {
     for (const [name, { index, floor, first, isNew }] of this.#changed)
-      this.#items[isNew ? 'add' : 'set'](ONCE + name, [index, floor, [...first]] as unknown as Json);
+      this.#items[isNew ? 'add' : 'set'](ONCE + name, [
+        index,
+        floor,
+        [...first.entries()],
+      ] as unknown as Json);
     this.#changed.clear();
   }
 
@@ -159,7 +164,7 @@ export class IdempotencyRecords {
     const changed = this.#changed.get(name);
     if (changed !== undefined) return changed;
     const item = this.#items.get<SeriesItem>(ONCE + name);
-    return { index: item?.[0] ?? 0, floor: item?.[1] ?? 0, first: new Map(item?.[2]), isNew: !item };
+    return { index: item?.[0] ?? 0, floor: item?.[1] ?? 0, first: new TransientMap(item?.[2]), isNew: !item };
   }
 
   #clock(): Clock {

@@ -1,12 +1,13 @@
 import type { Json } from '../../../machines/json.ts';
 import type { Origin } from '../../../machines/raft/events.ts';
+import { TransientMap } from '../../util/transient-map.ts';
 
 type Requests = {
   incarnation: number;
   /** The origin has an answer for each request with a lower number, and never sends it again. */
   floor: number;
   /** The requests from `floor` on that were applied. */
-  readonly applied: Set<number>;
+  readonly applied: TransientMap<number, true>;
 };
 
 /**
@@ -31,12 +32,12 @@ export class Origins {
     if (requests?.incarnation !== incarnation) {
       if (requests !== undefined && requests.incarnation !== previous) return false;
       this.#changed.add(node);
-      this.#byNode.set(node, { incarnation, floor, applied: new Set([number]) });
+      this.#byNode.set(node, { incarnation, floor, applied: new TransientMap([[number, true]]) });
       return true;
     }
     if (number < requests.floor || requests.applied.has(number)) return false;
     this.#changed.add(node);
-    requests.applied.add(number);
+    requests.applied.set(number, true);
     if (floor > requests.floor) forgetBelow(requests, floor);
     return true;
   }
@@ -56,7 +57,11 @@ export class Origins {
   /** Restores the record of a node, as returned by `takeChanges`. */
   restore(node: string, value: Json): void {
     const [incarnation, floor, applied] = value as readonly [number, number, readonly number[]];
-    this.#byNode.set(node, { incarnation, floor, applied: new Set(applied) });
+    this.#byNode.set(node, {
+      incarnation,
+      floor,
+      applied: new TransientMap(applied.map((one) => [one, true])),
+    });
   }
 
   /** The incarnation of a node whose requests were applied last; null for none. */
@@ -73,13 +78,13 @@ export class Origins {
 }
 
 function jsonOf({ incarnation, floor, applied }: Requests): Json {
-  return [incarnation, floor, [...applied].sort((a, b) => a - b)];
+  return [incarnation, floor, [...applied.keys()].sort((a, b) => a - b)];
 }
 
 function forgetBelow(requests: Requests, floor: number): void {
   // If the floor has risen far, it is cheaper to go through the requests than through the numbers.
   if (floor - requests.floor > requests.applied.size) {
-    for (const number of requests.applied) if (number < floor) requests.applied.delete(number);
+    for (const number of requests.applied.keys()) if (number < floor) requests.applied.delete(number);
   } else {
     for (let number = requests.floor; number < floor; number += 1) requests.applied.delete(number);
   }

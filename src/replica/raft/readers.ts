@@ -37,6 +37,7 @@ export class Sessions {
   readonly #steps: Subject<ActorStep> | undefined;
   /** In order of last use, the least recently used first. */
   readonly #shown = new Map<string, number>();
+  #latest: string | null = null;
   #forgottenIndex = 0;
 
   /**
@@ -78,7 +79,8 @@ export class Sessions {
       const actor = `session ${client}`;
       emit(this.#steps, { actor, chart: sessionStepper.machine.id, event, before: null, snapshot, effects });
     }
-    this.#shown.delete(client);
+    if (client !== this.#latest) this.#shown.delete(client);
+    this.#latest = client;
     this.#shown.set(client, snapshot.context.shownIndex);
     if (this.#shown.size > this.#capacity) this.#forgetOne();
   }
