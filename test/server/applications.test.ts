@@ -325,7 +325,8 @@ describe('batches', () => {
       { value: undefined },
       { index: (await calls[3]?.[2])?.index },
     ]);
-    expect(asked).toEqual([`${node.url}/batch`, `${node.url}/batch`]);
+    // The 64 changes make two batches, and the reads make one.
+    expect(asked).toEqual(Array(3).fill(`${node.url}/batch`));
   });
 
   it('apply each call once when their answer is lost', async () => {

@@ -22,7 +22,7 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  * | ---------------------- | -------------------------------------------------------- |
  * | `actors/name`          | `[row, sinceMs, [firstStep, nextStep, singleEnd], open]` |
  * | `blocks/name/step`     | the short steps among `BLOCK` steps from that one on     |
- * | `history/name/step`    | a long step: `[revision of the one before, ...its texts]` |
+ * | `history/name/step`    | a long step: `[revision of the one before, ...texts]`    |
  * | `outbox/id`            | `[place in its commit, message]`                         |
  * | `deleted/bucket`       | nothing; the revision is that of the deletion            |
  * | `count/type/group`     | `[count, summary]`                                       |
@@ -31,8 +31,8 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  * | `timers/dueMs/name`    | nothing                                                  |
  * | `recover/name`         | nothing                                                  |
  *
- * An item costs a checkpoint as much as 3 kB of content. So short steps stay in their actor (`open`) until a block is full.
- * The last five are indexes, which `put` derives from the actors.
+ * The last five are indexes, which `#put` derives from the actors. An item costs a checkpoint as much as 3 kB of content, so
+ * short steps stay in their actor (`open`) until their block is full.
  */
 export const ACTORS = 'actors/';
 const BLOCKS = 'blocks/';
@@ -69,14 +69,17 @@ export type StoredActor = {
   readonly nextStep: number;
 };
 
-/** An actor, and where its steps are. */
-type Actor = StoredActor & {
+/** Where the steps of an actor are. */
+type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
   /** No step from this number on has an item of its own. */
   readonly singleEnd: number;
   /** The short steps of the block that is not full yet. */
   readonly open: readonly Step[];
 };
 type Step = readonly [number: number, revision: number, before: number, ...StoredStep];
+type Actor = StoredActor & History;
+
+const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
 
 /** A step in the history of an actor. */
 export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
@@ -120,36 +123,18 @@ export class ActorTables {
     if (row === undefined) return;
     const before = this.get(name);
     if (row === null) return before === null ? undefined : this.#delete(name, before, revision);
-    let {
-      index = revision,
-      sinceMs = 0,
-      firstStep = 0,
-      nextStep = 0,
-      singleEnd = 0,
-      open = [],
-    } = before ?? {};
+    const summaries = [before && summaryOf(before.row), summaryOf(row)] as const;
+    let { index = revision, sinceMs = 0 } = before ?? {};
+    let history: History = before ?? NO_HISTORY;
     if (step !== undefined) {
-      if (before === null || summaryOf(before.row).value !== summaryOf(row).value) sinceMs = timeMs;
-      const [[cause, limit], [view], events] = [step, row, emitted ?? '[]'];
-      const previous = before === null ? 0 : index;
-      if (cause.length + view.length + events.length <= SHORT_STEP)
-        open = [...open, [nextStep, revision, previous, cause, view, events]];
-      else {
-        this.#items.add(stepName(HISTORY, name, nextStep), [revision, [previous, cause, view, events]]);
-        singleEnd = nextStep + 1;
-      }
-      nextStep += 1;
-      const kept = Math.min(Math.max(firstStep, nextStep - limit), firstStep + MAX_TRIMMED);
-      if ((open[0]?.[0] ?? kept) < kept) open = open.filter(([number]) => number >= kept);
-      this.#trim(name, firstStep, kept, singleEnd);
-      firstStep = kept;
-      if (nextStep % BLOCK === 0 && open.length > 0) {
-        this.#items.add(stepName(BLOCKS, name, nextStep - BLOCK), [revision, open]);
-        open = [];
-      }
+      if (summaries[0]?.value !== summaries[1].value) sinceMs = timeMs;
+      const [cause, limit] = step;
+      const own: Step = [history.nextStep, revision, before?.index ?? 0, cause, row[0], emitted ?? '[]'];
+      history = this.#append(name, history, own, limit);
     }
     if (emitted !== undefined) index = revision;
-    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open });
+    const { firstStep, nextStep, singleEnd, open } = history;
+    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open }, summaries);
   }
 
   /** Adds a record of a backup. */
@@ -177,7 +162,12 @@ export class ActorTables {
   }
 
   /** Replaces an actor, and updates the indexes. Null stands for an actor that does not exist. */
-  #put(name: string, before: Actor | null, after: Actor | null): void {
+  #put(
+    name: string,
+    before: Actor | null,
+    after: Actor | null,
+    [was, is] = [before && summaryOf(before.row), after && summaryOf(after.row)] as const,
+  ): void {
     const items = this.#items;
     const own = sortable(name);
     if (after === null) items.set(ACTORS + own, undefined);
@@ -191,7 +181,6 @@ export class ActorTables {
     if (dueBefore !== dueAfter) move(timerName(own, dueBefore), timerName(own, dueAfter));
     move(before?.row[3] ? RECOVER + own : null, after?.row[3] ? RECOVER + own : null);
 
-    const [was, is] = [before && summaryOf(before.row), after && summaryOf(after.row)];
     if (was?.value === is?.value && was?.status === is?.status && was?.version === is?.version) return;
     const cut = own.indexOf('/') + 1;
     const [type, id] = [own.slice(0, cut), own.slice(cut)];
@@ -310,6 +299,25 @@ export class ActorTables {
     this.#trim(name, actor.firstStep, actor.nextStep, actor.singleEnd);
     this.#items.set(deletionName(name), [revision, null]);
     this.#put(name, actor, null);
+  }
+
+  /** Adds a step to a history, and keeps the latest `limit` steps. */
+  #append(name: string, { firstStep, singleEnd, open }: History, step: Step, limit: number): History {
+    const [number, revision, before, cause, view, emitted] = step;
+    const nextStep = number + 1;
+    if (cause.length + view.length + emitted.length <= SHORT_STEP) open = [...open, step];
+    else {
+      this.#items.add(stepName(HISTORY, name, number), [revision, [before, cause, view, emitted]]);
+      singleEnd = nextStep;
+    }
+    const kept = Math.min(Math.max(firstStep, nextStep - limit), firstStep + MAX_TRIMMED);
+    if ((open[0]?.[0] ?? kept) < kept) open = open.filter(([own]) => own >= kept);
+    this.#trim(name, firstStep, kept, singleEnd);
+    if (nextStep % BLOCK === 0 && open.length > 0) {
+      this.#items.add(stepName(BLOCKS, name, nextStep - BLOCK), [revision, open]);
+      open = [];
+    }
+    return { firstStep: kept, nextStep, singleEnd, open };
   }
 
   /** Removes the items of the steps from `from` up to, and without, `to`. A block goes with its last step. */

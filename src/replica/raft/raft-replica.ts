@@ -237,12 +237,12 @@ export class RaftReplica {
     emit(this.answers, answers);
   }
 
-  /** All events of a turn have the same time. */
   /** Stops for good, as after a failure of the disk. @param text why, and what to do */
   halt(text: string): void {
     this.#core.fail({ kind: 'damaged', text });
   }
 
+  /** All events of a turn have the same time. */
   #nowMs(): number {
     this.#turnMs ??= this.#ports.nowMs();
     return this.#turnMs;
