@@ -166,7 +166,7 @@ export class ActorTables {
     name: string,
     before: Actor | null,
     after: Actor | null,
-    [was, is] = [before && summaryOf(before.row), after && summaryOf(after.row)] as const,
+    [was, is]: readonly (ActorSummary | null)[] = [before, after].map((one) => one && summaryOf(one.row)),
   ): void {
     const items = this.#items;
     const own = sortable(name);
@@ -184,7 +184,7 @@ export class ActorTables {
     if (was?.value === is?.value && was?.status === is?.status && was?.version === is?.version) return;
     const cut = own.indexOf('/') + 1;
     const [type, id] = [own.slice(0, cut), own.slice(cut)];
-    const [left, joined] = [was && this.#count(type, was, -1), is && this.#count(type, is, 1)];
+    const [left = null, joined = null] = [was && this.#count(type, was, -1), is && this.#count(type, is, 1)];
     move(left && `${STATE}${left}/${id}`, joined && `${STATE}${joined}/${id}`);
     move(
       before && `${AGE}${left}/${timeField(before.sinceMs)}/${id}`,
