@@ -238,7 +238,7 @@ export class Subject {
     const { user, system } = process.cpuUsage();
     return {
       nowMs: monotonicMs(),
-      messages: [...this.#network.sent.totals.values()].reduce((sum, count) => sum + count, 0),
+      messages: this.#network.sent.total,
       nodesCpuMs: cpuMsOf(pids),
       leaderCpuMs: leading === undefined ? null : cpuMsOf([leading]),
       routerCpuMs: (user + system) / 1000,

@@ -104,7 +104,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     let result: CheckResult;
     try {
       result = check(subject.model, {
-        ...(threads.pool === undefined ? {} : { pool: threads.pool }),
+        barrier: threads.barrier,
         maxStates,
         onProgress: (progress) => {
           show(progress);

@@ -208,7 +208,7 @@ async function perform(
     circumstances: running.circumstances,
     settings: run.settings,
     isStrict: run.program.isOurs === true,
-    messages: [...running.network.sent.totals.values()].reduce((sum, count) => sum + count, 0),
+    messages: running.network.sent.total,
   });
   const source = sourceOf(running, checked, command);
   const summary = summaryOf(source);

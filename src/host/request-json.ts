@@ -18,7 +18,7 @@ export type JsonAnswer = { readonly status: number; readonly body: unknown };
  * @returns the answer, as soon as its headers are there
  * @throws Error when no answer comes; the message says why
  */
-export function openRequest(
+export async function openRequest(
   url: string,
   { method = 'GET', body, token, ca, timeoutMs = 10_000 }: JsonRequest = {},
 ): Promise<IncomingMessage> {
@@ -26,26 +26,17 @@ export function openRequest(
     ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
     ...(body === undefined ? {} : { 'content-type': 'application/json' }),
   };
-  return new Promise((resolve, reject) => {
-    const send = url.startsWith('https:') ? requestHttps : requestHttp;
-    const options = { method, headers, timeout: timeoutMs, ...(ca === undefined ? {} : { ca }) };
-    const request = send(url, options, resolve);
-    request.on('timeout', () => request.destroy(new Error(`no answer within ${timeoutMs} ms`)));
-    request.on('error', (error: NodeJS.ErrnoException) =>
-      reject(error.code === 'ECONNREFUSED' ? new Error('no server listens there', { cause: error }) : error),
-    );
-    request.end(body === undefined ? undefined : JSON.stringify(body));
+  return send(url, { method, headers, ca, timeout: timeoutMs }, JSON.stringify(body)).catch((error) => {
+    throw error.code === 'ECONNREFUSED' ? new Error('no server listens there', { cause: error }) : error;
   });
 }
 
 /** Sends one request, and reads the answer. `body` is undefined if it is not JSON. Otherwise like `openRequest`. */
 export async function requestJson(url: string, options: JsonRequest = {}): Promise<JsonAnswer> {
   const response = await openRequest(url, options);
-  const chunks: Buffer[] = [];
-  for await (const chunk of response) chunks.push(chunk as Buffer);
-  const status = response.statusCode ?? 0;
+  const [status, answer] = [response.statusCode ?? 0, await text(response)];
   try {
-    return { status, body: JSON.parse(Buffer.concat(chunks).toString()) };
+    return { status, body: JSON.parse(answer) };
   } catch {
     // Another program answers there.
     return { status, body: undefined };
@@ -55,12 +46,18 @@ export async function requestJson(url: string, options: JsonRequest = {}): Promi
 /** A `fetch` for the client that trusts this CA. It reads each answer to its end, so it cannot follow streams. */
 export function fetchTrusting(ca: string | undefined): typeof fetch {
   return async (url, { method, headers, body, signal } = {}) => {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const send = String(url).startsWith('https:') ? requestHttps : requestHttp;
-      const options = { method, headers, signal, ca } as RequestOptions;
-      send(String(url), options, resolve).on('error', reject).end(body);
-    });
+    const response = await send(String(url), { method, headers, signal, ca } as RequestOptions, body);
     const init = { status: response.statusCode ?? 0, headers: response.headers as Record<string, string> };
     return new Response(await text(response), init);
   };
+}
+
+function send(url: string, options: RequestOptions, body: unknown): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, options, resolve);
+    // Node's agent also emits `timeout`, after 5 s of silence, for requests without one.
+    if (options.timeout)
+      request.on('timeout', () => request.destroy(new Error(`no answer within ${options.timeout} ms`)));
+    request.on('error', reject).end(body);
+  });
 }

@@ -66,6 +66,13 @@ export class ActorCallFailed extends Error {
   }
 }
 
+/** A call that changes the status of an actor, and resolves with its snapshot. */
+type Repair<A extends Machines> = <T extends keyof A & string>(
+  type: T,
+  id: string,
+  options?: CallOptions,
+) => Promise<ActorSnapshot<MachineOf<A, T>>>;
+
 /** Each call goes to whichever node owns the actor, and rejects with `ActorCallFailed`. Schemas apply; `authorize` does not. */
 export type EmbeddedNode<A extends Machines = Machines> = {
   readonly id: string;
@@ -85,23 +92,11 @@ export type EmbeddedNode<A extends Machines = Machines> = {
     options?: CallOptions & { readonly input?: InputFrom<MachineOf<A, T>> },
   ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Lets a suspended actor go on. */
-  retry<T extends keyof A & string>(
-    type: T,
-    id: string,
-    options?: CallOptions,
-  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
+  readonly retry: Repair<A>;
   /** Stops an actor: it refuses events, and its timers, invocations and messages wait. */
-  pause<T extends keyof A & string>(
-    type: T,
-    id: string,
-    options?: CallOptions,
-  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
+  readonly pause: Repair<A>;
   /** Lets a paused actor go on. */
-  resume<T extends keyof A & string>(
-    type: T,
-    id: string,
-    options?: CallOptions,
-  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
+  readonly resume: Repair<A>;
   /** Gives an actor another state value, another context, or both. No action runs. */
   replace<T extends keyof A & string>(
     type: T,

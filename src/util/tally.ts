@@ -40,6 +40,11 @@ export class Tally implements Tallied {
     );
   }
 
+  /** The number of all events. */
+  get total(): number {
+    return [...this.totals.values()].reduce((sum, count) => sum + count, 0);
+  }
+
   #widen(): void {
     this.widthMs *= 2;
     for (const counts of this.counts.values()) {

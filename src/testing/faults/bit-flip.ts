@@ -1,4 +1,5 @@
 import type { Fault } from './fault.ts';
+import { restart } from './kill.ts';
 
 /**
  * A bit of a synced record flips. The node can notice it only when it restarts, which it soon does. If the record still
@@ -17,10 +18,7 @@ export const bitFlip: Fault<null> = {
     const node = cluster.draw();
     if (node === null || !cluster.mayLose(node)) return null;
     const record = node.drive.flipBit();
-    const end = () => {
-      if (!node.isDown) cluster.crash(node, 'lost');
-      cluster.start(node);
-    };
+    const end = () => restart(cluster, node);
     return { nodes: [node.name], text: `in ${JSON.stringify(record)}`, lastsMs: [10, 1000], end };
   },
 };

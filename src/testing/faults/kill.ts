@@ -38,3 +38,9 @@ export function killed(
     },
   };
 }
+
+/** Restarts a node from its disk. If it runs, it crashes first. */
+export function restart(cluster: FaultyCluster, node: FaultyNode): void {
+  if (!node.isDown) cluster.crash(node, 'lost');
+  cluster.start(node);
+}

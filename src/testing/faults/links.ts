@@ -1,3 +1,4 @@
+import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Link, LinkFault } from './fault.ts';
 
@@ -23,18 +24,37 @@ export class Links {
   /** The faults that all links have, and the combined faults of links that have more. */
   #common = NO_FAULT;
   readonly #special = new Map<string, Required<LinkFault>>();
+  readonly #tracer: Tracer | null;
 
-  /** Blocks messages on these links. @returns a function that undoes it */
+  /** @param tracer gets a record whenever links are cut or healed */
+  constructor(tracer: Tracer | null = null) {
+    this.#tracer = tracer;
+  }
+
+  /** Blocks messages on these links, including those on their way. @returns a function that undoes it */
   cut(links: readonly Link[]): () => void {
     const names = links.map(nameOf);
     for (const name of names) this.#cut.set(name, (this.#cut.get(name) ?? 0) + 1);
+    this.#traceCut();
     return () => {
       for (const name of names) {
         const count = (this.#cut.get(name) ?? 0) - 1;
         if (count > 0) this.#cut.set(name, count);
         else this.#cut.delete(name);
       }
+      this.#traceCut();
     };
+  }
+
+  #traceCut(): void {
+    const cut = this.cutLinks;
+    if (cut.length === 0) this.#tracer?.fault({ fault: 'heal', text: 'all links carry messages again' });
+    else
+      this.#tracer?.fault({
+        fault: 'partition',
+        cut,
+        text: `partition: ${cut.length} one-way links are cut`,
+      });
   }
 
   /** Disturbs all links, or only these. @returns a function that undoes it */
@@ -77,13 +97,6 @@ export class Links {
     this.#special.clear();
     for (const link of faults.flatMap(({ links }) => links ?? [])) this.#special.set(link, worstOf(link));
   }
-}
-
-/** Describes the links that are cut now, for a trace. */
-export function describeCut(cut: readonly Link[]) {
-  return cut.length === 0
-    ? ({ fault: 'heal', text: 'all links carry messages again' } as const)
-    : ({ fault: 'partition', cut, text: `partition: ${cut.length} one-way links are cut` } as const);
 }
 
 /** The longest extra delay of a message's second copy, and of a message that later ones overtake. */

@@ -1,4 +1,5 @@
 import type { Fault } from './fault.ts';
+import { restart } from './kill.ts';
 
 /**
  * A disk stops writing, and its node soon restarts. Until then the node may have applied entries, and shown them to
@@ -19,10 +20,7 @@ export const stuckDisk: Fault<null> = {
     if (!node?.isRunning) return null;
     // Often the term is still written, and the first entries are not.
     node.drive.sticksAfter = prng.pick([0, 1, 1, 2]);
-    const end = () => {
-      if (!node.isDown) cluster.crash(node, 'lost');
-      cluster.start(node);
-    };
+    const end = () => restart(cluster, node);
     return { nodes: [node.name], lastsMs: [50, 1500], end };
   },
 };

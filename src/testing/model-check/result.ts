@@ -1,6 +1,6 @@
+import type { Barrier } from './barrier.ts';
 import type { World } from './model.ts';
 import type { States } from './states.ts';
-import type { WorkerPool } from './worker-pool.ts';
 
 /** What a search needs, and what it finds. */
 
@@ -12,8 +12,8 @@ export type SearchOptions = {
   readonly symmetry?: boolean;
   /** Whether independent steps are taken in one order only. Default: yes. */
   readonly partialOrder?: boolean;
-  /** Joins other threads: see `worker-pool.ts`. Called when there is enough to do for several. */
-  readonly pool?: (states: States) => WorkerPool;
+  /** Joins other threads: see `barrier.ts`. Called when there is enough to do for several. */
+  readonly barrier?: ((states: States) => Barrier) | undefined;
 };
 
 export type Progress = {

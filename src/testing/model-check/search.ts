@@ -1,4 +1,5 @@
 import { type Answer, Answers, GROWTH, HEADER, isRepeated, MAX_MESSAGES } from './answers.ts';
+import type { Barrier, Share } from './barrier.ts';
 import { ANSWERED, DEAD, type Effect, Effects, IDLE, isSettled, WAITS } from './effects.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { Frontier, Origins } from './frontier.ts';
@@ -6,7 +7,6 @@ import type { Model, Sent } from './model.ts';
 import { PropertyChecker } from './property-checker.ts';
 import type { Found, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
-import type { Share, WorkerPool } from './worker-pool.ts';
 
 /**
  * Explores every state that a system can reach, breadth first, so a violation is found with a shortest trace.
@@ -58,7 +58,7 @@ export class Search<L, E, S> {
   #isCut = false;
   /** How many states have no more steps to take. */
   #expanded = 0;
-  #pool: WorkerPool | null = null;
+  #barrier: Barrier | null = null;
 
   constructor(model: Model<L, E, S>, options: SearchOptions = {}) {
     const { actors } = model;
@@ -81,18 +81,18 @@ export class Search<L, E, S> {
       const before = this.#visited.size;
       const level = this.#next;
       this.#next = new Frontier();
-      const joins = this.#pool === null && found >= ENOUGH_FOR_ALL && this.#options.pool !== undefined;
+      const joins = this.#barrier === null && found >= ENOUGH_FOR_ALL && this.#options.barrier !== undefined;
       if (joins) this.#join();
       this.#expandAll(level, joins);
-      found = this.#visited.size - (joins && this.#pool?.index !== 0 ? 0 : before);
-      const all = this.#pool === null ? found : this.#pool.endDepth(found, this.#share);
+      found = this.#visited.size - (joins && this.#barrier?.index !== 0 ? 0 : before);
+      const all = this.#barrier === null ? found : this.#barrier.endDepth(found, this.#share);
       if (all > 0) this.#depth += 1;
-      isOpen = all > 0 && this.#failure === null && !this.#isCut && this.#pool?.isStopped !== true;
+      isOpen = all > 0 && this.#failure === null && !this.#isCut && this.#barrier?.isStopped !== true;
     }
     let steps = this.#failure?.steps ?? null;
     let never = this.#checker.neverHeld;
-    this.#pool?.finish(steps, never);
-    if (this.#pool !== null) ({ steps, never } = this.#pool.results());
+    this.#barrier?.finish(steps, never);
+    if (this.#barrier !== null) ({ steps, never } = this.#barrier.results());
     const progress = this.#progress();
     return {
       ...progress,
@@ -103,8 +103,8 @@ export class Search<L, E, S> {
   }
 
   #join(): void {
-    this.#pool = (this.#options.pool as NonNullable<SearchOptions['pool']>)(this.#visited);
-    if (this.#pool.index === 0) return;
+    this.#barrier = (this.#options.barrier as NonNullable<SearchOptions['barrier']>)(this.#visited);
+    if (this.#barrier.index === 0) return;
     // The first thread reports what all have done so far.
     this.#steps = 0;
     this.#expanded = 0;
@@ -113,7 +113,7 @@ export class Search<L, E, S> {
   /** Takes all steps from the states of one depth. @param isShared whether each thread takes only a part of them */
   #expandAll(level: Frontier, isShared: boolean): void {
     const { maxStates = Number.POSITIVE_INFINITY, onProgress } = this.#options;
-    const { index = 0, count = 1 } = isShared && this.#pool !== null ? this.#pool : {};
+    const { index = 0, count = 1 } = isShared && this.#barrier !== null ? this.#barrier : {};
     for (let part = level.shift(); part !== null; part = level.shift()) {
       for (let at = 0; at < part.end; this.#state += 1) {
         const length = HEADER + this.#count + 1 + ((part.block[at] as number) & MAX_MESSAGES);
@@ -122,15 +122,16 @@ export class Search<L, E, S> {
           this.#expand();
           this.#expanded += 1;
           if (this.#expanded % REPORT_EVERY === 0) {
-            this.#pool?.report(this.#share);
+            this.#barrier?.report(this.#share);
           }
-          if (this.#pool === null && this.#visited.isFull(this.#visited.size + MARGIN)) this.#visited.grow();
+          if (this.#barrier === null && this.#visited.isFull(this.#visited.size + MARGIN))
+            this.#visited.grow();
           const isDue = this.#expanded % PROGRESS_EVERY === 0;
           // The limit is for all threads: the memory that they share has room for so many states.
-          const states = this.#pool?.total().states ?? this.#visited.size;
+          const states = this.#barrier?.total().states ?? this.#visited.size;
           this.#isCut = states >= maxStates || (isDue && onProgress?.(this.#progress()) === true);
-          if (this.#isCut || this.#failure !== null) this.#pool?.stop();
-          if (this.#isCut || this.#failure !== null || this.#pool?.isStopped === true) return;
+          if (this.#isCut || this.#failure !== null) this.#barrier?.stop();
+          if (this.#isCut || this.#failure !== null || this.#barrier?.isStopped === true) return;
         }
         at += length;
       }
@@ -143,8 +144,9 @@ export class Search<L, E, S> {
   }
 
   #progress(): Progress {
-    const { states, steps, expanded } = this.#pool?.total() ?? this.#share;
-    const bytes = this.#visited.bytes + (this.#origins.bytes + this.#next.bytes) * (this.#pool?.count ?? 1);
+    const { states, steps, expanded } = this.#barrier?.total() ?? this.#share;
+    const bytes =
+      this.#visited.bytes + (this.#origins.bytes + this.#next.bytes) * (this.#barrier?.count ?? 1);
     return { states, steps, depth: this.#depth, open: states - expanded, bytes };
   }
 

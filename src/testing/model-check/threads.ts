@@ -2,12 +2,12 @@ import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Worker, workerData } from 'node:worker_threads';
 import { loadScenario, loadUnderTest } from '../scenario/load.ts';
+import { Barrier, type BarrierMemory, barrierMemory } from './barrier.ts';
 import type { Model } from './model.ts';
 import { PROTOCOLS } from './protocols/index.ts';
 import type { SearchOptions } from './result.ts';
 import { modelOf as scenarioModel } from './scenario.ts';
 import { Search } from './search.ts';
-import { type PoolMemory, poolMemory, WorkerPool } from './worker-pool.ts';
 
 /** How each thread makes the model: functions cannot be sent to it. */
 export type Recipe =
@@ -15,7 +15,7 @@ export type Recipe =
   | { readonly guessed: string }
   | { readonly module: string; readonly name: string };
 
-type Task = { readonly recipe: Recipe; readonly memory: PoolMemory; readonly index: number };
+type Task = { readonly recipe: Recipe; readonly memory: BarrierMemory; readonly index: number };
 
 /** The bundle that threads run. It exists only in the built package. */
 const SCRIPT = new URL('./check-worker.js', import.meta.url);
@@ -30,16 +30,16 @@ export function threadsFor(
   recipe: Recipe,
   count: number,
   maxStates: number,
-): { readonly pool?: NonNullable<SearchOptions['pool']>; readonly end: () => void } {
+): { readonly barrier?: SearchOptions['barrier']; readonly end: () => void } {
   if (count < 2 || !existsSync(fileURLToPath(SCRIPT))) return { end: () => {} };
   const workers: Worker[] = [];
   return {
-    pool(states) {
-      const memory = poolMemory(count, maxStates);
+    barrier(states) {
+      const memory = barrierMemory(count, maxStates);
       for (let index = 1; index < count; index += 1) {
         workers.push(new Worker(SCRIPT, { workerData: { recipe, memory, index } satisfies Task }));
       }
-      return new WorkerPool(memory, 0, states);
+      return new Barrier(memory, 0, states);
     },
     end: () => {
       for (const worker of workers) void worker.terminate();
@@ -50,7 +50,7 @@ export function threadsFor(
 /** The work of one thread. */
 export async function searchInThread(): Promise<void> {
   const { recipe, memory, index } = workerData as Task;
-  new Search(await modelOf(recipe), { pool: (states) => new WorkerPool(memory, index, states) }).run();
+  new Search(await modelOf(recipe), { barrier: (states) => new Barrier(memory, index, states) }).run();
 }
 
 async function modelOf(recipe: Recipe): Promise<Model> {

@@ -1,15 +1,9 @@
 import { truncated } from '../../util/format.ts';
-import { type HistoryEvent, isServed, type Json } from '../histories/history.ts';
+import { isServed } from '../histories/history.ts';
 import type { Sample } from '../report/summary.ts';
+import { Recorder } from '../workloads/recorder.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
-import {
-  type Call,
-  type Clients,
-  completionOf,
-  type Outcome,
-  type Reply,
-  type Request,
-} from '../workloads/workload.ts';
+import type { Call, Clients, Outcome, Reply, Request } from '../workloads/workload.ts';
 import type { Body } from './envelope.ts';
 import type { Network } from './network.ts';
 import type { Pace } from './pace.ts';
@@ -165,14 +159,14 @@ export class ClientRunner {
     const connection = new Client(`c${this.#named}`, network, this.#options);
     this.#named += 1;
     this.#open.add(connection);
-    let process = this.#newProcess();
+    let process = this.#processes++;
     return async (call) => {
       observer.began(process, call);
       const beganMs = nowMs();
       const reply = await connection.call(call.node, call.request);
       const outcome = this.#clients.ended(client, call, reply);
       observer.ended(process, call, outcome, nowMs() - beganMs);
-      if (outcome.type === 'info') process = this.#newProcess();
+      if (outcome.type === 'info') process = this.#processes++;
       return outcome;
     };
   }
@@ -185,43 +179,21 @@ export class ClientRunner {
   close(): void {
     for (const client of this.#open) client.close();
   }
-
-  #newProcess(): number {
-    this.#processes += 1;
-    return this.#processes - 1;
-  }
 }
 
-/** Records the history of a run: operations, their outcomes, and faults, in order. */
-export class Recorder implements Observer {
-  readonly events: HistoryEvent[] = [];
+/** Also keeps the latency of each operation, for the progress line. */
+export class SamplingRecorder extends Recorder implements Observer {
   readonly samples: Sample[] = [];
-  readonly #sinceStartMs: () => number;
 
-  /** @param sinceStartMs milliseconds since the run began */
-  constructor(sinceStartMs: () => number) {
-    this.#sinceStartMs = sinceStartMs;
-  }
-
-  began(process: number, { node, operation }: Call): void {
-    this.#add({ process, type: 'invoke', ...operation, node });
-  }
-
-  ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void {
-    const { f } = call.operation;
-    const { type, error } = outcome;
-    const beganMs = this.#sinceStartMs() - latencyMs;
-    const why = error === undefined ? {} : { error };
-    this.samples.push({ f, beganMs, latencyMs, type, served: isServed(outcome), ...why });
-    this.#add(completionOf(process, call, outcome));
-  }
-
-  /** Adds a fault to the history. */
-  nemesis(f: string, value: Json): void {
-    this.#add({ process: 'nemesis', type: 'info', f, value });
-  }
-
-  #add(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {
-    this.events.push({ index: this.events.length, timeMs: this.#sinceStartMs(), ...event });
+  override ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void {
+    const beganMs = this.sinceStartMs() - latencyMs;
+    this.samples.push({
+      f: call.operation.f,
+      beganMs,
+      latencyMs,
+      type: outcome.type,
+      served: isServed(outcome),
+    });
+    super.ended(process, call, outcome);
   }
 }

@@ -204,11 +204,11 @@ export class Member {
     const { id, process: node } = this;
     const { type } = request;
     const reply = await Promise.race([client.call(id, request), node.ended]);
-    if (abandoned?.aborted || (reply === undefined && node.isCondemned)) return false;
+    if (abandoned?.aborted || (reply === undefined && node.isKilledByFault)) return false;
     if (reply === undefined) throw new StartError(node, `${this.#exit ?? 'ended'}${shellNote(program.file)}`);
     if (reply === 'no answer') {
       const problem = `did not answer ${type} within ${initTimeoutMs / 1000} s`;
-      throw new StartError(node, problem, node.hasSpoken ? '' : ' (does it flush stdout after each line?)');
+      throw new StartError(node, problem, node.hasOutput ? '' : ' (does it flush stdout after each line?)');
     }
     if (reply === 'malformed reply')
       throw new StartError(node, `answered ${type} with something other than ${type}_ok`);

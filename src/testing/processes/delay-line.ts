@@ -19,9 +19,9 @@ export class DelayLine {
     return this.#queue.size;
   }
 
-  /** Calls `deliver` after `delayMs`. Messages with the same deadline are delivered in the order of these calls. */
-  send(delayMs: number, deliver: () => void): void {
-    this.#queue.add(this.#nowMs() + delayMs, deliver);
+  /** Calls `deliver` at this time. Messages with the same deadline are delivered in the order of these calls. */
+  sendAt(dueMs: number, deliver: () => void): void {
+    this.#queue.add(dueMs, deliver);
     this.#arm();
   }
 
@@ -30,6 +30,12 @@ export class DelayLine {
     clearTimeout(this.#timer);
     this.#timerDueMs = Number.POSITIVE_INFINITY;
     this.#queue.clear();
+  }
+
+  /** Delivers all delayed messages now. */
+  flush(): void {
+    while (this.#queue.size > 0) this.#queue.takeFirst()?.();
+    this.clear();
   }
 
   #arm(): void {

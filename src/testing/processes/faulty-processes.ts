@@ -7,8 +7,8 @@ import {
   type Transport,
   transferLeadership,
 } from '../../maelstrom/admin/changes.ts';
-import type { FaultyCluster, FaultyNode, Link, MemberChange } from '../faults/fault.ts';
-import { describeCut } from '../faults/links.ts';
+import type { Tracer } from '../../trace/tracer.ts';
+import type { FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
 import type { Reply, Request } from '../workloads/workload.ts';
 import { type Member, StartError } from './cluster.ts';
 import type { Network } from './network.ts';
@@ -26,8 +26,8 @@ export type FaultyProcessesOptions = {
   /** Sends a request to a node, from a new client. */
   readonly ask: (node: string, request: Request) => Promise<Reply>;
   readonly sinceStartMs: () => number;
-  /** Called when the state of nodes or links changes, for the trace. */
-  readonly onEvent: (fault: string, nodes: readonly string[], text: string) => void;
+  /** Gets a record when a node stops or starts. */
+  readonly tracer?: Tracer | undefined;
   /** Called when a node fails. */
   readonly note: (kind: 'crash' | 'progress', node: string, text: string) => void;
   /** Aborted when the run ends early; then faults need not be undone. */
@@ -60,7 +60,7 @@ export class FaultyProcesses {
       get nodes() {
         return members();
       },
-      cut: (links) => this.#cut(links),
+      cut: (links) => options.network.links.cut(links),
       disturb: (fault, links) => options.network.links.disturb(fault, links),
       pause: (node) => this.#pause(nodeOf(node)),
       crash: (node) => this.#crash(nodeOf(node)),
@@ -107,44 +107,30 @@ export class FaultyProcesses {
     void task.finally(() => this.#running.delete(task));
   }
 
-  #cut(links: readonly Link[]): () => void {
-    const { network, onEvent } = this.#options;
-    const undo = network.links.cut(links);
-    const tell = () => {
-      const { fault, text } = describeCut(network.links.cutLinks);
-      onEvent(fault, [], text);
-    };
-    tell();
-    return () => {
-      undo();
-      tell();
-    };
-  }
-
   #pause(node: ProcessNode): () => void {
     const { process } = node;
-    const { onEvent } = this.#options;
+    const { tracer } = this.#options;
     const stopped = process.process;
     process.pause();
-    onEvent('pause', [node.name], `${node.name} is paused`);
+    tracer?.fault({ fault: 'pause', nodes: [node.name], text: `${node.name} is paused` });
     return () => {
       // If the process was killed in the meantime, there is a new one, which is not paused.
       if (process.process === stopped) process.resume();
-      onEvent('resume', [node.name], `${node.name} resumes`);
+      tracer?.fault({ fault: 'resume', nodes: [node.name], text: `${node.name} resumes` });
     };
   }
 
   #crash(node: ProcessNode): null {
     node.next(() => node.process.crash());
-    this.#options.onEvent('crash', [node.name], `kill -9 of ${node.name}`);
+    this.#options.tracer?.fault({ fault: 'crash', nodes: [node.name], text: `kill -9 of ${node.name}` });
     return null;
   }
 
   async #restart(node: ProcessNode): Promise<void> {
     const { name, process } = node;
-    const { onEvent, note, abandoned } = this.#options;
+    const { tracer, note, abandoned } = this.#options;
     if (abandoned.aborted || process.isRunning) return;
-    onEvent('restart', [name], `${name} starts again`);
+    tracer?.fault({ fault: 'restart', nodes: [name], text: `${name} starts again` });
     try {
       process.launch();
       await process.introduce(abandoned);

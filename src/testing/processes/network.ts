@@ -72,7 +72,7 @@ export class Network {
   readonly #early = new Map<string, (() => void)[]>();
   #operators: OutsideClients | null = null;
   /** The current faults of links between nodes. */
-  readonly links = new Links();
+  readonly links: Links;
   /** A separate PRNG, so that faults do not change the other random draws. */
   readonly #faultPrng: Prng;
   readonly onViolation: (node: string, problem: string) => void;
@@ -80,6 +80,7 @@ export class Network {
 
   constructor(options: NetworkOptions) {
     this.#options = options;
+    this.links = new Links(options.tracer);
     this.onViolation = options.onViolation;
     this.onNote = options.onNote ?? (() => {});
     this.#delayed = new DelayLine(options.nowMs);
@@ -188,7 +189,7 @@ export class Network {
 
   #after(delayMs: number, run: () => void): void {
     if (delayMs === 0) run();
-    else this.#delayed.send(delayMs, run);
+    else this.#delayed.sendAt(this.#options.nowMs() + delayMs, run);
   }
 
   #carry(sender: string, message: Message, text: string): void {
@@ -207,7 +208,7 @@ export class Network {
     const node = this.#nodes.get(dest) as NodeProcess;
     const state = this.#reserved.has(dest) ? 'down' : obstacleAt(node);
     const obstacle = this.links.isCut(src, dest) ? 'partition' : state;
-    if (obstacle !== null || node.hasSpoken) this.#deliver(transit, node, obstacle);
+    if (obstacle !== null || node.hasOutput) this.#deliver(transit, node, obstacle);
     else this.#early.get(dest)?.push(() => this.#deliver(transit, node, null));
   }
 
@@ -248,5 +249,5 @@ export class Network {
 }
 
 function obstacleAt(node: NodeProcess): 'down' | 'overflow' | null {
-  return !node.running ? 'down' : node.overwhelmed ? 'overflow' : null;
+  return !node.running ? 'down' : node.isOutboxFull ? 'overflow' : null;
 }

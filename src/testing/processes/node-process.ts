@@ -1,7 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { sleep } from '../../host/clock.ts';
+import { createLineWriter, type LineWriter } from '../../host/line-writer.ts';
 import { createLineSplitter } from '../../host/lines.ts';
 import { type Program, whyNotStarted } from './program.ts';
 
@@ -25,8 +26,8 @@ export const TRACE_FD = 3;
 const LINE_LIMIT_BYTES = 16 * 1024 * 1024;
 /** If more than this waits for a process that does not read, messages of its peers to it are lost. */
 const OUTBOX_LIMIT = 64 * 1024 * 1024;
-const STOP_PATIENCE_MS = 1000;
-const DRAIN_PATIENCE_MS = 500;
+const STOP_TIMEOUT_MS = 1000;
+const DRAIN_TIMEOUT_MS = 500;
 const TAIL_CHARACTERS = 2000;
 
 export class NodeProcess {
@@ -38,16 +39,12 @@ export class NodeProcess {
   /** Resolves when the process has ended and all of its output has been read. */
   readonly #drained: Promise<void>;
   /** Whether it has written anything to stdout. */
-  hasSpoken = false;
+  hasOutput = false;
   #running = true;
   #stopping = false;
   /** A fault kills the process, so its end is not a failure of the node. */
-  #condemned = false;
-  #outbox: string[] = [];
-  #outboxLength = 0;
-  #flushing: NodeJS.Immediate | undefined;
-  /** The pipe is full; the outbox waits for the event `drain`. */
-  #blocked = false;
+  #killedByFault = false;
+  readonly #outbox: LineWriter;
 
   /** Starts the program; its stderr goes into `logFile`. */
   constructor(id: string, program: Program, logFile: string, events: NodeEvents) {
@@ -64,15 +61,13 @@ export class NodeProcess {
       windowsHide: true,
     });
     closeSync(log);
-    const stderrLines = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn: () => {} });
-    this.#child.stderr?.on('data', (chunk: Uint8Array) => {
-      appendFileSync(logFile, chunk);
-      for (const { text } of stderrLines.push(chunk)) onStderrLine?.(text);
-    });
+    this.#child.stderr?.on('data', (chunk: Uint8Array) => appendFileSync(logFile, chunk));
+    readLines(this.#child.stderr, onStderrLine, () => {});
     this.ended = new Promise((resolve) => {
       const end = (how: string, expected: boolean): void => {
         if (!this.#running) return;
         this.#running = false;
+        this.#outbox.stop();
         if (!expected) events.onExit(how);
         resolve();
       };
@@ -80,7 +75,7 @@ export class NodeProcess {
         end(
           signal === null ? `exited with status ${code}` : `was killed by ${signal}`,
           // If the process ended by itself before the kill, it has crashed nonetheless.
-          this.#stopping || (this.#condemned && signal === 'SIGKILL'),
+          this.#stopping || (this.#killedByFault && signal === 'SIGKILL'),
         ),
       );
       this.#child.once('error', (error) =>
@@ -88,32 +83,18 @@ export class NodeProcess {
       );
     });
     this.#drained = new Promise((resolve) => this.#child.once('close', () => resolve()));
-    this.#child.stdin?.on('error', () => {
-      // The pipe breaks when its process ends, which is handled above.
+    // Without a free file descriptor, the process has no pipes, and reports an error.
+    const stdin = this.#child.stdin ?? new PassThrough();
+    this.#outbox = createLineWriter(stdin);
+    // The pipe breaks when its process ends, which is handled above.
+    stdin.on('drain', this.#outbox.flush).on('error', () => {});
+    const { stdout } = this.#child;
+    stdout?.once('data', () => {
+      this.hasOutput = true;
     });
-    this.#child.stdin?.on('drain', () => {
-      this.#blocked = false;
-      this.#flush();
-    });
-    const splitter = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn: events.onBadOutput });
-    this.#child.stdout?.on('data', (chunk: Uint8Array) => {
-      if (this.#stopping) return;
-      this.hasSpoken = true;
-      for (const line of splitter.push(chunk)) events.onLine(line.text);
-    });
-    this.#readTrace(events);
-  }
-
-  #readTrace({ onTraceLine, onBadOutput }: NodeEvents): void {
-    const pipe = this.#child.stdio[TRACE_FD];
-    if (onTraceLine === undefined || !(pipe instanceof Readable)) return;
-    const splitter = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn: onBadOutput });
-    pipe.on('data', (chunk: Uint8Array) => {
-      for (const line of splitter.push(chunk)) onTraceLine(line.text);
-    });
-    pipe.on('error', () => {
-      // The pipe breaks when its process ends, which is handled above.
-    });
+    const unlessStopping = (take: (text: string) => void) => (text: string) => this.#stopping || take(text);
+    readLines(stdout, unlessStopping(events.onLine), unlessStopping(events.onBadOutput));
+    readLines(this.#child.stdio?.[TRACE_FD], events.onTraceLine, events.onBadOutput);
   }
 
   get pid(): number | undefined {
@@ -122,24 +103,22 @@ export class NodeProcess {
 
   /** Whether the process runs, also while it is paused, and no fault is killing it. */
   get running(): boolean {
-    return this.#running && !this.#condemned;
+    return this.#running && !this.#killedByFault;
   }
 
   /** Whether a fault has killed the process. */
-  get isCondemned(): boolean {
-    return this.#condemned;
+  get isKilledByFault(): boolean {
+    return this.#killedByFault;
   }
 
   /** Whether the outbox is above its limit, so that further messages must be dropped. */
-  get overwhelmed(): boolean {
-    return this.#outboxLength > OUTBOX_LIMIT;
+  get isOutboxFull(): boolean {
+    return this.#outbox.length > OUTBOX_LIMIT;
   }
 
   /** Queues a line. All lines of one turn of the event loop are written at once. */
   send(line: string): void {
-    this.#outbox.push(line);
-    this.#outboxLength += line.length + 1;
-    if (!this.#blocked) this.#flushing ??= setImmediate(() => this.#flush());
+    this.#outbox.write(line);
   }
 
   /** The end of what the process wrote to stderr. */
@@ -150,14 +129,14 @@ export class NodeProcess {
   /** Closes the stdin of the process and waits until it ends; kills it after a deadline. */
   async stop(): Promise<void> {
     this.#stopping = true;
-    clearImmediate(this.#flushing);
+    this.#outbox.stop();
     if (!this.#running) return;
     // A paused process would not notice the end of its input.
     this.resume();
     this.#child.stdin?.end();
-    const patience = setTimeout(() => this.kill(), STOP_PATIENCE_MS);
+    const timeout = setTimeout(() => this.kill(), STOP_TIMEOUT_MS);
     await this.ended;
-    clearTimeout(patience);
+    clearTimeout(timeout);
   }
 
   /** Kills the process; its remaining output is ignored. */
@@ -172,13 +151,13 @@ export class NodeProcess {
    * Resolves when the process is gone, and its files are free.
    */
   async crash(): Promise<void> {
-    this.#condemned = true;
-    clearImmediate(this.#flushing);
+    this.#killedByFault = true;
+    this.#outbox.stop();
     this.#child.kill('SIGKILL');
     await this.ended;
     // A child of the process may have inherited its pipes, and hold them open forever.
-    const patience = sleep(DRAIN_PATIENCE_MS);
-    await Promise.race([this.#drained, patience]);
+    const timeout = sleep(DRAIN_TIMEOUT_MS);
+    await Promise.race([this.#drained, timeout]);
   }
 
   /** Pauses the process (SIGSTOP): it reads and writes nothing, while its clocks go on. */
@@ -190,13 +169,18 @@ export class NodeProcess {
   resume(): void {
     if (this.running) this.#child.kill('SIGCONT');
   }
+}
 
-  #flush(): void {
-    this.#flushing = undefined;
-    if (this.#outbox.length === 0 || !this.running) return;
-    const text = `${this.#outbox.join('\n')}\n`;
-    this.#outbox = [];
-    this.#outboxLength = 0;
-    this.#blocked = this.#child.stdin?.write(text) === false;
-  }
+/** Calls `onLine` for each line of a pipe, if both exist. */
+function readLines(
+  pipe: unknown,
+  onLine: ((line: string) => void) | undefined,
+  warn: (problem: string) => void,
+): void {
+  if (onLine === undefined || !(pipe instanceof Readable)) return;
+  const splitter = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn });
+  pipe.on('error', () => {});
+  pipe.on('data', (chunk: Uint8Array) => {
+    for (const { text } of splitter.push(chunk)) onLine(text);
+  });
 }

@@ -1,8 +1,7 @@
 import type { TraceRecord, TraceSink, VerdictRecord } from '../../trace/format.ts';
 import { parseHeader, parseRecord } from '../../trace/reader.ts';
 import { Tracer } from '../../trace/tracer.ts';
-import { DueQueue } from '../../util/due-queue.ts';
-import type { Link } from '../faults/fault.ts';
+import { DelayLine } from './delay-line.ts';
 
 /** The receiver of a run's trace. */
 export type TraceHost = {
@@ -31,8 +30,7 @@ export class RunTrace {
    * since its own start. Processes of one machine agree about the time to a fraction of a millisecond.
    */
   readonly #offsetMs = new Map<string, number | null>();
-  readonly #waiting = new DueQueue<TraceRecord>();
-  #timer: NodeJS.Timeout | undefined;
+  readonly #waiting: DelayLine;
   #latestMs = 0;
 
   /** @param startMs the start of the run, by its clock */
@@ -40,6 +38,7 @@ export class RunTrace {
     this.#sink = sink;
     this.#startedAtMs = originMs + startMs;
     this.#sinceStartMs = sinceStartMs;
+    this.#waiting = new DelayLine(sinceStartMs);
     this.tracer = new Tracer((record) => this.take(record), sinceStartMs);
   }
 
@@ -70,16 +69,6 @@ export class RunTrace {
     this.#offsetMs.delete(node);
   }
 
-  /** Records that a fault has begun or ended. @param cut all links that are cut now */
-  fault(fault: string, nodes: readonly string[], text: string, cut: readonly Link[]): void {
-    this.tracer.fault({
-      fault,
-      text,
-      ...(nodes.length === 0 ? {} : { nodes }),
-      ...(fault === 'partition' ? { cut } : {}),
-    });
-  }
-
   /** Ends the trace with the verdict. */
   close(verdict: VerdictRecord['verdict'], text: string): void {
     this.flush();
@@ -89,29 +78,15 @@ export class RunTrace {
 
   /** Takes a record with any time. */
   take(record: TraceRecord): true {
-    this.#waiting.add(record.t, record);
-    this.#timer ??= setTimeout(() => this.#passOnDue(), HOLD_MS);
+    this.#waiting.sendAt(record.t + HOLD_MS, () => {
+      this.#latestMs = Math.max(this.#latestMs, record.t);
+      this.#sink(record.t === this.#latestMs ? record : { ...record, t: this.#latestMs });
+    });
     return true;
   }
 
   /** Passes on all waiting records. */
   flush(): void {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
-    this.#passOn(Number.POSITIVE_INFINITY);
-  }
-
-  #passOnDue(): void {
-    this.#passOn(this.#sinceStartMs() - HOLD_MS);
-    this.#timer = this.#waiting.size === 0 ? undefined : setTimeout(() => this.#passOnDue(), HOLD_MS);
-  }
-
-  #passOn(untilMs: number): void {
-    while ((this.#waiting.firstDueMs ?? Number.POSITIVE_INFINITY) <= untilMs) {
-      const record = this.#waiting.takeFirst();
-      if (record === undefined) return;
-      this.#latestMs = Math.max(this.#latestMs, record.t);
-      this.#sink(record.t === this.#latestMs ? record : { ...record, t: this.#latestMs });
-    }
+    this.#waiting.flush();
   }
 }

@@ -12,7 +12,7 @@ import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
-import { Client, ClientRunner, Recorder } from './clients.ts';
+import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
 import { Cluster, StartError } from './cluster.ts';
 import type { Body } from './envelope.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
@@ -41,7 +41,7 @@ const UNHOOKED =
 export class Run {
   readonly options: RunOptions;
   readonly findings = new Findings();
-  readonly recorder = new Recorder(() => this.sinceStartMs());
+  readonly recorder = new SamplingRecorder(() => this.sinceStartMs());
   readonly leaders = new LeaderWatch(
     () => this.sinceStartMs(),
     ({ node, term }) => this.#tell(`${node} leads, term ${term}`),
@@ -227,7 +227,7 @@ export class Run {
       leader: () => this.leaders.leader,
       ask: (node, request) => this.#ask(node, request),
       sinceStartMs,
-      onEvent: (fault, nodes, text) => this.trace?.fault(fault, nodes, text, this.network.links.cutLinks),
+      tracer: this.trace?.tracer,
       note: (kind, node, text) => (kind === 'crash' ? this.#lose(node, text) : this.#note(kind, node, text)),
       abandoned: this.#abandoned,
     });
@@ -264,7 +264,7 @@ export class Run {
     }
     if (nemesis.length === 0 || this.#abandoned.aborted) return;
     this.recorder.nemesis('heal', []);
-    this.trace?.fault('recovery', [], 'all faults end, and every node runs', []);
+    this.trace?.tracer.fault({ fault: 'recovery', text: 'all faults end, and every node runs' });
   }
 
   /** Checks that every node answers, and that stores hold the same data. */
@@ -317,7 +317,7 @@ export class Run {
   #lose(node: string, how: string): void {
     if (this.#host.interrupted.aborted) return;
     this.#note('crash', node, how);
-    this.trace?.fault('crash', [node], `${node} ${how}`, []);
+    this.trace?.tracer.fault({ fault: 'crash', nodes: [node], text: `${node} ${how}` });
     this.#abandon.abort();
   }
 

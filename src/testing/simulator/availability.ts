@@ -1,12 +1,12 @@
 import { isQuorum, isVoter } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
+import type { Links } from '../faults/links.ts';
 import type { SimulatedHost } from './host.ts';
-import type { Network } from './network.ts';
 import type { Schedule } from './schedule.ts';
 
 export type AvailabilityOptions = {
   readonly schedule: Pick<Schedule, 'nowMs'>;
-  readonly network: Pick<Network, 'isLinked'>;
+  readonly links: Pick<Links, 'isSound'>;
   readonly hosts: readonly Pick<SimulatedHost, 'name' | 'incarnation' | 'isRunning' | 'isDiskSound'>[];
   /** The memberships that may be in force now: the latest in the log of each node. None is empty. */
   memberships(): readonly Membership[];
@@ -78,7 +78,7 @@ export class Availability {
 
   /** Called when a fault has begun or ended, or a node has started. */
   update(): void {
-    const { hosts, network } = this.#options;
+    const { hosts, links } = this.#options;
     for (const host of hosts) {
       const { name, incarnation } = host;
       const isSameIncarnation = this.#incarnations.get(name) === incarnation;
@@ -90,9 +90,8 @@ export class Availability {
       this.#mark(this.#healthyMs, name, host.isRunning && host.isDiskSound);
       for (const other of hosts) {
         if (other === host) continue;
-        const links = [`${name} ${other.name}`, `${other.name} ${name}`];
-        const isLinked = host.isRunning && other.isRunning && network.isLinked(name, other.name);
-        for (const link of links) {
+        const isLinked = host.isRunning && other.isRunning && links.isSound(name, other.name);
+        for (const link of [`${name} ${other.name}`, `${other.name} ${name}`]) {
           if (!isSameIncarnation) this.#linkedMs.delete(link);
           this.#mark(this.#linkedMs, link, isLinked);
         }

@@ -1,14 +1,8 @@
 import type { Json } from '../../../machines/json.ts';
 import type { Prng } from '../../util/prng.ts';
-import { type HistoryEvent, isServed } from '../histories/history.ts';
-import {
-  type Call,
-  completionOf,
-  type Clients as Drawn,
-  type Outcome,
-  type Reply,
-  type Workload,
-} from '../workloads/workload.ts';
+import { isServed } from '../histories/history.ts';
+import { Recorder } from '../workloads/recorder.ts';
+import type { Call, Clients as Drawn, Outcome, Reply, Workload } from '../workloads/workload.ts';
 import type { Body, Network } from './network.ts';
 import type { Schedule } from './schedule.ts';
 
@@ -44,7 +38,7 @@ export type EndedCall = {
 
 /** Performs the operations of a workload's clients in virtual time, and records the history. */
 export class Clients {
-  readonly history: HistoryEvent[] = [];
+  readonly recorder = new Recorder(() => this.#schedule.nowMs);
   readonly #schedule: Schedule;
   readonly #prng: Prng;
   readonly #network: Network;
@@ -74,7 +68,7 @@ export class Clients {
     if (opsPerSecond === 0) return;
     const waitMs = () => this.#prng.waitMs(opsPerSecond);
     for (let client = 0; client < this.#options.count; client += 1) {
-      let process = this.#newProcess();
+      let process = this.#processes++;
       const next = () => {
         this.#schedule.after(
           waitMs(),
@@ -82,7 +76,7 @@ export class Clients {
             if (this.#schedule.nowMs >= untilMs) return;
             this.#perform(`c${client}`, client, process, this.#drawn.next(client), ({ type }) => {
               // The operation may still be under way, so the client continues as a new process.
-              if (type === 'info') process = this.#newProcess();
+              if (type === 'info') process = this.#processes++;
               next();
             });
           },
@@ -103,12 +97,12 @@ export class Clients {
     const call = this.#drawn.single?.(kind, node);
     if (call === undefined) return;
     this.singles += 1;
-    this.#perform(`c-${this.singles}`, -1, this.#newProcess(), call, () => {});
+    this.#perform(`c-${this.singles}`, -1, this.#processes++, call, () => {});
   }
 
   /** Repeats each final call of a node until the node serves it. Without final calls, any operation will do. */
   finish(node: string, done: () => void): void {
-    const process = this.#newProcess();
+    const process = this.#processes++;
     const calls = this.#drawn.finalCalls(node)[Symbol.iterator]();
     const next = (call: Call | undefined) => {
       if (call === undefined) return done();
@@ -125,29 +119,16 @@ export class Clients {
   /** Sends new operations to a node until it serves one. A write whose outcome is unknown must not be repeated. */
   #probe(node: string, done: () => void): void {
     const client = this.#options.count + this.#options.nodes.indexOf(node);
-    this.#perform(
-      `c-${node}`,
-      client,
-      this.#newProcess(),
-      { ...this.#drawn.next(client), node },
-      (outcome) => (isServed(outcome) ? done() : this.#probe(node, done)),
+    this.#perform(`c-${node}`, client, this.#processes++, { ...this.#drawn.next(client), node }, (outcome) =>
+      isServed(outcome) ? done() : this.#probe(node, done),
     );
   }
 
   /** Records what a client has seen without a request, such as the events of a stream. */
   observe(operation: Call['operation'], value: Json): void {
-    const process = this.#newProcess();
-    this.record({ process, type: 'invoke', ...operation });
-    this.record({ process, type: 'ok', ...operation, value });
-  }
-
-  record(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {
-    this.history.push({ index: this.history.length, timeMs: this.#schedule.nowMs, ...event });
-  }
-
-  #newProcess(): number {
-    this.#processes += 1;
-    return this.#processes - 1;
+    const process = this.#processes++;
+    this.recorder.add({ process, type: 'invoke', ...operation });
+    this.recorder.add({ process, type: 'ok', ...operation, value });
   }
 
   #perform(
@@ -159,8 +140,8 @@ export class Clients {
   ): void {
     const { node, operation } = call;
     const { f, session } = operation;
-    this.record({ process, type: 'invoke', ...operation, node });
-    const msgId = this.history.length;
+    this.recorder.began(process, call);
+    const msgId = this.recorder.events.length;
     const startedMs = this.#schedule.nowMs;
     const request = { msgId, sent: 0, lost: 0 };
     this.#requests.set(name, request);
@@ -170,7 +151,7 @@ export class Clients {
       isOver = true;
       this.#schedule.cancel(timeout);
       const outcome = this.#drawn.ended(client, call, reply);
-      this.record(completionOf(process, call, outcome));
+      this.recorder.ended(process, call, outcome);
       const isLost = reply === 'no answer' && request.lost > 0 && request.lost >= request.sent;
       this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
       done(outcome);

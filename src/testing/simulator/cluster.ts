@@ -217,8 +217,8 @@ export class Cluster {
       get nodes() {
         return hosts();
       },
-      cut: (links) => network.cut(links),
-      disturb: (fault, links) => network.disturb(fault, links),
+      cut: (links) => network.links.cut(links),
+      disturb: (fault, links) => network.links.disturb(fault, links),
       pause: (node) => this.#pause(hostOf(node)),
       crash: (node, outcome) => this.#crash(hostOf(node), outcome),
       start: (node) => this.#start(hostOf(node)),

@@ -121,7 +121,10 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
 
   #forget(writes: readonly Acknowledged[]): void {
     if (writes.length === 0) return;
-    this.clients.record({ process: 'nemesis', type: 'info', f: 'forget', value: writes.map(({ id }) => id) });
+    this.clients.recorder.nemesis(
+      'forget',
+      writes.map(({ id }) => id),
+    );
   }
 
   #countTombstones(): number {

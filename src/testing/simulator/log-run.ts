@@ -64,7 +64,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     this.#invariants = new Invariants(membershipOf(simulatedNodes(options)), HANDLERS[options.workload]);
     this.#availability = new Availability({
       schedule: this.schedule,
-      network: this.network,
+      links: this.network.links,
       hosts: this.cluster.hosts,
       memberships: () => this.cluster.memberships.latest,
       limitMs: availabilityLimitMs(options.maxDelayMs),

@@ -1,8 +1,7 @@
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
-import type { Link, LinkFault } from '../faults/fault.ts';
-import { deliveriesOf, describeCut, Links } from '../faults/links.ts';
+import { deliveriesOf, Links } from '../faults/links.ts';
 import type { Schedule } from './schedule.ts';
 import type { Trace } from './trace.ts';
 import { type Body, type Carried, lineOf, Packet } from './trace.ts';
@@ -57,7 +56,8 @@ export class Network {
   readonly #tracer: Tracer | null;
   readonly #onlyLines: boolean;
   readonly #addresses = new Map<string, Address>();
-  readonly #links = new Links();
+  /** The current faults of links. */
+  readonly links: Links;
   #delayMs: readonly [number, number];
   /** For links with a limited bandwidth: when each link has transmitted everything that was sent. */
   readonly #idleMs = new Map<string, number>();
@@ -86,6 +86,7 @@ export class Network {
     this.#prng = prng;
     this.#trace = trace;
     this.#tracer = tracer;
+    this.links = new Links(tracer);
     this.#onlyLines = onlyLines;
     this.#delayMs = delayMs;
     this.#clientDelayMs = options.clientDelayMs ?? 0;
@@ -106,21 +107,6 @@ export class Network {
     this.#addresses.set(name, { deliver, isUp: () => true, hand });
   }
 
-  /** Blocks all messages on these links, including those on their way. @returns a function that undoes it */
-  cut(links: readonly Link[]): () => void {
-    const undo = this.#links.cut(links);
-    this.#traceCut();
-    return () => {
-      undo();
-      this.#traceCut();
-    };
-  }
-
-  /** Disturbs all links between nodes, or only these. @returns a function that undoes it */
-  disturb(fault: LinkFault, links?: readonly Link[]): () => void {
-    return this.#links.disturb(fault, links);
-  }
-
   /** From now on, all messages have a short delay. */
   calm(): void {
     this.#delayMs = CALM_MS;
@@ -131,30 +117,16 @@ export class Network {
     return this.#addresses.get(name)?.isUp() ?? false;
   }
 
-  /** Whether both directions work, and no fault disturbs this link in particular. */
-  isLinked(a: string, b: string): boolean {
-    return this.#links.isSound(a, b);
-  }
-
   /** The virtual time at which all messages that this sender has sent so far have arrived. */
   arrivedMs(src: string): number {
     return this.#arrivedMs.get(src) ?? 0;
-  }
-
-  /** The links that are cut now. */
-  get cutLinks(): readonly Link[] {
-    return this.#links.cutLinks;
-  }
-
-  #traceCut(): void {
-    this.#tracer?.fault(describeCut(this.#links.cutLinks));
   }
 
   /** Sends a message from one node to another. */
   send(src: string, dest: string, body: Body): void {
     const type = String(body.type);
     this.sent.count(type, this.#schedule.nowMs);
-    const fault = this.#links.faultOf(src, dest);
+    const fault = this.links.faultOf(src, dest);
     const id = this.#traced(src, dest, body);
     const [firstMs, secondMs] = deliveriesOf(fault, this.#prng);
     if (firstMs === undefined) {
@@ -179,7 +151,7 @@ export class Network {
   /** Sends a message between a client and a node. If the node takes only lines, a request need not be JSON. */
   sendForClient(src: string, dest: string, body: Body): void {
     const id = this.#traced(src, dest, body);
-    const { clientLoss } = this.#links.faultOf(src, dest);
+    const { clientLoss } = this.links.faultOf(src, dest);
     if (clientLoss > 0 && this.#prng.chance(clientLoss)) {
       if (body.in_reply_to === undefined) this.onClientLoss(src, body.msg_id);
       else this.onClientLoss(dest, body.in_reply_to);
@@ -224,7 +196,7 @@ export class Network {
     this.#schedule.after(delayMs, () => {
       const isDropped = this.dropped.has(number);
       if (isDropped) this.onLossOrDelay(src, dest, String(body.type));
-      const isCut = isDropped || this.#links.isCut(src, dest);
+      const isCut = isDropped || this.links.isCut(src, dest);
       this.#trace.message(this.#schedule.nowMs, carried, isCut);
       if (isCut) {
         this.lost += 1;

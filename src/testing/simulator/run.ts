@@ -183,14 +183,13 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   }
 
   #result(failed: string | null) {
-    const { history } = this.clients;
+    const history = this.clients.recorder.events;
     const trace = this.#trace;
     const { circumstances, bands } = this.cluster.faults;
-    const messages = [...this.network.sent.totals.values()].reduce((sum, count) => sum + count, 0);
     const verdict = this.workload.check(history, {
       isCancelled: () => false,
       circumstances,
-      messages,
+      messages: this.network.sent.total,
       isStrict: true,
     });
     // A run without anything to check does not fail: the cluster may have been down all the time.
@@ -247,7 +246,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   #recordFault(fault: string, nodes: readonly string[], text: string): void {
     this.onFault();
     this.#faults.set(fault, (this.#faults.get(fault) ?? 0) + 1);
-    this.clients.record({ process: 'nemesis', type: 'info', f: fault, value: nodes });
+    this.clients.recorder.nemesis(fault, nodes);
     this.#trace.add(`${this.schedule.moment} nemesis ${fault} ${nodes.join(' ')} ${text}`);
     this.#say(`${fault} ${text || nodes.join(', ')}`.trimEnd());
   }

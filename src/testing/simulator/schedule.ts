@@ -82,7 +82,7 @@ export class Schedule {
   }
 }
 
-type Timer = { dueMs: number; fire: () => void; bellMs: number };
+type Timer = { dueMs: number; fire: () => void; scheduledMs: number };
 
 /**
  * The timers of a node in virtual time. Most are set again long before they expire. Then only the deadline of the timer
@@ -93,21 +93,21 @@ type Timer = { dueMs: number; fire: () => void; bellMs: number };
 export function simulatedTimers(schedule: Schedule, live: (run: () => void) => void): Timers {
   const armed = new Map<string, Timer>();
 
-  function order(name: string, timer: Timer): void {
-    timer.bellMs = timer.dueMs;
+  function arm(name: string, timer: Timer): void {
+    timer.scheduledMs = timer.dueMs;
     schedule.at(timer.dueMs, () => {
       if (armed.get(name) !== timer) return;
       // The timer has a later deadline now. This is also checked during a pause: otherwise the timer would fire before
       // others with earlier deadlines.
-      if (timer.dueMs > schedule.nowMs) return order(name, timer);
-      live(() => ring(name, timer));
+      if (timer.dueMs > schedule.nowMs) return arm(name, timer);
+      live(() => expire(name, timer));
     });
   }
 
-  function ring(name: string, timer: Timer): void {
+  function expire(name: string, timer: Timer): void {
     // During a pause, the timer may have been cleared, set to a later deadline, or replaced by an earlier one.
     if (armed.get(name) !== timer) return;
-    if (timer.dueMs > schedule.nowMs) return order(name, timer);
+    if (timer.dueMs > schedule.nowMs) return arm(name, timer);
     armed.delete(name);
     timer.fire();
   }
@@ -119,14 +119,14 @@ export function simulatedTimers(schedule: Schedule, live: (run: () => void) => v
     set: (name, delayMs, fire) => {
       const dueMs = schedule.nowMs + delayMs;
       const before = armed.get(name);
-      if (before !== undefined && before.bellMs <= dueMs) {
+      if (before !== undefined && before.scheduledMs <= dueMs) {
         before.dueMs = dueMs;
         before.fire = fire;
         return;
       }
-      const timer: Timer = { dueMs, fire, bellMs: dueMs };
+      const timer: Timer = { dueMs, fire, scheduledMs: dueMs };
       armed.set(name, timer);
-      order(name, timer);
+      arm(name, timer);
     },
   };
 }

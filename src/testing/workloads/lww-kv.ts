@@ -135,7 +135,7 @@ class StoreClients implements Clients {
       return { type: isDefinite(reply.code as number) ? 'fail' : unknown, error };
     }
     const observation =
-      saw === undefined ? sightOf(reply) : { ids: [value as number], context: vectorOf(reply.vc) };
+      saw === undefined ? observationOf(reply) : { ids: [value as number], context: vectorOf(reply.vc) };
     // The client of the last reads remembers nothing.
     const observations = this.#clients[client]?.observations;
     observations?.set(key, [observation, ...(observations.get(key) ?? [])].slice(0, KEPT));
@@ -180,7 +180,7 @@ function recall(observations: readonly Observation[], prng: Prng): Observation {
 }
 
 /** The current values in the reply to a read. */
-function sightOf(reply: ReplyBody): Observation {
+function observationOf(reply: ReplyBody): Observation {
   if (reply.type === 'error') return NOTHING;
   if (!Array.isArray(reply.values)) return { ids: [reply.value as number], context: new Map() };
   const values = reply.values as readonly { readonly value: number; readonly vc: unknown }[];

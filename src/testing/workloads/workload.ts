@@ -88,16 +88,6 @@ export type Clients = {
   finalCalls(node: string): Iterable<Call>;
 };
 
-/** The event of a history that completes a call. */
-export function completionOf(
-  process: number,
-  { node, operation }: Call,
-  outcome: Outcome,
-): Omit<HistoryEvent, 'index' | 'timeMs'> {
-  const { createIfNotExists: _, token: __, saw: ___, ...repeated } = operation;
-  return { process, ...repeated, node, ...outcome };
-}
-
 export type ClientsOptions = {
   readonly prng: Prng;
   /** The number of clients. */

@@ -70,7 +70,7 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
     const askedMs = monotonicMs();
     const answer = await openRequest(`${address.url}/trace`, address);
     if (answer.statusCode !== 200 || signal.aborted) return void answer.destroy();
-    if (isDown) trace.fault('restart', [node], `${node} answers again`, []);
+    if (isDown) trace.tracer.fault({ fault: 'restart', nodes: [node], text: `${node} answers again` });
     isDown = false;
     signal.addEventListener('abort', () => answer.destroy());
     trace.started(node);
@@ -82,7 +82,7 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
     }
   };
   const ended = () => {
-    if (!isDown) trace.fault('crash', [node], `${node} does not answer`, []);
+    if (!isDown) trace.tracer.fault({ fault: 'crash', nodes: [node], text: `${node} does not answer` });
     isDown = true;
   };
   return abortable(read).pipe(

@@ -159,7 +159,7 @@ export class Session {
 
   #noteHistory(): void {
     const { clients, cluster } = this.run;
-    for (const event of clients.history.slice(this.#notedEvents)) {
+    for (const event of clients.recorder.events.slice(this.#notedEvents)) {
       const isFault = event.process === 'nemesis';
       const band = cluster.faults.bands[this.#notedFaults];
       const begins = isFault && band?.fault === event.f;
@@ -168,7 +168,7 @@ export class Session {
       this.notes.push({ atMs: event.timeMs, text, kind: isFault ? 'fault' : 'client' });
       if (isFault) this.#noteLeader();
     }
-    this.#notedEvents = clients.history.length;
+    this.#notedEvents = clients.recorder.events.length;
   }
 
   #noteLeader(): void {

@@ -150,7 +150,7 @@ export class ScriptedCluster {
   }
 
   cut(src: string, dest: string): void {
-    this.#mend.push(this.#network.cut([[src, dest]]));
+    this.#mend.push(this.#network.links.cut([[src, dest]]));
   }
 
   isolate(name: string): void {

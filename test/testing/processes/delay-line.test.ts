@@ -18,7 +18,9 @@ test('everything arrives when it is due, in the order of due times and then of s
       const expected: { number: number; dueMs: number }[] = [];
       for (const [number, [delayMs, pauseMs]] of sends.entries()) {
         expected.push({ number, dueMs: performance.now() - startMs + delayMs });
-        line.send(delayMs, () => arrived.push({ number, atMs: performance.now() - startMs }));
+        line.sendAt(performance.now() + delayMs, () =>
+          arrived.push({ number, atMs: performance.now() - startMs }),
+        );
         vi.advanceTimersByTime(pauseMs);
       }
       vi.advanceTimersByTime(40);
@@ -35,15 +37,15 @@ test('everything arrives when it is due, in the order of due times and then of s
 test('what is sent on arrival travels too, and what was forgotten never arrives', () => {
   const line = new DelayLine(() => performance.now());
   const arrived: string[] = [];
-  line.send(5, () => {
+  line.sendAt(performance.now() + 5, () => {
     arrived.push('first');
-    line.send(5, () => arrived.push('second'));
+    line.sendAt(performance.now() + 5, () => arrived.push('second'));
   });
   vi.advanceTimersByTime(9);
   expect(arrived).toEqual(['first']);
   vi.advanceTimersByTime(2);
   expect(arrived).toEqual(['first', 'second']);
-  line.send(5, () => arrived.push('third'));
+  line.sendAt(performance.now() + 5, () => arrived.push('third'));
   line.clear();
   vi.advanceTimersByTime(50);
   expect(arrived).toEqual(['first', 'second']);

@@ -52,7 +52,6 @@ function begin() {
       return { type: 'inject_ok' };
     },
     sinceStartMs: () => nowMs,
-    onEvent: () => {},
     note: (_kind, _node, text) => notes.push(text),
     abandoned: new AbortController().signal,
   });

@@ -28,8 +28,8 @@ function network() {
     const node = {
       id,
       running: true,
-      hasSpoken: true,
-      overwhelmed: false,
+      hasOutput: true,
+      isOutboxFull: false,
       send: (line: string) => heard.get(id)?.push(JSON.parse(line).body.number ?? -1),
     };
     net.attachNode(node as unknown as NodeProcess);
@@ -68,7 +68,7 @@ test('a request to a service is answered despite faults, with all digits of its 
 describe('messages between nodes', () => {
   test('wait until their node has written its first line', () => {
     const { nodes, heard, send } = network();
-    Object.assign(nodes[1] as object, { hasSpoken: false });
+    Object.assign(nodes[1] as object, { hasOutput: false });
     const early = [send('n1', 'n2'), send('n3', 'n2')];
     expect(heard('n2')).toEqual([]);
     send('n2', 'n1');
@@ -169,8 +169,8 @@ describe('messages between nodes', () => {
     const successor = {
       id: 'n2',
       running: true,
-      hasSpoken: true,
-      overwhelmed: false,
+      hasOutput: true,
+      isOutboxFull: false,
       send: (line: string) => later.push(JSON.parse(line).body.number),
     };
     net.attachNode(successor as unknown as NodeProcess);

@@ -23,7 +23,7 @@ describe('a cluster whose clients are not served', () => {
     checker = new Availability({
       schedule,
       hosts,
-      network: { isLinked: (a, b) => !cut.includes(a) && !cut.includes(b) },
+      links: { isSound: (a, b) => !cut.includes(a) && !cut.includes(b) },
       memberships: () => [membershipOf(NAMES)],
       limitMs: LIMIT_MS,
     });
@@ -99,7 +99,7 @@ describe('a cluster whose clients are not served', () => {
     const alone = new Availability({
       schedule,
       hosts,
-      network: { isLinked: () => true },
+      links: { isSound: () => true },
       memberships: () => [membershipOf(['n1'])],
       limitMs: LIMIT_MS,
     });

@@ -85,7 +85,7 @@ it('a lost request is never written', () => {
     const session = new Session(readLink('moves=700:write:n1').options, 710);
     if (loses) session.play([`lose:${session.transits.find(({ text }) => text === 'write 1')?.number}`]);
     session.advance(2000);
-    return [session.run.clients.history.at(-1)?.type, session.leader?.raft?.context.commitIndex];
+    return [session.run.clients.recorder.events.at(-1)?.type, session.leader?.raft?.context.commitIndex];
   };
   expect([outcome(false), outcome(true)]).toEqual([
     ['ok', 2],
@@ -96,9 +96,9 @@ it('a lost request is never written', () => {
 it('a player can repair a link that the nemesis has cut', () => {
   const session = new Session(readLink('nemesis=partition@1').options);
   const { network } = session.run;
-  session.advance(END, () => network.cutLinks.length > 0);
-  session.play([`join:${network.cutLinks[0]?.join(':')}`]);
-  expect(network.cutLinks).toEqual([]);
+  session.advance(END, () => network.links.cutLinks.length > 0);
+  session.play([`join:${network.links.cutLinks[0]?.join(':')}`]);
+  expect(network.links.cutLinks).toEqual([]);
 });
 
 it('another seed keeps the past, and changes even the time of the next fault', () => {

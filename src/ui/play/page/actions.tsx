@@ -97,7 +97,7 @@ function actionsOn({ hosts, leader, run, options, nowMs }: Session): Action[] {
     1 + Math.max(0, ...moves.map(({ verb, amount }) => (verb === 'reseed' ? Number(amount) : 0)));
   return [
     ...(hasLog(options.workload) ? [killer] : []),
-    ['Split the network', run.network.cutLinks.length === 0 ? cutsBetween(few, names) : [], 'harm'],
+    ['Split the network', run.network.links.cutLinks.length === 0 ? cutsBetween(few, names) : [], 'harm'],
     ['Repair all', isBroken ? ['repair'] : []],
     ...(options.opsPerSecond === 0 && run.clients.takesSingles ? [writer] : []),
     ['Another future', [`reseed:${variant}`]],

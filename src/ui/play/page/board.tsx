@@ -95,7 +95,7 @@ export function Board(props: Props) {
 /** What the only client waits for, or has learned last. */
 function clientOf({ run, options }: Session): { text: string; colour?: string } {
   if (options.opsPerSecond > 0) return { text: 'clients' };
-  const latest = run.clients.history.findLast(({ process }) => process !== 'nemesis');
+  const latest = run.clients.recorder.events.findLast(({ process }) => process !== 'nemesis');
   if (latest === undefined) return { text: 'client' };
   if (latest.type === 'invoke') return { text: `${operationText(latest)} …` };
   return { text: outcomeText(latest), colour: latest.type === 'ok' ? 'good' : 'fault' };

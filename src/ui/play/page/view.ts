@@ -29,7 +29,7 @@ export function addressOf({ options, nowMs }: Session): string {
 
 /** The session in the form that the parts of the live view take. */
 export function worldOf({ hosts, run, nowMs: t }: Session): World {
-  const world = { ...emptyWorld([]), t, cut: run.network.cutLinks };
+  const world = { ...emptyWorld([]), t, cut: run.network.links.cutLinks };
   for (const { name, raft, node, isDown, isRunning, failure } of hosts) {
     const actors = new Map<string, ActorView>();
     const up = !isDown && failure === null;

@@ -6,7 +6,7 @@ const THREE = 'n1 n2 n3';
 
 /** The latest write got its "ok", and no node holds its value. */
 const hasLostLatest: Fact = ({ run, hosts }) => {
-  const latest = run.clients.history.findLast(({ f }) => f === 'write');
+  const latest = run.clients.recorder.events.findLast(({ f }) => f === 'write');
   const isHeld = hosts.some(
     (host) => host.isDown || valuesOf(host).some(({ text }) => text === String(latest?.value)),
   );

@@ -16,7 +16,7 @@ import type { Story } from './story.ts';
 /** All nodes run, and none of them is linked to two others. */
 const hasNoMajority: Fact = ({ hosts, run }) =>
   hosts.every(
-    (a) => !a.isDown && hosts.filter((b) => a !== b && run.network.isLinked(a.name, b.name)).length < 2,
+    (a) => !a.isDown && hosts.filter((b) => a !== b && run.network.links.isSound(a.name, b.name)).length < 2,
   );
 
 /** Paper section 5.3, and CheckQuorum (thesis section 6.2). */

@@ -8,7 +8,7 @@ import { type States, type StatesMemory, sharedMemory } from './states.ts';
  */
 
 /** The memory that threads share. `control` has the fields below, and then a part for each thread. */
-export type PoolMemory = {
+export type BarrierMemory = {
   readonly states: StatesMemory;
   readonly control: Int32Array;
   readonly count: number;
@@ -17,7 +17,7 @@ export type PoolMemory = {
 /** Fields of `control`. */
 const ARRIVED = 0;
 const DONE = 1;
-const MEETING = 2;
+const GENERATION = 2;
 const ALL_DONE = 3;
 const MASK = 4;
 const GROWS = 5;
@@ -29,33 +29,33 @@ const STEPS = 1;
 const EXPANDED = 2;
 const FOUND = 3;
 const NEVER = 4;
-const PULSE = 5;
+const HEARTBEATS = 5;
 const TRACE = 6;
 const PART = 1 << 13;
 
 /** A thread that does nothing for so long has died. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** What a thread has done so far. */
 export type Share = { readonly states: number; readonly steps: number; readonly expanded: number };
 
 /** @param maxStates the search must stop there. The table never needs more than this memory, because it grows when 60 % are full */
-export function poolMemory(count: number, maxStates: number): PoolMemory {
+export function barrierMemory(count: number, maxStates: number): BarrierMemory {
   const slots = 2 ** Math.ceil(Math.log2(Math.max(1 << 20, maxStates * 2)));
   const control = new Int32Array(new SharedArrayBuffer((PARTS + count * PART) * 4));
   return { states: sharedMemory(slots), control, count };
 }
 
-/** The place of one thread in the worker pool. */
-export class WorkerPool {
+/** The barrier of the search, as one thread uses it. */
+export class Barrier {
   readonly index: number;
   readonly count: number;
   readonly #control: Int32Array;
   readonly #part: number;
   readonly #states: States;
 
-  /** Joins the worker pool, and waits for the others. The first thread brings its states. */
-  constructor(memory: PoolMemory, index: number, states: States) {
+  /** Joins the search, and waits for the others. The first thread brings its states. */
+  constructor(memory: BarrierMemory, index: number, states: States) {
     this.index = index;
     this.count = memory.count;
     this.#control = memory.control;
@@ -65,7 +65,7 @@ export class WorkerPool {
       states.moveTo(memory.states);
       this.#control[MASK] = states.mask;
     }
-    this.#meet(false);
+    this.#arrive(false);
     if (index > 0) states.join(memory.states, this.#control[MASK] as number);
   }
 
@@ -83,14 +83,14 @@ export class WorkerPool {
     const { count } = this;
     this.#publish(share);
     if (this.#states.isFull(this.total().states * 1.2 + 4096 * count)) Atomics.store(this.#control, GROWS, 1);
-    if (Atomics.load(this.#control, GROWS) === 1) this.#meet(false);
+    if (Atomics.load(this.#control, GROWS) === 1) this.#arrive(false);
   }
 
   #publish({ states, steps, expanded }: Share): void {
     this.#control[this.#part + STATES] = states;
     this.#control[this.#part + STEPS] = steps;
     this.#control[this.#part + EXPANDED] = expanded;
-    Atomics.add(this.#control, this.#part + PULSE, 1);
+    Atomics.add(this.#control, this.#part + HEARTBEATS, 1);
   }
 
   /** What all threads have done. */
@@ -111,11 +111,11 @@ export class WorkerPool {
   endDepth(found: number, share: Share): number {
     this.#publish(share);
     this.#control[this.#part + FOUND] = found;
-    while (!this.#meet(true));
+    while (!this.#arrive(true));
     let sum = 0;
     for (let i = 0; i < this.count; i += 1) sum += this.#control[PARTS + i * PART + FOUND] as number;
     // Nobody may begin the next depth before all have read this.
-    while (!this.#meet(true));
+    while (!this.#arrive(true));
     return sum;
   }
 
@@ -124,7 +124,7 @@ export class WorkerPool {
     this.#control[this.#part + NEVER] = never;
     this.#control[this.#part + TRACE] = steps === null ? 0 : steps.length + 1;
     this.#control.set(steps ?? [], this.#part + TRACE + 1);
-    while (!this.#meet(true));
+    while (!this.#arrive(true));
   }
 
   /** The results of all threads: the first trace, and the properties that held in no state of any thread. */
@@ -145,9 +145,9 @@ export class WorkerPool {
    * @param isDone whether this thread has nothing more to do before all are done
    * @returns whether all are done
    */
-  #meet(isDone: boolean): boolean {
+  #arrive(isDone: boolean): boolean {
     const control = this.#control;
-    const meeting = Atomics.load(control, MEETING);
+    const generation = Atomics.load(control, GENERATION);
     if (isDone) Atomics.add(control, DONE, 1);
     if (Atomics.add(control, ARRIVED, 1) + 1 === this.count) {
       if (Atomics.exchange(control, GROWS, 0) === 1) {
@@ -156,22 +156,22 @@ export class WorkerPool {
       }
       Atomics.store(control, ALL_DONE, Atomics.exchange(control, DONE, 0) === this.count ? 1 : 0);
       Atomics.store(control, ARRIVED, 0);
-      Atomics.add(control, MEETING, 1);
-      Atomics.notify(control, MEETING);
-    } else this.#wait(meeting);
+      Atomics.add(control, GENERATION, 1);
+      Atomics.notify(control, GENERATION);
+    } else this.#wait(generation);
     this.#states.mask = control[MASK] as number;
     return Atomics.load(control, ALL_DONE) === 1;
   }
 
-  #wait(meeting: number): void {
-    const pulse = () => {
+  #wait(generation: number): void {
+    const heartbeats = () => {
       let sum = 0;
-      for (let i = 0; i < this.count; i += 1) sum += this.#control[PARTS + i * PART + PULSE] as number;
+      for (let i = 0; i < this.count; i += 1) sum += this.#control[PARTS + i * PART + HEARTBEATS] as number;
       return sum;
     };
-    for (let before = pulse(); Atomics.load(this.#control, MEETING) === meeting; ) {
-      if (Atomics.wait(this.#control, MEETING, meeting, PATIENCE_MS) !== 'timed-out') continue;
-      const after = pulse();
+    for (let before = heartbeats(); Atomics.load(this.#control, GENERATION) === generation; ) {
+      if (Atomics.wait(this.#control, GENERATION, generation, TIMEOUT_MS) !== 'timed-out') continue;
+      const after = heartbeats();
       if (after === before) throw new Error('a thread of the search has stopped; try again with --jobs 1');
       before = after;
     }
