@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { showStatus as progress } from '../src/cli/terminal.ts';
 import { formatNumber } from '../src/util/format.ts';
 import { median } from '../src/util/percentiles.ts';
 import { UsageError } from '../src/util/usage.ts';
@@ -46,10 +47,7 @@ export function runScript<O extends Options, R extends Row>(script: Script<O, R>
   });
 }
 
-/** Tells a terminal what is being measured, in one line that the next takes the place of. */
-export function progress(text: string): void {
-  if (process.stderr.isTTY) process.stderr.write(`\r\u001b[K${text}`);
-}
+export { progress };
 
 /**
  * The heading of a column, and a row's cell in it. A number that is no integer is written with as many digits as it

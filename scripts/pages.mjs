@@ -46,7 +46,7 @@ async function buildPlayPage(build) {
   writeFileSync('dist/play/index.html', page);
 }
 
-/** Fills the template of the last folder with the styles of all folders, and with the script. */
+/** Fills src/ui/page.html with the head of the last folder, with the styles of all folders, and with the script. */
 function pageOf(folders, script, ...laterScripts) {
   const sheets = [`${PAGE}/shared.css`, ...folders.map((folder) => `${folder}/style.css`)];
   const style = sheets.map((file) => readFileSync(file, 'utf8')).join('');
@@ -59,7 +59,8 @@ function pageOf(folders, script, ...laterScripts) {
     '/*STYLE*/': style,
     '/*SCRIPT*/': script,
   };
-  const template = readFileSync(`${folders.at(-1)}/index.html`, 'utf8');
+  const head = readFileSync(`${folders.at(-1)}/head.html`, 'utf8').trim();
+  const template = readFileSync('src/ui/page.html', 'utf8').replace('<!--HEAD-->', head);
   return template.replace(/(SCRIPT|STYLE)-HASHES|\/\*(STYLE|SCRIPT)\*\//g, (part) => parts[part]);
 }
 

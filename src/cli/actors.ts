@@ -14,8 +14,10 @@ import { formatNumber, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import * as texts from './actor-texts.ts';
 import {
+  actionOf,
   choice,
   command,
+  flagOf,
   type Given,
   helpList,
   integer,
@@ -24,7 +26,9 @@ import {
   tlsCaOption,
   tokenFileOption,
 } from './command.ts';
-import { Progress } from './progress.ts';
+import { Progress, warnAs } from './terminal.ts';
+
+const warn = warnAs('actors');
 
 const ACTORS = command(
   'actors',
@@ -164,7 +168,7 @@ export async function actorsCommand(args: readonly string[]): Promise<number> {
   const given = parse(ACTORS, args);
   if (given === null) return 0;
   const [[name, ...operands]] = given.operands;
-  const action = actionOf(name, operands, given);
+  const action = checkedAction(name, operands, given);
   const session = sessionOf(given);
   try {
     return (await action.run(session, ...operands)) ? 0 : 1;
@@ -174,21 +178,16 @@ export async function actorsCommand(args: readonly string[]): Promise<number> {
     const text = texts.failureText(error);
     if (status === 400) throw new UsageError(text, 'try: npx actorum actors --help');
     if (given.json) await session.print({ error: { status, text, applied } }, () => '');
-    else process.stderr.write(`actorum actors: ${texts.printable(text)}\n`);
+    else warn(texts.printable(text));
     return 1;
   } finally {
     session.cluster.close();
   }
 }
 
-const flagOf = (option: string) => `--${option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
-
-function actionOf(name: string | undefined, operands: readonly string[], given: Options): Action {
-  const action = name !== undefined && Object.hasOwn(ACTIONS, name) ? ACTIONS[name] : undefined;
-  if (action === undefined) {
-    const problem = name === undefined ? 'no action is given' : `there is no action "${name}"`;
-    throw new UsageError(problem, `the actions are ${Object.keys(ACTIONS).join(', ')}`);
-  }
+function checkedAction(word: string | undefined, operands: readonly string[], given: Options): Action {
+  const name = actionOf(word, Object.keys(ACTIONS));
+  const action = ACTIONS[name] as Action;
   const usage = `write: npx actorum actors ${name} ${action.operands} --via URL`;
   const names = action.operands.split(' ');
   const [missing, excess] = [names[operands.length], operands[names.length]];

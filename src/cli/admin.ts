@@ -14,8 +14,11 @@ import { connectHttp } from '../maelstrom/admin/http-transport.ts';
 import { addressOption } from '../maelstrom/admin/operators.ts';
 import { openTransport } from '../maelstrom/admin/socket-transport.ts';
 import { UsageError } from '../util/usage.ts';
-import { command, type Given, helpList, parse, seconds, tlsCaOption } from './command.ts';
+import { actionOf, command, flagOf, type Given, helpList, parse, seconds, tlsCaOption } from './command.ts';
 import type { RecoverOptions } from './recover.ts';
+import { warnAs } from './terminal.ts';
+
+const warn = warnAs('admin');
 
 const ADMIN = command(
   'admin',
@@ -78,24 +81,18 @@ function readOptions(args: readonly string[]) {
   const given = parse(ADMIN, args);
   if (given === null) return null;
   const [[first, ...rest]] = given.operands;
-  const action = ACTIONS.find((one) => one === first);
-  if (action === undefined) {
-    const problem = first === undefined ? 'no action is given' : `there is no action "${first}"`;
-    throw new UsageError(problem, `the actions are ${ACTIONS.join(', ')}`);
-  }
-  const acceptsLoss = given.acceptDataLoss === true;
-  if (action === 'recover') return recoverOptions(rest, acceptsLoss, given);
-  if (acceptsLoss) {
-    throw new UsageError(`--accept-data-loss does not work with ${action}`, 'it works with recover only');
+  const action = actionOf(first, ACTIONS);
+  if (action === 'recover') return recoverOptions(rest, given);
+  for (const [option, only] of Object.entries({
+    acceptDataLoss: 'recover',
+    learner: 'add',
+    local: 'members',
+  })) {
+    if (option in given && action !== only)
+      throw new UsageError(`${flagOf(option)} does not work with ${action}`, `it works with ${only} only`);
   }
   if (given.via === undefined) {
     throw new UsageError('--via is missing', 'name the address of a node, such as http://127.0.0.1:7070');
-  }
-  if (given.learner && action !== 'add') {
-    throw new UsageError(`--learner does not work with ${action}`, 'it works with add only');
-  }
-  if (given.local && action !== 'members') {
-    throw new UsageError(`--local does not work with ${action}`, 'it works with members only');
   }
   return {
     action,
@@ -126,8 +123,7 @@ function connectorTo(
 
 function recoverOptions(
   directories: readonly string[],
-  acceptsLoss: boolean,
-  { via, json }: Given<typeof ADMIN>,
+  { via, json, acceptDataLoss }: Given<typeof ADMIN>,
 ): RecoverOptions {
   if (via !== undefined || json) {
     const option = json ? '--json' : '--via';
@@ -136,7 +132,7 @@ function recoverOptions(
       'name the data directories of stopped nodes',
     );
   }
-  if (directories.length > 0) return { directories, acceptsLoss };
+  if (directories.length > 0) return { directories, acceptsLoss: acceptDataLoss === true };
   throw new UsageError('recover needs a directory', 'name the data directories of all nodes that are left');
 }
 
@@ -211,20 +207,20 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
 async function carryOut(options: AdminOptions, transport: Transport): Promise<Members> {
   const { action, change, to, timeoutMs } = options;
   const how: ChangeOptions = { deadlineMs: timeoutMs, tell: progress() };
-  if (action === 'remove' || action === 'replace') await refuseStrangers(transport, change.remove ?? []);
+  if (action === 'remove' || action === 'replace') await refuseNonMembers(transport, change.remove ?? []);
   if (to !== null) await transferLeadership(transport, to, how);
   else if (action !== 'members') return changeMembers(transport, change, how);
   return membersNow(transport, options);
 }
 
 /** Refuses names that are no members. Otherwise a typing error would look like a node that is removed already. */
-async function refuseStrangers(transport: Transport, names: readonly string[]): Promise<void> {
+async function refuseNonMembers(transport: Transport, names: readonly string[]): Promise<void> {
   const members = await fetchMembers(transport);
   if (typeof members === 'string') return;
   const all = everyone(members);
-  const stranger = names.find((name) => !all.includes(name));
-  if (stranger === undefined) return;
-  throw new AdminError(14, `${stranger} is not a member; the members are ${all.join(', ')}`);
+  const unknown = names.find((name) => !all.includes(name));
+  if (unknown === undefined) return;
+  throw new AdminError(14, `${unknown} is not a member; the members are ${all.join(', ')}`);
 }
 
 async function membersNow(transport: Transport, { isLocal, timeoutMs }: AdminOptions): Promise<Members> {
@@ -245,13 +241,13 @@ function progress(): (text: string) => void {
   return (text) => {
     if (text === last || !process.stderr.isTTY) return;
     last = text;
-    process.stderr.write(`actorum admin: ${text}\n`);
+    warn(text);
   };
 }
 
 function fail({ isJson }: AdminOptions, code: number, text: string): number {
   if (isJson) process.stdout.write(`${JSON.stringify({ error: { code, text } })}\n`);
-  process.stderr.write(`actorum admin: ${text}\n`);
+  warn(text);
   return 1;
 }
 

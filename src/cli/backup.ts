@@ -12,12 +12,12 @@ import { syncDirectory } from '../storage/files/journal-file.ts';
 import { counted } from '../util/format.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { command, parse, tlsCaOption, tokenFileOption } from './command.ts';
-import { Progress } from './progress.ts';
+import { Progress } from './terminal.ts';
 
 /** A part of a restore has about so many characters, or one larger record. */
 const PART_CHARACTERS = 200 * 1024;
 /** A part is repeated for this long, for example while the cluster elects a leader. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const RETRY_MS = 200;
 
 /** What both commands have. */
@@ -69,7 +69,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
-    const answer = await openRequest(`${address.url}/backup`, { ...address, timeoutMs: PATIENCE_MS });
+    const answer = await openRequest(`${address.url}/backup`, { ...address, timeoutMs: TIMEOUT_MS });
     if (answer.statusCode !== 200) throw new Error(reasonIn(await text(answer)));
     try {
       await pipeline(answer, verified, createWriteStream(unfinished, { flush: true, mode: 0o600 }));
@@ -174,8 +174,8 @@ async function readParts(
 }
 
 /** Sends a part of a restore, and repeats it until it is applied or refused. */
-async function send(address: HttpAddress, body: object, patienceMs = PATIENCE_MS): Promise<void> {
-  const endMs = monotonicMs() + patienceMs;
+async function send(address: HttpAddress, body: object, timeoutMs = TIMEOUT_MS): Promise<void> {
+  const endMs = monotonicMs() + timeoutMs;
   for (;;) {
     const answer = await requestJson(`${address.url}/restore`, { ...address, method: 'POST', body }).catch(
       (error: Error) => ({ status: 503, body: { text: error.message } }),

@@ -11,7 +11,7 @@ import { wallMs } from '../host/clock.ts';
 import { loadMachines } from '../testing/scenario/load.ts';
 import { formatNumber } from '../util/format.ts';
 import { actors } from './actor-texts.ts';
-import { Progress } from './progress.ts';
+import { Progress } from './terminal.ts';
 
 /** `actorum actors check-upgrade`: loads the stored actors of a cluster under other code, in this process. */
 

@@ -13,9 +13,13 @@ import { modelOf } from '../testing/model-check/scenario.ts';
 import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
 import { guessNote, loadUnderTest, scenarioIn } from '../testing/scenario/load.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
-import { inWords, numberOption, UsageError, unwritable } from '../util/usage.ts';
+import { formatNumber } from '../util/format.ts';
+import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { command, helpList, integer, parse } from './command.ts';
 import { inspectOption, openObservers, readObservers, traceOption } from './observers.ts';
+import { showStatus, warnAs } from './terminal.ts';
+
+const warn = warnAs('check');
 
 const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)))];
 
@@ -98,7 +102,6 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   for (const subject of subjects) {
     const began = monotonicMs();
     const passed = () => (monotonicMs() - began) / 1000;
-    const show = given.json ? () => {} : progressLine(subject.name, passed);
     const jobs = given.jobs ?? Math.min(availableParallelism(), MOST_JOBS);
     const threads = threadsFor(subject.recipe, jobs, maxStates);
     let result: CheckResult;
@@ -107,7 +110,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
         barrier: threads.barrier,
         maxStates,
         onProgress: (progress) => {
-          show(progress);
+          if (!given.json) showStatus(`${subject.name}: ${progressText(progress, passed())}`);
           return passed() >= seconds;
         },
       });
@@ -115,14 +118,16 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       // Otherwise, they would wait for this one after an error.
       threads.end();
     }
-    show(null);
+    showStatus('');
     const [model, shown] = inParts(subject.model, result);
     process.stdout.write(
       given.json ? `${jsonText(toJson(shown))}\n` : tell({ ...subject, model }, shown, passed()),
     );
     worst = Math.max(worst, { holds: 0, violated: 1, unknown: 2 }[result.verdict]);
     if (result.verdict !== 'violated') continue;
-    if (given.test !== undefined) write(given.test, testOf(result, subject.code(given.test)));
+    const { test } = given;
+    if (test !== undefined)
+      writing('--test', test, () => writeFileSync(test, testOf(result, subject.code(test))));
     if (watched !== null && result.violation !== null) {
       const run = {
         ran: 'actors',
@@ -131,9 +136,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
         nodes: [],
         time: 'virtual',
       } as const;
-      const observers = await openObservers(watched, run, (text) =>
-        process.stderr.write(`actorum check: ${text}\n`),
-      );
+      const observers = await openObservers(watched, run, warn);
       recordTrace(model, shown, observers.sink);
       await observers.linger(process);
       await observers.close();
@@ -191,7 +194,7 @@ async function systemsIn(path: string, given: readonly string[]): Promise<readon
     const guessed = scenarioIn(loaded, path);
     requestsOf(guessed);
     const model = modelOf(guessed) as Model;
-    process.stderr.write(`actorum check: ${guessNote(path, guessed)}\n`);
+    warn(guessNote(path, guessed));
     const code = () => {
       throw new UsageError(
         `--test needs a scenario, and ${path} exports none`,
@@ -225,25 +228,15 @@ function isModel(value: unknown): value is Model {
   return Array.isArray(actors) && typeof step === 'function' && Array.isArray(properties);
 }
 
-/** Shows how far the search is, on one line of the terminal. */
-function progressLine(name: string, seconds: () => number): (progress: Progress | null) => void {
-  if (process.stderr.isTTY !== true) return () => {};
-  return (progress) => {
-    if (progress === null) process.stderr.write('\r\u001b[K');
-    else {
-      const { states, depth, open, bytes } = progress;
-      const rate = count(Math.round(states / seconds()));
-      const text = `${count(states)} states, ${rate} a second, ${depth} steps deep, ${count(open)} open, ${Math.round(bytes / 1e6)} MB`;
-      process.stderr.write(`\r\u001b[K${name}: ${text}`);
-    }
-  };
+/** How far the search is, in one line. */
+function progressText({ states, depth, open, bytes }: Progress, seconds: number): string {
+  const rate = formatNumber(Math.round(states / seconds));
+  return `${formatNumber(states)} states, ${rate} a second, ${depth} steps deep, ${formatNumber(open)} open, ${Math.round(bytes / 1e6)} MB`;
 }
-
-const count = (number: number) => number.toLocaleString('en-US');
 
 /** `1 step`, `2 steps`. @param things their name in the plural */
 const amount = (number: number, things: string) =>
-  `${count(number)} ${number === 1 ? things.replace(/(?<=sh)es$|s$/, '') : things}`;
+  `${formatNumber(number)} ${number === 1 ? things.replace(/(?<=sh)es$|s$/, '') : things}`;
 
 /** The result for people. */
 function tell({ name, model, bounds }: Subject, result: CheckResult, seconds: number): string {
@@ -296,12 +289,4 @@ function toJson({ verdict, states, depth, complete, property, violation, cycle }
   const trace = (violation?.trace ?? []).map(({ actor, event }) => ({ actor, event }));
   const repeats = cycle === null ? {} : { cycle: cycle.map(({ actor, event }) => ({ actor, event })) };
   return { verdict, states, depth, complete, property, trace, ...repeats };
-}
-
-function write(file: string, text: string): void {
-  try {
-    writeFileSync(file, text);
-  } catch (error) {
-    throw unwritable('--test', file, error);
-  }
 }

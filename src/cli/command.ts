@@ -209,3 +209,14 @@ export const tokenFileOption = () =>
   );
 export const tlsCaOption = () =>
   new Option('--tls-ca <file>', "the certificate of the CA that has signed the node's");
+
+/** `--data-dir` for `dataDir`, and `--tls-key` for `tls.key`. */
+export const flagOf = (field: string) => `--${field.replace(/\.|(?=[A-Z])/g, '-').toLowerCase()}`;
+
+/** The first word after a command that has several actions. @throws UsageError unless it is one of them */
+export function actionOf<const T extends string>(word: string | undefined, actions: readonly T[]): T {
+  const action = actions.find((one) => one === word);
+  if (action !== undefined) return action;
+  const problem = word === undefined ? 'no action is given' : `there is no action "${word}"`;
+  throw new UsageError(problem, `the actions are ${actions.join(', ')}`);
+}

@@ -22,7 +22,7 @@ import { DEFAULTS } from '../server/options.ts';
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { formatMs, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
-import { command, parse, repeated } from './command.ts';
+import { command, flagOf, parse, repeated } from './command.ts';
 import { CHILD, type Code, DevNode, type Loaded, runDevNode } from './dev-node.ts';
 import { untilInterrupted } from './observers.ts';
 import { readServeOptions } from './serve.ts';
@@ -65,7 +65,7 @@ export async function devCommand(args: readonly string[]): Promise<number> {
   const { operands, http, open, ...passed } = given;
   const [files] = operands;
   const nodeArgs = Object.entries({ ...passed, actors: files }).flatMap(([name, value]) =>
-    [value].flat().map((one) => `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}=${one}`),
+    [value].flat().map((one) => `${flagOf(name)}=${one}`),
   );
   const options = readServeOptions([...nodeArgs, `--http=${http}`], process.env);
   if (options === null) return 0;

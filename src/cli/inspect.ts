@@ -5,9 +5,12 @@ import { Feed } from '../trace/feed.ts';
 import { parseHeader, parseRecord } from '../trace/reader.ts';
 import { ActorRecorder, actorsHeader } from '../trace/xstate-actors.ts';
 import { findNodes, type LiveView, pageWith, takeMessages } from '../ui/inspect/index.ts';
-import { UsageError, unwritable } from '../util/usage.ts';
+import { UsageError, writing } from '../util/usage.ts';
 import { command, parse, port, tlsCaOption, tokenFileOption } from './command.ts';
 import { openView, untilInterrupted } from './observers.ts';
+import { warnAs } from './terminal.ts';
+
+const warn = warnAs('inspect');
 
 const INSPECT = command(
   'inspect',
@@ -48,23 +51,22 @@ export async function inspectCommand(args: readonly string[]): Promise<number> {
   const given = parse(INSPECT, args);
   if (given === null) return 0;
   const [names] = given.operands;
+  const { out } = given;
   const [file, ...others] = names;
   if (file !== undefined && isHttpUrl(file)) {
-    if (given.out !== undefined)
-      throw new UsageError('--out does not work with a running cluster', 'leave it out');
+    if (out !== undefined) throw new UsageError('--out does not work with a running cluster', 'leave it out');
     return watchCluster(
       names.map((url) => readHttpAddress('URL', url, given)),
       given.port ?? 0,
     );
   }
-  if (others.length > 0 || (file === undefined && given.out !== undefined)) {
+  if (others.length > 0 || (file === undefined && out !== undefined)) {
     throw new UsageError(
       `inspect takes one trace, not ${names.length}`,
       'try: npx actorum inspect run.jsonl',
     );
   }
   const port = given.port ?? (file === undefined ? STATELY_PORT : 0);
-  const warn = (text: string) => process.stderr.write(`actorum inspect: ${text}\n`);
   let view: LiveView;
   if (file === undefined) {
     const recorder = new ActorRecorder((record) => view.feed.push(record));
@@ -74,16 +76,12 @@ export async function inspectCommand(args: readonly string[]): Promise<number> {
     const socket = `ws://localhost:${new URL(view.url).port}`;
     warn(`${view.url} shows the actors of programs that connect to ${socket}; Ctrl-C ends`);
   } else {
-    const read = await readTraceFile(file, warn);
-    if (given.out !== undefined) {
+    const read = await readTraceFile(file);
+    if (out !== undefined) {
       const feed = new Feed(read.header);
       await read.into(feed);
-      try {
-        writeFileSync(given.out, pageWith(feed));
-      } catch (error) {
-        throw unwritable('--out', given.out, error);
-      }
-      process.stdout.write(`${given.out}\n`);
+      writing('--out', out, () => writeFileSync(out, pageWith(feed)));
+      process.stdout.write(`${out}\n`);
       return 0;
     }
     view = await openView('--port', port, read.header);
@@ -98,16 +96,15 @@ export async function inspectCommand(args: readonly string[]): Promise<number> {
 
 /** Shows a running cluster until the user interrupts the command. */
 async function watchCluster(addresses: readonly HttpAddress[], port: number): Promise<number> {
-  const tell = (text: string) => process.stderr.write(`actorum inspect: ${text}\n`);
   let found: Awaited<ReturnType<typeof findNodes>>;
   try {
     found = await findNodes(addresses);
   } catch (error) {
-    tell((error as Error).message);
+    warn((error as Error).message);
     return 1;
   }
   const view = await openView('--port', port, found.header);
-  tell(`${view.url} shows ${found.header.nodes.join(', ')}; Ctrl-C ends`);
+  warn(`${view.url} shows ${found.header.nodes.join(', ')}; Ctrl-C ends`);
   const stopping = new AbortController();
   const following = found.follow((record) => view.feed.push(record), stopping.signal);
   await untilInterrupted(process);
@@ -118,7 +115,7 @@ async function watchCluster(addresses: readonly HttpAddress[], port: number): Pr
 }
 
 /** Reads a trace line by line, so that the memory is bounded by the feed's ring. */
-async function readTraceFile(file: string, warn: (text: string) => void) {
+async function readTraceFile(file: string) {
   const lines = linesOf(file)[Symbol.asyncIterator]();
   const first = await lines.next();
   const header = parseHeader(first.done === true ? '' : first.value);

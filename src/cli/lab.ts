@@ -1,14 +1,15 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import type { Experiment } from '../ui/lab/experiments/experiment.ts';
+import { makeDirectory } from '../host/make-directory.ts';
 import { EXPERIMENTS } from '../ui/lab/experiments/index.ts';
 import { dataOf, runLab, surprises } from '../ui/lab/lab.ts';
 import { figuresOf, tablesOf } from '../ui/lab/report/figures.ts';
 import { page } from '../ui/lab/report/page.ts';
 import { STRATEGIES } from '../ui/lab/strategies/index.ts';
 import { printed } from '../ui/lab/terminal.ts';
-import { UsageError, unwritable } from '../util/usage.ts';
+import { UsageError, writing } from '../util/usage.ts';
 import { choices, command, helpList, integer, parse, seed } from './command.ts';
+import { showStatus } from './terminal.ts';
 
 const NAMES = EXPERIMENTS.map(({ name }) => name);
 const STRATEGY_NAMES = STRATEGIES.map(({ name }) => name);
@@ -64,14 +65,14 @@ export async function labCommand(args: readonly string[]): Promise<number> {
   const given = parse(LAB, args);
   if (given === null) return 0;
   const [names] = given.operands;
-  const stranger = names.find((name) => !NAMES.includes(name));
-  if (stranger !== undefined) {
-    throw new UsageError(`there is no experiment "${stranger}"`, `the experiments are ${NAMES.join(', ')}`);
+  const unknown = names.find((name) => !NAMES.includes(name));
+  if (unknown !== undefined) {
+    throw new UsageError(`there is no experiment "${unknown}"`, `the experiments are ${NAMES.join(', ')}`);
   }
   const { strategy = STRATEGY_NAMES, skewMs, nodes, seed, out, figures, details = false, json } = given;
   const strategies = STRATEGIES.filter(({ name }) => strategy.includes(name));
-  const results = runLab({ strategies, skewMs, nodes, seed }, names, showProgress);
-  showProgress(null);
+  const results = runLab({ strategies, skewMs, nodes, seed }, names, ({ name }) => showStatus(`… ${name}`));
+  showStatus('');
   const lines = [json ? JSON.stringify(dataOf(results)) : printed(results, details)];
   if (out !== undefined) {
     write('--out', dirname(out), [{ file: basename(out), text: page(results) }]);
@@ -88,21 +89,13 @@ export async function labCommand(args: readonly string[]): Promise<number> {
   return failures.length === 0 ? 0 : 1;
 }
 
-/** Shows the running experiment, only on a terminal. */
-function showProgress(running: Experiment | null): void {
-  if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${running === null ? '' : `… ${running.name}`}`);
-}
-
 /** @throws UsageError when the file system reports an error */
 function write(
   option: string,
   folder: string,
   files: readonly { readonly file: string; readonly text: string }[],
 ): void {
-  try {
-    mkdirSync(folder, { recursive: true });
-    for (const { file, text } of files) writeFileSync(join(folder, file), text);
-  } catch (error) {
-    throw unwritable(option, folder, error, 'directory');
-  }
+  writing(option, folder, () => makeDirectory(folder), 'directory');
+  for (const { file, text } of files)
+    writing(option, folder, () => writeFileSync(join(folder, file), text), 'directory');
 }

@@ -1,6 +1,5 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { makeDirectory } from '../host/make-directory.ts';
 import { packageRoot, packageVersion } from '../host/package.ts';
 import { isUsageError, UsageError, unwritable } from '../util/usage.ts';
@@ -90,7 +89,7 @@ export async function newCommand(args: readonly string[]): Promise<number> {
 
 /** @returns the text to print */
 function createApp(directory: string): string {
-  const root = packageRoot(fileURLToPath(import.meta.url));
+  const root = packageRoot();
   const template = join(root, 'examples', 'app');
   const sources = readdirSync(template, { recursive: true, encoding: 'utf8' })
     .filter((name) => statSync(join(template, name)).isFile())
@@ -159,7 +158,7 @@ function ownSpecifier(root: string, directory: string): string {
 /** @returns the text to print */
 function create(directory: string, language: Language): string {
   const { source, files } = language;
-  const root = packageRoot(fileURLToPath(import.meta.url));
+  const root = packageRoot();
   const readme = `# ${basename(resolve(directory))}
 
 A Maelstrom node. Check it, in this directory:

@@ -23,6 +23,7 @@ import { Tracer } from '../trace/tracer.ts';
 import { numberOption, oneOf, UsageError } from '../util/usage.ts';
 import { choice, command, integer, number, parse, seed } from './command.ts';
 import { inspectOption, openObservers, readObservers, traceOption, type Watched } from './observers.ts';
+import { warnAs } from './terminal.ts';
 
 /** Well below the time limit of requests, so that the leader has enough time left to serve them. */
 const MAX_RYW_WAIT_MS = 700;
@@ -191,9 +192,7 @@ async function serveWatched(options: NodeCommandOptions, watched: Watched, log: 
   const startedAtMs = monotonicOriginMs() + startMs;
   const run = { ran: 'node', command, seed, nodes: [], time: 'real', startedAtMs } as const;
   // The address of the page is always printed, whatever the log level.
-  const observers = await openObservers(watched, run, (text) =>
-    process.stderr.write(`actorum node: ${text}\n`),
-  );
+  const observers = await openObservers(watched, run, warnAs('node'));
   const tracer = new Tracer(observers.sink, () => monotonicMs() - startMs);
   const code = await serve(options, log, new NodeTracer(tracer, { messages: !watched.carriesMessages }));
   await observers.close();

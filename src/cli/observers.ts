@@ -60,7 +60,10 @@ export type Observers = {
 };
 
 /** The source of SIGINT and SIGTERM: `process`, or a replacement in tests. */
-export type SignalSource = { once(signal: 'SIGINT' | 'SIGTERM', listener: () => void): unknown };
+export type SignalSource = Record<
+  'once' | 'off',
+  (signal: 'SIGINT' | 'SIGTERM', listener: () => void) => unknown
+>;
 
 /**
  * Opens the trace file and the live view.

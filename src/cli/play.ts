@@ -4,10 +4,11 @@ import { playPageFile } from '../host/package.ts';
 import { startServer } from '../ui/inspect/server.ts';
 import { readLink } from '../ui/play/link.ts';
 import { STORIES, storyNamed } from '../ui/play/stories/index.ts';
-import { UsageError, unwritable } from '../util/usage.ts';
+import { UsageError, writing } from '../util/usage.ts';
 import { command, helpList, parse, port, seed } from './command.ts';
 import { unservable, untilInterrupted } from './observers.ts';
 import { runOptions, runTexts } from './sim-options.ts';
+import { print } from './terminal.ts';
 
 const PLAY = command(
   'play',
@@ -64,12 +65,9 @@ export async function playCommand(args: readonly string[]): Promise<number> {
   const fragment = link === '' ? '' : `#${link}`;
   const page = readFileSync(playPageFile(), 'utf8');
   if (out !== undefined) {
-    try {
-      writeFileSync(out, page);
-    } catch (error) {
-      throw unwritable('--out', out, error);
-    }
-    return print(out + fragment);
+    writing('--out', out, () => writeFileSync(out, page));
+    print(out + fragment);
+    return 0;
   }
   const server = await startServer({ page: () => page, port }).catch((error) => {
     throw unservable('--port', port, error);
@@ -79,10 +77,5 @@ export async function playCommand(args: readonly string[]): Promise<number> {
   if (given.open && process.stdout.isTTY) openBrowser(server.url + fragment);
   await interrupted;
   await server.close();
-  return 0;
-}
-
-function print(text: string): number {
-  process.stdout.write(`${text}\n`);
   return 0;
 }

@@ -8,7 +8,7 @@ import type { Serving } from '../server/running-node.ts';
 import { serve } from '../server/serving.ts';
 import { loadMachines } from '../testing/scenario/load.ts';
 import { UsageError } from '../util/usage.ts';
-import { choice, command, number, parse, RARE, repeated } from './command.ts';
+import { choice, command, flagOf, number, parse, RARE, repeated } from './command.ts';
 
 /** `checkOptions` knows the ranges. */
 const amount = number(0, 1e9);
@@ -121,8 +121,7 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
   const { operands, config, actors = [], tlsCert: cert, tlsKey: key, tlsCa: ca, ...fields } = given;
   // `checkOptions` says which of the three is missing.
   const tls = (cert ?? key ?? ca) === undefined ? undefined : ({ cert, key, ca } as NodeOptions['tls']);
-  const nameOf = (field: string) => `--${field.replace(/\.|(?=[A-Z])/g, '-').toLowerCase()}`;
-  return { ...checkOptions({ ...fields, tls }, nameOf), actors };
+  return { ...checkOptions({ ...fields, tls }, flagOf), actors };
 }
 
 /** `n1=10.0.0.1:7071,n2=10.0.0.2:7071`. With NATS, the names are enough. */

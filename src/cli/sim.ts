@@ -25,13 +25,13 @@ import {
 } from '../testing/simulator/task.ts';
 import { explain } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
-import { counted, formatNumber } from '../util/format.ts';
+import { counted, ERASE_LINE, formatNumber } from '../util/format.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
+import { print, showStatus, warnAs } from './terminal.ts';
 import { inOrder, mostAhead, processPool, type WorkerPool } from './worker-pool.ts';
 
-const print = (text: string) => process.stdout.write(`${text}\n`);
-const warn = (text: string) => process.stderr.write(`actorum sim: ${text}\n`);
+const warn = warnAs('sim');
 
 /**
  * Runs simulations as the arguments say. Resolves with the exit code.
@@ -168,12 +168,10 @@ function followUp(given: SimArguments, options: SimulationOptions, { failure }: 
   }
   if (!given.json) printLink(options);
   if (!given.explain) return;
-  const { isTTY } = process.stderr;
   const work = explain(options);
   let step = work.next();
-  for (; !step.done; step = work.next())
-    if (isTTY) process.stderr.write(`\rexplaining: ${step.value.runs} runs`);
-  if (isTTY) process.stderr.write('\r\u001b[K');
+  for (; !step.done; step = work.next()) showStatus(`explaining: ${step.value.runs} runs`);
+  showStatus('');
   const explanation = step.value;
   print(given.json ? JSON.stringify({ explanation }) : explanationLines(explanation).join('\n'));
   if (!given.json && explanation.smallest !== null) printLink(explanation.smallest.options);
@@ -246,7 +244,7 @@ async function watch({ watched }: SimArguments, options: SimulationOptions): Pro
 function progressOf(runs: number, isWanted: boolean) {
   let isLive = isWanted && process.stdout.isTTY === true;
   let finished = 0;
-  const clear = () => isLive && process.stdout.write('\r\u001b[K');
+  const clear = () => isLive && process.stdout.write(ERASE_LINE);
   return {
     count(): void {
       finished += 1;

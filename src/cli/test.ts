@@ -3,14 +3,7 @@ import { monotonicMs, monotonicOriginMs, wallMs } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { formatNemesis } from '../testing/faults/grammar.ts';
 import { ProgressPrinter, type Screen } from '../testing/processes/progress-printer.ts';
-import {
-  checkRun,
-  combined,
-  lineOf,
-  type Results,
-  resultsOf,
-  sourceOf,
-} from '../testing/processes/results.ts';
+import { checkRun, combined, type Results, resultsOf, sourceOf } from '../testing/processes/results.ts';
 import { ResultsDirectory, writeIndex } from '../testing/processes/results-directory.ts';
 import { Run } from '../testing/processes/run.ts';
 import type { RunOptions } from '../testing/processes/run-options.ts';
@@ -20,16 +13,10 @@ import { openReport, writeReport } from '../testing/report/file.ts';
 import type { RunSource } from '../testing/report/source.ts';
 import { summaryOf } from '../testing/report/summary.ts';
 import type { Validity, Workload } from '../testing/workloads/workload.ts';
-import {
-  coloured,
-  counted,
-  formatMoment,
-  formatPairs,
-  messageOf,
-  plain,
-  type Style,
-} from '../util/format.ts';
-import { type Observers, openObservers } from './observers.ts';
+import { exitCodeOf, headlineText } from '../testing/workloads/workload.ts';
+import { counted, formatMoment, formatPairs, messageOf, type Style, styleOf } from '../util/format.ts';
+import { type Observers, openObservers, type SignalSource } from './observers.ts';
+import { commandLine, warnAs } from './terminal.ts';
 import { readArguments, readOptions, type TestOptions } from './test-options.ts';
 
 /** What the command needs of its process. */
@@ -38,13 +25,10 @@ export type TestEnvironment = {
   /** The environment variables; only NO_COLOR is read. */
   readonly variables: { readonly [name: string]: string | undefined };
   /** The source of SIGINT and SIGTERM. */
-  readonly signals: {
-    once(signal: 'SIGINT' | 'SIGTERM', listener: () => void): unknown;
-    off(signal: 'SIGINT' | 'SIGTERM', listener: () => void): unknown;
-  };
+  readonly signals: SignalSource;
 };
 
-const warn = (text: string) => process.stderr.write(`actorum test: ${text}\n`);
+const warn = warnAs('test');
 
 /**
  * `actorum test`: runs a cluster of processes under load and faults, checks the history, and prints the results.
@@ -64,7 +48,7 @@ export async function testCommand(
     warn(
       `with --availability total our nodes are only read committed, and may violate ${model}; write --consistency-models read-committed`,
     );
-  const style: Style = stdout.isTTY === true && !variables.NO_COLOR ? coloured : plain;
+  const style = styleOf(stdout, variables.NO_COLOR);
   const printer = options.quiet || options.json ? null : new ProgressPrinter(stdout, style);
   const interrupt = new AbortController();
   const onSignal = (): void => interrupt.abort();
@@ -99,7 +83,7 @@ export async function testCommand(
     // After an interrupt, the command does not wait for viewers of the live page.
     if (!interrupt.signal.aborted) await observers?.linger(signals);
     await observers?.close();
-    return valid === true ? 0 : valid === false ? 1 : 2;
+    return exitCodeOf(valid);
   } finally {
     printer?.stop();
     signals.off('SIGINT', onSignal);
@@ -220,7 +204,7 @@ async function perform(
   const last = headlines.at(-1);
   running.trace?.close(
     valid === true ? 'ok' : valid === false ? 'illegal' : 'unknown',
-    last === undefined ? '' : lineOf(last),
+    last === undefined ? '' : headlineText(last),
   );
   return { source: { ...source, verdict }, summary };
 }
@@ -270,9 +254,7 @@ function commandOf(argv: readonly string[], seed: number): string {
     /^--(seed|test-count)(=|$)/.test(arg) || /^--(seed|test-count)$/.test(own[place - 1] ?? '');
   const more = end < 0 ? [] : argv.slice(end);
   const args = [...own.filter((arg, place) => !isReplaced(arg, place)), '--seed', String(seed), ...more];
-  return ['npx actorum test', ...args.map((arg) => (/^\S+$/.test(arg) ? arg : JSON.stringify(arg)))].join(
-    ' ',
-  );
+  return commandLine('test', args);
 }
 
 async function observersOf(

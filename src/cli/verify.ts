@@ -12,9 +12,13 @@ import { openReport, writeReport } from '../testing/report/file.ts';
 import { Recording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
 import type { CheckContext, Verdict, Workload } from '../testing/workloads/workload.ts';
-import { coloured, counted, formatNumber, plain } from '../util/format.ts';
+import { exitCodeOf, headlineText } from '../testing/workloads/workload.ts';
+import { counted, formatNumber, styleOf } from '../util/format.ts';
 import { oneOf, UsageError } from '../util/usage.ts';
 import { choices, command, parse, seconds } from './command.ts';
+import { commandLine, showStatus, warnAs } from './terminal.ts';
+
+const warn = warnAs('verify');
 
 const VERIFY = command(
   'verify',
@@ -84,7 +88,6 @@ const OPERATIONS: { readonly [workload: string]: readonly string[] } = {
 const MIB = 2 ** 20;
 /** A smaller file is read too quickly for a display of progress. */
 const LARGE_BYTES = 4 * MIB;
-const COLOURS = { good: 'green', fair: 'yellow', bad: 'red' } as const;
 
 /**
  * `actorum verify`: checks the history in a file.
@@ -96,7 +99,7 @@ export async function verifyCommand(args: readonly string[]): Promise<number> {
     return await verify(args);
   } catch (error) {
     if (!(error instanceof HistoryError)) throw error;
-    process.stderr.write(`actorum verify: ${error.message}\n`);
+    warn(error.message);
     return 2;
   }
 }
@@ -117,17 +120,14 @@ async function verify(args: readonly string[]): Promise<number> {
     throw error;
   }
   history.showProgress('');
-  const command = [
-    'npx actorum verify',
-    ...args.map((arg) => (/^\S+$/.test(arg) ? arg : JSON.stringify(arg))),
-  ].join(' ');
+  const command = commandLine('verify', args);
   const { recording } = history;
   if (out !== undefined) {
     const source = recording.sourceOf({ workload: workload.name, command, name: basename(file), verdict });
     await writeReport(out, [source], '--out');
   }
   const { valid, headlines, anomalies, notes = [], details } = verdict;
-  const lines = headlines.map(({ mark, text }) => `${mark}: ${text}`);
+  const lines = headlines.map((one) => headlineText(one));
   // The checkers draw nothing at random, but readers of `actorum test --json` expect a seed.
   const results = { valid, workload: workload.name, seed: 0, file, operations: recording.operations };
   const text = json
@@ -139,7 +139,7 @@ async function verify(args: readonly string[]): Promise<number> {
         out === undefined ? `See it drawn: ${command} --out report.html` : `report: ${out}`,
       );
   process.stdout.write(`${text}\n`);
-  return valid === true ? 0 : valid === false ? 1 : 2;
+  return exitCodeOf(valid);
 }
 
 function readOptions(args: readonly string[]) {
@@ -156,7 +156,7 @@ function readOptions(args: readonly string[]) {
   const workload = WORKLOADS.find((one) => one.name === name) as Workload;
   const settings = workload.settings?.includes('consistencyModels') ? { consistencyModels } : {};
   if (consistencyModels !== undefined && settings.consistencyModels === undefined)
-    process.stderr.write(`actorum verify: --consistency-models has no effect on ${name}\n`);
+    warn(`--consistency-models has no effect on ${name}`);
   const budgetMs = 1000 * given.checkBudget;
   return { file, workload, settings, budgetMs, out, json };
 }
@@ -208,7 +208,7 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
 function printed(file: string, { operations }: Recording, verdict: Verdict, report: string): string {
   const { total, ok, refused, fail, info } = operations.all;
   const { anomalies, notes = [], headlines } = verdict;
-  const style = process.stdout.isTTY && !process.env.NO_COLOR ? coloured : plain;
+  const style = styleOf(process.stdout, process.env.NO_COLOR);
   const outcomes = Object.entries({ ok, refused, failed: fail, unknown: info }).filter(
     ([, count]) => count > 0,
   );
@@ -222,7 +222,7 @@ function printed(file: string, { operations }: Recording, verdict: Verdict, repo
     '',
     ...notes,
     ...firsts.flatMap(({ text }) => [text, '']),
-    ...headlines.map(({ kind, mark, text }) => `${style(mark, COLOURS[kind])}: ${text}.`),
+    ...headlines.map((one) => `${headlineText(one, style)}.`),
   ].join('\n');
 }
 
@@ -274,7 +274,9 @@ class HistoryFile {
 
   /** Writes to stderr, and on a terminal into one line. */
   showProgress(text: string): void {
-    if (this.#isLarge) process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${text}` : text && `${text}\n`);
+    if (!this.#isLarge) return;
+    if (process.stderr.isTTY) showStatus(text);
+    else if (text !== '') process.stderr.write(`${text}\n`);
   }
 
   *#chunks(): Iterable<string> {

@@ -14,6 +14,7 @@ import {
   WORKING_MS,
 } from '../testing/simulator/remote/subjects.ts';
 import { command, jobs, parse } from './command.ts';
+import { print } from './terminal.ts';
 import { processPool, type WorkerPool } from './worker-pool.ts';
 
 const WORKER = command(
@@ -33,8 +34,6 @@ Example, with three machines:
 Exit status: 0 after Ctrl-C, 2 wrong usage.`,
   );
 
-const print = (text: string) => process.stdout.write(`${text}\n`);
-
 /** Works until SIGINT or SIGTERM. Resolves with the exit code. @throws UsageError */
 export async function workerCommand(args: readonly string[]): Promise<number> {
   const given = parse(WORKER, args);
@@ -44,13 +43,13 @@ export async function workerCommand(args: readonly string[]): Promise<number> {
   const connection = await connectTo(url, 'actorum worker');
   const build = ownBuild();
   const here: Introduction = { build, machine: hostname(), processes };
-  const strangers = new Set<string>();
+  const otherBuilds = new Set<string>();
   connection.subscribe(WHO, {
     callback: (_, message) => {
       publish(connection, HERE, here);
       const other = message.string();
-      if (other === build || strangers.has(other)) return;
-      strangers.add(other);
+      if (other === build || otherBuilds.has(other)) return;
+      otherBuilds.add(other);
       print(`A run of ${other} asks for workers. It gets none here, because this is ${build}.`);
     },
   });

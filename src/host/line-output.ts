@@ -88,10 +88,10 @@ export async function openLinePipe(fd: number): Promise<LineOutput> {
     close: () =>
       new Promise((resolve) => {
         // A reader that does not read must not keep this process from ending.
-        const patience = setTimeout(resolve, FLUSH_MS);
+        const timeout = setTimeout(resolve, FLUSH_MS);
         pipe.ref();
         pipe.end(() => {
-          clearTimeout(patience);
+          clearTimeout(timeout);
           resolve();
         });
         pipe.once('error', () => resolve());

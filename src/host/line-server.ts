@@ -113,11 +113,11 @@ export async function serveLines(
       new Promise((resolve) => {
         for (const socket of sockets.values()) socket.close();
         // A client that does not read must not keep this process from ending.
-        const patience = setTimeout(() => {
+        const timeout = setTimeout(() => {
           for (const socket of sockets.values()) socket.hangUp('it has not read its last answers');
         }, CLOSING_MS);
         server.close(() => {
-          clearTimeout(patience);
+          clearTimeout(timeout);
           resolve();
         });
       }),

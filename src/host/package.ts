@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { UsageError } from '../util/usage.ts';
 
 /** The folder of the package that a file belongs to; the file's own folder if it is not in a package. */
-export function packageRoot(file: string): string {
+export function packageRoot(file = fileURLToPath(import.meta.url)): string {
   for (let directory = dirname(file); directory !== dirname(directory); directory = dirname(directory)) {
     if (existsSync(join(directory, 'package.json'))) return directory;
   }
@@ -12,7 +12,7 @@ export function packageRoot(file: string): string {
 }
 
 /** The version of this package; `unknown` for a file that was copied out of its package. */
-export function packageVersion(here = fileURLToPath(import.meta.url)): string {
+export function packageVersion(here?: string): string {
   const file = join(packageRoot(here), 'package.json');
   if (!existsSync(file)) return 'unknown';
   const text = readFileSync(file, 'utf8');
@@ -21,12 +21,12 @@ export function packageVersion(here = fileURLToPath(import.meta.url)): string {
 
 /** The built page of `actorum play`. It has the same simulator as the built commands. */
 export function playPageFile(): string {
-  return join(packageRoot(fileURLToPath(import.meta.url)), 'dist/play/index.html');
+  return join(packageRoot(), 'dist/play/index.html');
 }
 
 /** The built page of the console, compressed with gzip. */
 export function consolePageFile(): string {
-  return join(packageRoot(fileURLToPath(import.meta.url)), 'dist/console.html.gz');
+  return join(packageRoot(), 'dist/console.html.gz');
 }
 
 /**

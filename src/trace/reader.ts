@@ -1,3 +1,4 @@
+import { isFields } from '../protocol/values.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from './format.ts';
 
 /** An error in a line, as one sentence without its subject. */
@@ -35,13 +36,9 @@ export function parseRecord(line: string): TraceRecord | Problem {
     : { problem: `is a damaged record: ${line.length <= 80 ? line : `${line.slice(0, 80)}…`}` };
 }
 
-type Fields = { readonly [field: string]: unknown };
-
 const isText = (value: unknown) => typeof value === 'string';
 const isNumber = (value: unknown) => typeof value === 'number';
 const isTexts = (value: unknown) => Array.isArray(value) && value.every(isText);
-const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 const isTyped = (value: unknown) => isFields(value) && isText(value.type);
 const isOptional = (value: unknown) => value === undefined || isFields(value);
 

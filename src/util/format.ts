@@ -59,8 +59,13 @@ export type Style = (text: string, style: 'bold' | 'red' | 'green' | 'yellow' | 
 
 const CODES = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33 } as const;
 
-export const plain: Style = (text) => text;
-export const coloured: Style = (text, style) => `\u001b[${CODES[style]}m${text}\u001b[0m`;
+/** The style for an output: colours only on a terminal, and not with `NO_COLOR` (no-color.org). */
+export function styleOf({ isTTY }: { readonly isTTY?: boolean }, noColour?: string): Style {
+  return (text, style) => (isTTY && !noColour ? `\u001b[${CODES[style]}m${text}\u001b[0m` : text);
+}
+
+/** Lets a terminal remove its last line. */
+export const ERASE_LINE = '\r\u001b[K';
 
 /** Cuts a text to at most `most` characters, the ellipsis included. */
 export function shortened(text: string, most: number): string {

@@ -85,3 +85,12 @@ export function unwritable(
   const reason = WRITE_FAILURES[code ?? ''] ?? message;
   return new UsageError(`${option} is "${path}", which cannot be written: ${reason}`, `name another ${kind}`);
 }
+
+/** Runs something that writes there. @throws UsageError if it fails: see `unwritable` */
+export function writing<T>(option: string, path: string, write: () => T, kind?: 'directory'): T {
+  try {
+    return write();
+  } catch (error) {
+    throw isUsageError(error) ? error : unwritable(option, path, error, kind);
+  }
+}

@@ -1,3 +1,4 @@
+import { shortened } from '../../util/format.ts';
 import type { Json } from './history.ts';
 
 /**
@@ -22,6 +23,5 @@ const SHOWN_LENGTH = 80;
 
 /** A value for people: on one line, and cut when it is long. */
 export function show(value: unknown): string {
-  const text = JSON.stringify(value) ?? String(value);
-  return text.length <= SHOWN_LENGTH ? text : `${text.slice(0, SHOWN_LENGTH - 1)}…`;
+  return shortened(JSON.stringify(value) ?? String(value), SHOWN_LENGTH);
 }

@@ -1,5 +1,5 @@
+import { isFields } from '../../protocol/values.ts';
 import { truncated } from '../../util/format.ts';
-import { isObject } from '../workloads/replies.ts';
 
 /** A message, as it stands on a line: sender, receiver and body. */
 export type Message = { readonly src: string; readonly dest: string; readonly body: Body };
@@ -91,7 +91,7 @@ function isDeeper(value: unknown, levels: number): boolean {
 }
 
 function problemOf(message: unknown): string | undefined {
-  if (!isObject(message)) return 'wrote a line that is JSON but not a message';
+  if (!isFields(message)) return 'wrote a line that is JSON but not a message';
   for (const field in message) {
     if (field === 'src' || field === 'dest' || field === 'body' || field === 'id') continue;
     return `wrote a message with the unknown field ${JSON.stringify(field)} beside src, dest and body`;
@@ -99,7 +99,7 @@ function problemOf(message: unknown): string | undefined {
   if (typeof message.dest !== 'string') return 'wrote a message whose "dest" is not a string';
   if (typeof message.src !== 'string') return 'wrote a message whose "src" is not a string';
   if ('id' in message && !Number.isInteger(message.id)) return 'wrote a message whose "id" is not an integer';
-  return isObject(message.body) ? undefined : 'wrote a message whose "body" is not an object';
+  return isFields(message.body) ? undefined : 'wrote a message whose "body" is not an object';
 }
 
 /**

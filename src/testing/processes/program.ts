@@ -1,7 +1,6 @@
 import { accessSync, closeSync, constants, existsSync, openSync, readSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { packageRoot } from '../../host/package.ts';
 import { UsageError } from '../../util/usage.ts';
 
@@ -61,7 +60,7 @@ function isExecutable(file: string): boolean {
  * Our own node, as built.
  * @throws UsageError if it was not built yet
  */
-export function ownProgram(args: readonly string[], here = fileURLToPath(import.meta.url)): Program {
+export function ownProgram(args: readonly string[], here?: string): Program {
   const bundle = join(packageRoot(here), 'dist', 'actorum.js');
   if (!existsSync(bundle)) throw new UsageError(`${bundle} does not exist`, 'build it first: npm run build');
   return { ...programOf(bundle, ['node', ...args]), name: 'actorum', isOurs: true };

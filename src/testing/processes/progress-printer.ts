@@ -1,4 +1,11 @@
-import { formatMoment, formatMs, formatNumber, formatShare, type Style } from '../../util/format.ts';
+import {
+  ERASE_LINE,
+  formatMoment,
+  formatMs,
+  formatNumber,
+  formatShare,
+  type Style,
+} from '../../util/format.ts';
 import type { Sample } from '../report/summary.ts';
 import { countsOf } from '../report/summary.ts';
 
@@ -9,7 +16,6 @@ const REFRESH_MS = 250;
 /** The progress line covers this much time. */
 const WINDOW_MS = 1000;
 const DEFAULT_COLUMNS = 80;
-const ERASE_LINE = '\r\u001b[K';
 
 /** Prints the events of a run as they happen and, on a terminal, a progress line below them. */
 export class ProgressPrinter {

@@ -1,5 +1,6 @@
 import { sleep } from '../../host/clock.ts';
-import { isServed } from '../histories/index.ts';
+import { isServed, type Json } from '../histories/index.ts';
+import { canonicalJson } from '../histories/json.ts';
 import type { Call, Clients, Outcome } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
 
@@ -38,7 +39,7 @@ export async function awaitAgreement(
       const { in_reply_to: _, msg_id: __, ...body } = reply;
       answers.push(body);
     }
-    return JSON.stringify(answers, (_, value: unknown) => inOrder(value));
+    return canonicalJson(answers as Json);
   };
   while (!abandoned.aborted) {
     const answers = await Promise.all(readers.map((reader, i) => answersOf(reader, nodes[i] as string)));
@@ -113,10 +114,4 @@ export async function awaitAllAnswers(
   const report = (served.includes(true) && onExcused) || options.onLate;
   for (const [node, problem] of refusals) report(node, problem);
   return !served.includes(false);
-}
-
-/** Sorts the members of an object, so that equal objects have the same JSON text. */
-function inOrder(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }

@@ -15,7 +15,7 @@ import { counted, shortened } from '../../util/format.ts';
 import { htmlDocument } from '../../util/html/document.ts';
 import { element, escaped } from '../../util/html/markup.ts';
 import { PAGE_STYLE } from '../../util/html/style.ts';
-import { unwritable } from '../../util/usage.ts';
+import { writing } from '../../util/usage.ts';
 import type { HistoryEvent } from '../histories/index.ts';
 import type { CombinedResults, Results } from './results.ts';
 
@@ -35,7 +35,7 @@ export class ResultsDirectory {
   constructor(root: string, wallMs: number) {
     const name = new Date(wallMs).toISOString().replaceAll(/[-:]/g, '');
     this.directory = join(root, name);
-    made('--store', root, () => makeDirectory(join(this.directory, 'node-logs')));
+    writing('--store', root, () => makeDirectory(join(this.directory, 'node-logs')), 'directory');
     const latest = join(root, 'latest');
     try {
       rmSync(latest, { force: true });
@@ -64,10 +64,8 @@ export class ResultsDirectory {
    */
   dataDirOf(part: string, parent: string | undefined): string {
     if (parent !== undefined) {
-      return made('--data-dir', parent, () => {
-        makeDirectory(parent);
-        return mkdtempSync(join(parent, 'test-'));
-      });
+      writing('--data-dir', parent, () => makeDirectory(parent), 'directory');
+      return writing('--data-dir', parent, () => mkdtempSync(join(parent, 'test-')), 'directory');
     }
     const directory = this.fileOf(part === '' ? 'data' : `data-${part}`);
     mkdirSync(directory);
@@ -84,15 +82,6 @@ export class ResultsDirectory {
 
   writeResults(results: object): void {
     writeFileSync(this.fileOf('results.json'), `${JSON.stringify(results, null, 2)}\n`);
-  }
-}
-
-/** Runs `make`. @throws UsageError that names the option if it fails */
-function made<T>(option: string, path: string, make: () => T): T {
-  try {
-    return make();
-  } catch (error) {
-    throw unwritable(option, path, error, 'directory');
   }
 }
 

@@ -2,7 +2,7 @@ import { counted, formatMs, formatShare } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { isServed } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
-import { type Headline, type Verdict, worstOf } from '../workloads/workload.ts';
+import { type Headline, headlineText, type Verdict, worstOf } from '../workloads/workload.ts';
 import { describeFinding } from './findings.ts';
 import type { Run } from './run.ts';
 import type { Reported } from './terminal-report.ts';
@@ -237,7 +237,7 @@ export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
     nodes,
     interrupted,
     /** The results of all checks, one line each; the last one is the verdict. */
-    headlines: headlines.map(lineOf),
+    headlines: headlines.map((one) => headlineText(one)),
     /** What is wrong: the first few problems of each type. */
     anomalies,
     notes,
@@ -251,9 +251,4 @@ export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
     /** The results of the workload's checkers. */
     ...details,
   };
-}
-
-/** `LINEARIZABLE: 1,200 operations; …` */
-export function lineOf({ mark, text }: Headline): string {
-  return `${mark}: ${text}`;
 }

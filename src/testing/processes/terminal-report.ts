@@ -1,7 +1,7 @@
 import { formatMs, formatNumber, formatPairs, formatTable, type Style } from '../../util/format.ts';
 import type { RunSource } from '../report/source.ts';
 import { type Counts, rowsOf, type Summary } from '../report/summary.ts';
-import type { Headline } from '../workloads/workload.ts';
+import { headlineText } from '../workloads/workload.ts';
 
 const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;
@@ -36,14 +36,10 @@ export function reportLines(
     ...formatPairs(written),
     '',
     ...runs.flatMap((run) => findingLines(run, runs.length > 1)),
-    ...runs.flatMap(({ source }) => source.verdict.headlines.map((headline) => styled(headline, style))),
+    ...runs.flatMap(({ source }) =>
+      source.verdict.headlines.map((headline) => `${headlineText(headline, style)}.`),
+    ),
   ];
-}
-
-const COLOURS = { good: 'green', fair: 'yellow', bad: 'red' } as const;
-
-function styled({ kind, mark, text }: Headline, style: Style): string {
-  return `${style(mark, COLOURS[kind])}: ${text}.`;
 }
 
 function operationLines({ operations }: Summary): string[] {

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, statSync, writeFileSync } from 'node
 import { dirname } from 'node:path';
 import { makeDirectory } from '../../host/make-directory.ts';
 import { partOfPackage } from '../../host/package.ts';
-import { unwritable } from '../../util/usage.ts';
+import { writing } from '../../util/usage.ts';
 import type { RunSource } from './source.ts';
 
 /**
@@ -10,7 +10,7 @@ import type { RunSource } from './source.ts';
  * @throws UsageError if it cannot
  */
 export function openReport(file: string, option = '--report'): void {
-  explained(option, file, () => {
+  writing(option, file, () => {
     makeDirectory(dirname(file));
     accessSync(existsSync(file) ? file : dirname(file), constants.W_OK);
     if (statSync(file, { throwIfNoEntry: false })?.isDirectory()) throw new Error('it is a directory');
@@ -29,13 +29,5 @@ export async function writeReport(
   // Loaded only now, because no other part needs it.
   const { reportPage } = await partOfPackage(() => import('./index.ts'));
   const page = reportPage(sources);
-  explained(option, file, () => writeFileSync(file, page));
-}
-
-function explained(option: string, file: string, work: () => void): void {
-  try {
-    work();
-  } catch (error) {
-    throw unwritable(option, file, error);
-  }
+  writing(option, file, () => writeFileSync(file, page));
 }

@@ -1,6 +1,7 @@
 import { formatNumber, shortened } from '../../util/format.ts';
 import { escaped } from '../../util/html/markup.ts';
 import type { Headline } from '../workloads/workload.ts';
+import { headlineText } from '../workloads/workload.ts';
 import type { ReportedRun } from './tables.ts';
 
 const MOST_LETTERS = 160;
@@ -58,7 +59,7 @@ export function verdictMarkup(
   level: 1 | 2,
 ): string {
   const { headlines, notes = [] } = source.verdict;
-  const lines = [...headlines.toReversed().map((one) => `${one.mark}: ${one.text}.`), ...notes].map(escaped);
+  const lines = [...headlines.toReversed().map((one) => `${headlineText(one)}.`), ...notes].map(escaped);
   return `<div class="verdict ${kind}"><h${level}>${escaped(text)}</h${level}>
 ${lines.map((line) => `<p>${line}</p>`).join('')}</div>`;
 }

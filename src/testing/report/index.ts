@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { packageRoot } from '../../host/package.ts';
 import { type PageScript, pageOf } from './page.ts';
 import type { RunSource } from './source.ts';
@@ -17,8 +16,8 @@ export function reportPage(sources: readonly RunSource[]): string {
 }
 
 /** Reads the script of the page, which the build writes beside the bundle. */
-function readScript(here = fileURLToPath(import.meta.url)): PageScript {
-  const file = join(packageRoot(here), 'dist', 'report-page.js');
+function readScript(): PageScript {
+  const file = join(packageRoot(), 'dist', 'report-page.js');
   if (!existsSync(file)) throw new Error(`there is no ${file}: run npm run build`);
   const text = readFileSync(file, 'utf8');
   return { text, hash: `sha256-${createHash('sha256').update(text).digest('base64')}` };

@@ -1,6 +1,6 @@
 import { formatMs, formatNumber } from '../../util/format.ts';
 import { element, escaped, table } from '../../util/html/markup.ts';
-import { timeText } from '../../util/html/ticks.ts';
+import { timeText } from '../../util/html/plot.ts';
 import type { RunData } from './data.ts';
 import { faultAppearance, faultWords } from './draw/frame.ts';
 import type { RunSource } from './source.ts';

@@ -1,5 +1,5 @@
 import type { Asked } from '../../util/availability.ts';
-import { roundUp } from '../../util/html/ticks.ts';
+import { roundUp } from '../../util/html/plot.ts';
 import { type Percentiles, percentilesOf } from '../../util/percentiles.ts';
 
 /**

@@ -2,6 +2,7 @@ import { hasLog } from '../../../machines/workloads.ts';
 import { counted, formatMs, formatNumber, formatPairs } from '../../util/format.ts';
 import { formatNemesis } from '../faults/grammar.ts';
 import type { RunSource } from '../report/source.ts';
+import { headlineText } from '../workloads/workload.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import type { RunResult } from './run.ts';
 
@@ -81,7 +82,7 @@ export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): re
     return [JSON.stringify({ valid: failure === null, failure, ...about })];
   }
   if (failure === null) {
-    const headlines = verdict.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
+    const headlines = verdict.headlines.map((one) => `${headlineText(one)}.`);
     return [
       ...(wanted.tail ? run.traceTail() : []),
       ...(wanted.result ? [describeResult(run), ...headlines] : []),
@@ -132,7 +133,7 @@ export function sourceOf(result: RunResult): RunSource {
     recoveryMs: stats.recoveryMs,
     // An invariant may end a run before clients notice anything.
     verdict:
-      failure === null || verdict.headlines.some(({ mark, text }) => failure === `${mark}: ${text}`)
+      failure === null || verdict.headlines.some((one) => failure === headlineText(one))
         ? verdict
         : {
             ...verdict,

@@ -11,6 +11,7 @@ import { type HistoryEvent, isServed } from '../histories/history.ts';
 import type { Leadership } from '../report/source.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import type { Figure, Workload } from '../workloads/workload.ts';
+import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
 import { Clients, type EndedCall } from './clients.ts';
 import { Cluster, type ClusterWatcher } from './cluster.ts';
@@ -194,7 +195,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     });
     // A run without anything to check does not fail: the cluster may have been down all the time.
     const broken = verdict.headlines.find(({ kind }) => kind === 'bad');
-    const failure = failed ?? (broken === undefined ? null : `${broken.mark}: ${broken.text}`);
+    const failure = failed ?? (broken === undefined ? null : headlineText(broken));
     this.#tracer?.verdict(failure === null ? 'ok' : 'illegal', failure ?? 'every property held');
     // Only requests name a node; faults and subscriptions do not.
     const requests = history.filter(({ node }) => node !== undefined);

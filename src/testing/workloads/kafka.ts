@@ -1,8 +1,9 @@
+import { isFields } from '../../protocol/values.ts';
 import { counted } from '../../util/format.ts';
 import { checkKafka, type Offsets, type Polled } from '../histories/index.ts';
 import { KeyPool } from './key-pool.ts';
 import { MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
-import { type FieldRule, integer, isObject } from './replies.ts';
+import { type FieldRule, integer } from './replies.ts';
 import {
   type Call,
   type Clients,
@@ -16,12 +17,12 @@ import {
 const isEntry = (entry: unknown): boolean =>
   Array.isArray(entry) && entry.length === 2 && Number.isInteger(entry[0]);
 const msgs: FieldRule = (value) =>
-  isObject(value) &&
+  isFields(value) &&
   Object.values(value).every((some) => some === null || (Array.isArray(some) && some.every(isEntry)))
     ? undefined
     : 'an object of keys, each with a list of [offset, message]';
 const offsets: FieldRule = (value) =>
-  isObject(value) && Object.values(value).every(Number.isInteger)
+  isFields(value) && Object.values(value).every(Number.isInteger)
     ? undefined
     : 'an object of keys, each with an integer';
 
@@ -138,7 +139,7 @@ class KafkaClients implements Clients {
     const { positions } = this.#consumer(node);
     positions.clear();
     const logs = [...this.#sent];
-    let patience = MOST_EMPTY_POLLS;
+    let mostEmptyPolls = MOST_EMPTY_POLLS;
     while (logs.length > 0) {
       const some = logs.splice(0, KEYS_OF_A_FINAL_POLL);
       // The position of a key, once for each message from there on.
@@ -148,12 +149,12 @@ class KafkaClients implements Clients {
           return sent.filter((offset) => offset >= position).map(() => [key, position] as const);
         });
       let emptyPolls = 0;
-      for (let open = missing(); open.length > 0 && emptyPolls < patience; open = missing()) {
+      for (let open = missing(); open.length > 0 && emptyPolls < mostEmptyPolls; open = missing()) {
         yield callWith(node, 'poll', Object.fromEntries(open), 'final_');
         emptyPolls = missing().length < open.length ? 0 : emptyPolls + 1;
       }
       // This node does not catch up, so its other keys are not waited for.
-      if (emptyPolls === patience) patience = 1;
+      if (emptyPolls === mostEmptyPolls) mostEmptyPolls = 1;
     }
   }
 

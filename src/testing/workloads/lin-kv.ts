@@ -23,6 +23,7 @@ import {
   type Operation,
   type Outcome,
   type Reply,
+  VALIDITY,
   type Verdict,
   type Workload,
 } from './workload.ts';
@@ -200,7 +201,7 @@ export function checkRegisters(
     unknown: { kind: 'fair', mark: 'UNKNOWN', text: reason },
   };
   return {
-    valid: verdict === 'ok' ? true : verdict === 'illegal' ? false : 'unknown',
+    valid: VALIDITY[verdict],
     headlines: [headline[verdict]],
     anomalies: keys.flatMap(({ key, violation }) =>
       violation === undefined ? [] : [{ type: 'not-linearizable', key, text: violation.text }],

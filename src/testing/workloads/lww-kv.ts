@@ -1,18 +1,11 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, isDefinite } from '../../../machines/operations.ts';
+import { isFields } from '../../protocol/values.ts';
 import { formatNumber, formatShare } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import { checkSurvival, type HistoryEvent, lossesIn, type SurvivalResult } from '../histories/index.ts';
-import {
-  anything,
-  type FieldRule,
-  index,
-  isObject,
-  type ReplyBody,
-  type ReplyShapes,
-  type Shape,
-} from './replies.ts';
+import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
   type CheckContext,
@@ -24,6 +17,7 @@ import {
   type Mix,
   type Outcome,
   type Reply,
+  VALIDITY,
   type Verdict,
   type Workload,
 } from './workload.ts';
@@ -32,13 +26,13 @@ const timestamp: FieldRule = (value) =>
   typeof value === 'number' && value >= 0 && value <= 8.64e12 ? undefined : 'a number from 0 to 8.64e12';
 const flag: FieldRule = (value) => (typeof value === 'boolean' ? undefined : 'true or false');
 const vector: FieldRule = (value) =>
-  isObject(value) &&
+  isFields(value) &&
   Object.values(value).every((count) => Number.isSafeInteger(count) && (count as number) >= 1)
     ? undefined
     : 'an object of actors, each with an integer from 1 on';
 const siblings: FieldRule = (value) =>
   Array.isArray(value) &&
-  value.every((one) => isObject(one) && Object.keys(one).sort().join() === 'value,vc' && !vector(one.vc))
+  value.every((one) => isFields(one) && Object.keys(one).sort().join() === 'value,vc' && !vector(one.vc))
     ? undefined
     : 'a list of values, each with its vc';
 
@@ -210,7 +204,7 @@ function survivalVerdict(
   const survival = checkSurvival(history, { mode, circumstances });
   const { verdict, violations, losses, lost } = survival;
   return {
-    valid: verdict === 'ok' ? true : verdict === 'illegal' ? false : 'unknown',
+    valid: VALIDITY[verdict],
     headlines: [headlineOf(survival, mode)],
     anomalies: violations.map((text) => ({ type: 'lost-write', text })),
     // In mode lww, lost writes are expected. So they are notes, not anomalies.

@@ -12,7 +12,7 @@ import type {
   Reply,
   Verdict,
 } from './workload.ts';
-import { draw, type Mix } from './workload.ts';
+import { draw, type Mix, VALIDITY } from './workload.ts';
 
 /** What Maelstrom's workloads have in common, apart from the key-value stores. */
 export const MAELSTROM_RULES = { timeoutMs: 5000, eachKindMustSucceed: true, isMaelstroms: true } as const;
@@ -96,7 +96,7 @@ export function verdictOf(
     unknown: { kind: 'fair', mark: 'UNKNOWN', text: texts.unknown },
   };
   return {
-    valid: verdict === 'unknown' ? verdict : verdict === 'ok',
+    valid: VALIDITY[verdict],
     headlines: [headlines[verdict]],
     anomalies: problems.map(({ type, text }) => ({ type, text })),
     contradictions: problems,

@@ -27,10 +27,6 @@ export const list: FieldRule = (value) => (value === null || Array.isArray(value
 const names: FieldRule = (value) =>
   Array.isArray(value) && value.every((name) => typeof name === 'string') ? undefined : 'a list of names';
 
-export function isObject(value: unknown): value is { readonly [field: string]: unknown } {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 const MEMBERSHIP = { voters: names, outgoing: names, learners: names };
 const MEMBERS = { ...MEMBERSHIP, leader: anything, index, match: anything };
 

@@ -22,6 +22,7 @@ import {
   type Mix,
   type Outcome,
   type Reply,
+  VALIDITY,
   type Verdict,
   type Workload,
   worstOf,
@@ -199,9 +200,8 @@ function sessionsVerdict(history: readonly HistoryEvent[], context: CheckContext
   const indices = checkIndices(history);
   const { violations: broken, ...kept } = sessions;
   const { violations: misplaced, ...places } = indices;
-  const validity = { ok: true, illegal: false, unknown: 'unknown' } as const;
   return {
-    valid: worstOf([registers.valid, validity[sessions.verdict], validity[indices.verdict]]),
+    valid: worstOf([registers.valid, VALIDITY[sessions.verdict], VALIDITY[indices.verdict]]),
     headlines: [headlineOf(sessions, indices), ...registers.headlines],
     anomalies: [
       ...registers.anomalies,

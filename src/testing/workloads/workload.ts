@@ -1,3 +1,4 @@
+import type { Style } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Circumstances, ConsistencyModel, Contradiction, HistoryEvent } from '../histories/index.ts';
 import type { ReplyBody, ReplyShapes } from './replies.ts';
@@ -172,4 +173,19 @@ export function draw(mix: Mix, prng: Prng): string {
     if (place < 0) return kind;
   }
   throw new RangeError('every weight of the mix is 0');
+}
+
+/** The validity for each verdict of a checker. */
+export const VALIDITY = { ok: true, illegal: false, unknown: 'unknown' } as const;
+
+/** The exit code of a command with this verdict. */
+export function exitCodeOf(valid: Validity): number {
+  return valid === true ? 0 : valid === false ? 1 : 2;
+}
+
+const COLOURS = { good: 'green', fair: 'yellow', bad: 'red' } as const;
+
+/** `LINEARIZABLE: 1,200 operations; …`, without a full stop. */
+export function headlineText({ kind, mark, text }: Headline, style?: Style): string {
+  return `${style?.(mark, COLOURS[kind]) ?? mark}: ${text}`;
 }

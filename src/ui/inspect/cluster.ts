@@ -2,6 +2,7 @@ import { catchError, EMPTY, lastValueFrom, merge, type Observable, repeat, takeU
 import { abortable, aborts } from '../../client/abort.ts';
 import { monotonicMs, monotonicOriginMs } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
+import { createLineSplitter } from '../../host/lines.ts';
 import { openRequest, requestJson } from '../../host/request-json.ts';
 import { RunTrace } from '../../testing/processes/run-trace.ts';
 import {
@@ -76,9 +77,12 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
     trace.started(node);
     const span = { from: monotonicOriginMs() + askedMs, to: monotonicOriginMs() + monotonicMs() };
     let isFirst = true;
-    for await (const line of linesOf(answer)) {
-      trace.takeLine(node, isFirst ? inOurTime(line, span) : line);
-      isFirst = false;
+    const splitter = createLineSplitter({ limitBytes: Number.POSITIVE_INFINITY, warn() {} });
+    for await (const chunk of answer) {
+      for (const { text } of splitter.push(chunk)) {
+        trace.takeLine(node, isFirst ? inOurTime(text, span) : text);
+        isFirst = false;
+      }
     }
   };
   const ended = () => {
@@ -90,16 +94,6 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
     tap({ complete: ended }),
     repeat({ delay: RETRY_MS }),
   );
-}
-
-async function* linesOf(chunks: AsyncIterable<Buffer>): AsyncGenerator<string, void> {
-  const decoder = new TextDecoder();
-  let rest = '';
-  for await (const chunk of chunks) {
-    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
-    rest = lines.pop() ?? '';
-    yield* lines;
-  }
 }
 
 /**

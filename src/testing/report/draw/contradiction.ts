@@ -1,5 +1,6 @@
 import { formatMs, shortened } from '../../../util/format.ts';
 import { element, escaped, line, rounded, text } from '../../../util/html/markup.ts';
+import { svg } from '../../../util/html/plot.ts';
 import { type Contradiction, KEY_DOES_NOT_EXIST, type Operation } from '../../histories/index.ts';
 import { actionOf, outcomeOf } from '../data.ts';
 
@@ -59,29 +60,20 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
   });
   const width = end + 8;
   const height = TOP + processes.length * ROW + FOOT;
-  return element(
-    'svg',
-    {
-      class: 'contradiction',
-      'data-size': width > WIDE ? 'wide' : 'narrow',
-      viewBox: `0 0 ${width} ${height}`,
-      width,
-      height,
-      style: `min-width:${Math.round(width * 0.68)}px;max-width:${Math.round(width)}px`,
-      role: 'img',
-      'aria-label': `${title}: ${shown.length} operations. The text below describes them.`,
-    },
-    [
-      ...processes.map((process, row) => {
-        const y = TOP + (row + 0.5) * ROW;
-        return line(NAME, y, width, y, { class: 'lane' }) + text(0, y + 5, `client ${process}`, 'lane-name');
-      }),
-      ...[...places.values()].map((x) => line(x, 4, x, height - FOOT, { class: 'grid' })),
-      ...arrows(bars),
-      ...bars.map(markupOf),
-      text(0, height - 8, 'time →, in order, not to scale', 'tick'),
-    ].join(''),
-  );
+  const content = [
+    ...processes.map((process, row) => {
+      const y = TOP + (row + 0.5) * ROW;
+      return line(NAME, y, width, y, { class: 'lane' }) + text(0, y + 5, `client ${process}`, 'lane-name');
+    }),
+    ...[...places.values()].map((x) => line(x, 4, x, height - FOOT, { class: 'grid' })),
+    ...arrows(bars),
+    ...bars.map(markupOf),
+    text(0, height - 8, 'time →, in order, not to scale', 'tick'),
+  ].join('');
+  const label = `${title}: ${shown.length} operations. The text below describes them.`;
+  const style = `min-width:${Math.round(width * 0.68)}px;max-width:${Math.round(width)}px`;
+  const size = width > WIDE ? 'wide' : 'narrow';
+  return svg({ width, height, label, content }, { class: 'contradiction', 'data-size': size, style });
 }
 
 /** The index of the event that ended the operation; undefined if its outcome is unknown. */

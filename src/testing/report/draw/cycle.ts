@@ -1,5 +1,6 @@
 import { shortened } from '../../../util/format.ts';
 import { element, rounded, text } from '../../../util/html/markup.ts';
+import { svg } from '../../../util/html/plot.ts';
 import type { Contradiction } from '../../histories/index.ts';
 
 /** Left of the boxes, the last arrow returns to the first one. */
@@ -63,12 +64,7 @@ export function drawCycle({ title, operations, labels = [], cycle = [] }: Contra
       ...reason.map((line, row) => text(ARROW_X + 14, bottom + 37 + row * LINE, line, 'action-detail')),
     ];
   });
-  const size = {
-    viewBox: `0 0 ${rounded(width)} ${y}`,
-    width,
-    height: y,
-    style: `max-width:${Math.round(width * 1.2)}px`,
-  };
-  const about = { role: 'img', 'aria-label': `${title}. The text below describes the cycle.` };
-  return element('svg', { class: 'contradiction cycle', ...size, ...about }, parts.join(''));
+  const label = `${title}. The text below describes the cycle.`;
+  const style = `max-width:${Math.round(width * 1.2)}px`;
+  return svg({ width, height: y, label, content: parts.join('') }, { class: 'contradiction cycle', style });
 }

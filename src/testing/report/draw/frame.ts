@@ -1,6 +1,6 @@
 import { group } from 'd3-array';
 import { element, escaped, line, rounded, text } from '../../../util/html/markup.ts';
-import { ticksOf, timeText } from '../../../util/html/ticks.ts';
+import { svg, ticksOf, timeText, yAxis } from '../../../util/html/plot.ts';
 import type { RunData, ShownOperation } from '../data.ts';
 
 /** The visible period of a run, and the width of the picture in pixels. */
@@ -87,25 +87,14 @@ export function picture(run: RunData, view: View, about: Picture): string {
   const bottom = height + lanes.length * FAULT_LANE;
   // Two pictures that belong together share the labels of the lower axis.
   const full = bottom + (faults === 'below' ? JOINT : AXIS);
-  return element(
-    'svg',
-    {
-      class: `plot ${name}`,
-      viewBox: `0 0 ${view.width} ${full}`,
-      width: view.width,
-      height: full,
-      role: 'img',
-      'aria-label': label,
-    },
-    [
-      ...left.map(([y, words]) => text(LEFT - 8, y + 4, words, 'tick', 'end')),
-      ...(hasValues ? left.map(([y]) => line(LEFT, y, LEFT + inner, y, { class: 'grid' })) : []),
-      ...timeAxis(view, bottom, faults !== 'below'),
-      element('svg', { x: LEFT, y: 0, width: inner, height }, plot.join('')),
-      ...lanes,
-      line(LEFT, height, LEFT + inner, height, { class: 'axis' }),
-    ].join(''),
-  );
+  const content = [
+    yAxis(left, LEFT, hasValues ? LEFT + inner : null),
+    ...timeAxis(view, bottom, faults !== 'below'),
+    element('svg', { x: LEFT, y: 0, width: inner, height }, plot.join('')),
+    ...lanes,
+    line(LEFT, height, LEFT + inner, height, { class: 'axis' }),
+  ].join('');
+  return svg({ width: view.width, height: full, label, content }, { class: `plot ${name}` });
 }
 
 function timeAxis(view: View, height: number, hasLabels: boolean): string[] {

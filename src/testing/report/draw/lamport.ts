@@ -1,5 +1,6 @@
 import { counted, formatNumber, shortened } from '../../../util/format.ts';
 import { element, escaped, legend, line, text } from '../../../util/html/markup.ts';
+import { svg } from '../../../util/html/plot.ts';
 import type { LoggedMessage } from '../../../util/message-log.ts';
 import type { ShownFault } from '../data.ts';
 import { type Excerpt, excerptOf, isClient } from '../message-selection.ts';
@@ -106,12 +107,7 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
       ),
   );
   const label = `Lamport diagram of ${counted(messages.length, 'message')}`;
-  const size = { width, height, viewBox: `0 0 ${Math.ceil(width)} ${height}` };
-  return element(
-    'svg',
-    { class: 'lamport', ...size, role: 'img', 'aria-label': label },
-    [...heads, ...marks].join(''),
-  );
+  return svg({ width, height, label, content: [...heads, ...marks].join('') }, { class: 'lamport' });
 }
 
 /** A row for each message that is sent, and one for its arrival if something else happens before that. */

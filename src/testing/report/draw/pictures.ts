@@ -1,8 +1,7 @@
 import { group, sum } from 'd3-array';
-import { line as lineOf } from 'd3-shape';
 import { formatMs, formatNumber, formatShare, shortened } from '../../../util/format.ts';
 import { element, escaped, line, text } from '../../../util/html/markup.ts';
-import { ticksOf } from '../../../util/html/ticks.ts';
+import { curve, ticksOf } from '../../../util/html/plot.ts';
 import { inLines, type RunData, type ShownFault } from '../data.ts';
 import {
   bar,
@@ -119,17 +118,13 @@ const latency: Draw = (run, view) => {
   const high = Math.max(low + 1, Math.ceil(Math.max(...known.map(({ max }) => exponent(max)), 0)));
   const y = (power: number) => HEIGHT - 6 - ((power - low) / (high - low)) * (HEIGHT - TOP - 6);
   const powers = Array.from({ length: high - low + 1 }, (_, i) => low + i);
-  const lines = (['p50', 'p95', 'p99', 'max'] as const).map((name) => {
-    const path = lineOf<(typeof shown)[number]>(
-      (_, i) => x((first + i + 0.5) * widthMs),
-      (one) => y(exponent(one?.[name] ?? 0)),
-    );
-    // A window without a served operation interrupts the lines.
-    return element('path', {
-      class: `stroke ${name}`,
-      d: path.defined((one) => one !== null).digits(1)(shown),
-    });
-  });
+  // A window without a served operation interrupts the lines.
+  const lines = (['p50', 'p95', 'p99', 'max'] as const).map((name) =>
+    curve(
+      shown.map((one, i) => one && [x((first + i + 0.5) * widthMs), y(exponent(one[name]))]),
+      { class: `stroke ${name}` },
+    ),
+  );
   return picture(run, view, {
     name: 'latency',
     label: 'Latency over time, as quantiles. The table below has the numbers.',

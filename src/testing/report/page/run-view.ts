@@ -1,5 +1,5 @@
 import { least } from 'd3-array';
-import { timeText } from '../../../util/html/ticks.ts';
+import { timeText } from '../../../util/html/plot.ts';
 import type { RunData, ShownOperation } from '../data.ts';
 import { LEFT, plotWidth, type View } from '../draw/frame.ts';
 import { PICTURES } from '../draw/pictures.ts';

@@ -1,6 +1,6 @@
 import { useMemo, useRef } from 'preact/hooks';
 import { shortened } from '../../../util/format.ts';
-import { ticksOf, timeText } from '../../../util/html/ticks.ts';
+import { ticksOf, timeText } from '../../../util/html/plot.ts';
 import { type Placed, placedArrows, type Scene, withNames } from './arrows.ts';
 import { useSize } from './frames.tsx';
 import { eventText, senderText, tint } from './labels.ts';

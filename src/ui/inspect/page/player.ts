@@ -1,4 +1,4 @@
-import { roundUp } from '../../../util/html/ticks.ts';
+import { roundUp } from '../../../util/html/plot.ts';
 import { beganMs, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
 

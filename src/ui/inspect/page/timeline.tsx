@@ -1,5 +1,5 @@
 import { useMemo } from 'preact/hooks';
-import { ticksOf, timeText } from '../../../util/html/ticks.ts';
+import { ticksOf, timeText } from '../../../util/html/plot.ts';
 import { spanOf } from './diagram.tsx';
 import { useSize } from './frames.tsx';
 import { tint } from './labels.ts';

@@ -1,11 +1,10 @@
 import { extent, group } from 'd3-array';
 import { scaleLinear, scaleLog } from 'd3-scale';
-import { line as pathOf } from 'd3-shape';
 import { formatNumber } from '../../../util/format.ts';
-import { element, line, text } from '../../../util/html/markup.ts';
+import { element, text } from '../../../util/html/markup.ts';
+import { curve, type Drawing, yAxis } from '../../../util/html/plot.ts';
 import type { Curve } from '../experiments/experiment.ts';
 import { colourOf } from '../strategies/index.ts';
-import type { Drawing } from './drawing.ts';
 
 const WIDTH = 640;
 const HEIGHT = 300;
@@ -31,16 +30,13 @@ export function plot({ title, x: xName, y: yName, logarithmic, points }: Curve):
     : scaleLinear([Math.min(0, least), most], range).nice(5);
   const yTicks = logarithmic ? y.ticks().filter((value) => Number.isInteger(Math.log10(value))) : y.ticks(5);
   const bottom = range[0] as number;
-  const path = pathOf<Curve['points'][number]>(
-    (point) => x(point.x),
-    (point) => y(point.y),
-  ).digits(1);
   const content = [
     names.content,
-    ...yTicks.map((value) => {
-      const label = text(LEFT - 10, y(value) + 5, formatNumber(value), 'tick', 'end');
-      return line(LEFT, y(value), RIGHT, y(value), { class: 'lane' }) + label;
-    }),
+    yAxis(
+      yTicks.map((value) => [y(value), formatNumber(value)]),
+      LEFT,
+      RIGHT,
+    ),
     ...x.ticks(6).map((value) => text(x(value), bottom + 22, formatNumber(value), 'tick', 'middle')),
     text(4, top - 16, `↑ ${yName}`, 'tick'),
     text((LEFT + RIGHT) / 2, bottom + 44, `${xName} →`, 'tick', 'middle'),
@@ -48,7 +44,10 @@ export function plot({ title, x: xName, y: yName, logarithmic, points }: Curve):
       const colour = colourOf(name);
       const dots = own.length > MANY ? [] : own;
       return [
-        element('path', { d: path(own), fill: 'none', stroke: colour, 'stroke-width': 3 }),
+        curve(
+          own.map((point) => [x(point.x), y(point.y)]),
+          { fill: 'none', stroke: colour, 'stroke-width': 3 },
+        ),
         ...dots.map((point) => element('circle', { cx: x(point.x), cy: y(point.y), r: 4, fill: colour })),
       ];
     }),

@@ -1,7 +1,7 @@
 import { group } from 'd3-array';
 import { element, line, text } from '../../../util/html/markup.ts';
+import type { Drawing } from '../../../util/html/plot.ts';
 import type { Happening, Story, StoryEvent } from '../story.ts';
-import type { Drawing } from './drawing.ts';
 
 const AXIS = 84;
 const LANE = 190;

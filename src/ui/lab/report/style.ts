@@ -10,7 +10,7 @@ text { font: 15px system-ui, sans-serif; fill: var(--ink); paint-order: stroke; 
 text.clock { fill: var(--fair); font-size: 14px; font-weight: 600; }
 path.clock { stroke: var(--fair); stroke-width: 2; fill: none; }
 .action, .shown { font-weight: 650; }
-.lane { stroke: var(--line); stroke-width: 2; }
+.lane, .grid { stroke: var(--line); stroke-width: 2; }
 .message { stroke: var(--message); stroke-width: 1.4; }
 .message.refused { stroke: var(--bad); stroke-dasharray: 4 3; }
 .point { fill: var(--message); }

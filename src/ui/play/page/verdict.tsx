@@ -1,4 +1,5 @@
 import { linkOf } from '../../../testing/simulator/read-options.ts';
+import { headlineText } from '../../../testing/workloads/workload.ts';
 import { pathOf } from '../../inspect/page/ring.tsx';
 import { type Explanation, FUTURES, type Point } from '../explain.ts';
 import { CURVE_TEXT, faultsText, findingsOf } from '../explanation-text.ts';
@@ -12,7 +13,7 @@ export function Verdict(props: Props) {
   const { result } = game.furthest;
   if (result === null) return null;
   const { failure, verdict, traceHash } = result;
-  const headlines = verdict.headlines.map(({ mark, text }) => `${mark}: ${text}.`);
+  const headlines = verdict.headlines.map((one) => `${headlineText(one)}.`);
   // Last-writer-wins may lose writes without breaking a promise.
   const isFine = verdict.headlines.every(({ kind }) => kind === 'good');
   const [appearance, title] =

@@ -1,0 +1,44 @@
+import { monotonicMs } from '../host/clock.ts';
+import { ERASE_LINE } from '../util/format.ts';
+
+/** Writes a line to stdout. */
+export function print(text: string): void {
+  process.stdout.write(`${text}\n`);
+}
+
+/** Returns a function that writes a line to stderr, after the name of the command. */
+export function warnAs(command: string): (text: string) => void {
+  return (text) => void process.stderr.write(`actorum ${command}: ${text}\n`);
+}
+
+/** Replaces the last line of stderr, if that is a terminal. An empty text removes the line. */
+export function showStatus(text: string): void {
+  if (process.stderr.isTTY) process.stderr.write(ERASE_LINE + text);
+}
+
+/** A command line that a shell can run again. */
+export function commandLine(command: string, args: readonly string[]): string {
+  return [
+    `npx actorum ${command}`,
+    ...args.map((arg) => (/^\S+$/.test(arg) ? arg : JSON.stringify(arg))),
+  ].join(' ');
+}
+
+/** One line on stderr: twice a second in a terminal, and every five seconds in a log. */
+export class Progress {
+  #nextMs = monotonicMs() + 1000;
+  #isShown = false;
+
+  show(line: () => string): void {
+    if (monotonicMs() < this.#nextMs) return;
+    const { isTTY } = process.stderr;
+    this.#nextMs = monotonicMs() + (isTTY ? 500 : 5000);
+    this.#isShown = isTTY;
+    if (isTTY) showStatus(line());
+    else process.stderr.write(`${line()}\n`);
+  }
+
+  end(): void {
+    if (this.#isShown) showStatus('');
+  }
+}
