@@ -1,4 +1,3 @@
-import { shortened } from '../../util/format.ts';
 import type { Json } from './history.ts';
 
 /**
@@ -23,5 +22,6 @@ const SHOWN_LENGTH = 80;
 
 /** A value for people: on one line, and cut when it is long. */
 export function show(value: unknown): string {
-  return shortened(JSON.stringify(value) ?? String(value), SHOWN_LENGTH);
+  const text = JSON.stringify(value) ?? String(value);
+  return text.length <= SHOWN_LENGTH ? text : `${text.slice(0, SHOWN_LENGTH - 1)}…`;
 }

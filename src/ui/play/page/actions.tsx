@@ -67,7 +67,7 @@ function actionsAt(
   { hosts, run }: Session,
 ): Action[] {
   const others = hosts.map((host) => host.name).filter((other) => other !== name);
-  const linked = others.filter((other) => run.network.isLinked(name, other));
+  const linked = others.filter((other) => run.network.links.isSound(name, other));
   const request = (verb: string) => (run.clients.takesSingles ? [`${verb}:${name}`] : []);
   return [
     isDown ? ['Restart', [`start:${name}`]] : ['Kill', [`kill:${name}`], 'harm'],
