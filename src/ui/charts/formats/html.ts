@@ -1,5 +1,4 @@
 import type { ChartModel } from '../../../runtime/introspection/model.ts';
-import { htmlDocument } from '../../../util/html/document.ts';
 import { escaped } from '../../../util/html/markup.ts';
 import { drawModel } from '../draw/index.ts';
 import { drawingStyle, STYLE } from '../draw/style.ts';
@@ -69,11 +68,25 @@ export async function pageOf(charts: readonly ChartModel[]): Promise<string> {
 <nav><ul>
 ${contents.join('\n')}
 </ul></nav>`;
-  const body = `${charts.length === 1 ? '' : top}
+  return `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>${escaped(charts.length === 1 ? (charts[0]?.title ?? '') : 'Statecharts')}</title>
+<style>
+${STYLE}
+${HOVER_STYLE}
+${PAGE_STYLE}
+</style>
+</head>
+<body>
+${charts.length === 1 ? '' : top}
 <details><summary>How to read a chart</summary><p>${escaped(LEGEND)}</p></details>
-${parts.join('\n')}`;
-  const title = charts.length === 1 ? (charts[0]?.title ?? '') : 'Statecharts';
-  return htmlDocument({ title, style: [STYLE, HOVER_STYLE, PAGE_STYLE].join('\n'), body });
+${parts.join('\n')}
+</body>
+</html>
+`;
 }
 
 async function partOf(chart: ChartModel, isOneOfMany: boolean): Promise<string> {
