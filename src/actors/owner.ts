@@ -17,6 +17,7 @@ import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
 import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
+import { duringDeploy } from './reads.ts';
 import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
 import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
 import { recordedCause } from './step-log.ts';
@@ -443,7 +444,11 @@ export class Owner {
         actor.index = result.row === null ? 0 : null;
         actor.latest = result;
       }
-      if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
+      if (result.failure?.isUnreadable) {
+        this.reportUnreadable(actor.name, result.failure.text);
+        if (result.refusal !== undefined && this.#host.awaitsCode?.(actor.name))
+          result.refusal = duringDeploy(result.failure.text);
+      }
       const change = this.#changeOf(done);
       if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
       else {
@@ -483,7 +488,8 @@ export class Owner {
     else if (emitted !== undefined) this.#outbox.resume(name);
     if (taken.length > 0) change.taken = taken.map(({ id }) => id);
     if (request === undefined && row === undefined && taken.length === 0) return null;
-    if (request?.once != null) {
+    // A repetition of a request that has come too early must run again.
+    if (request?.once != null && refusal?.code !== ERROR.temporarilyUnavailable) {
       const { once, hash } = request;
       const outcome = outcomeWithoutStep(cause, result);
       change.request = outcome === undefined ? { once, hash } : { once, hash, outcome };

@@ -14,6 +14,8 @@ export type OwnerHost = {
   /** The most promises that run at once; `MAX_PROMISES` by default. */
   readonly maxPromises?: number | undefined;
   readonly monitor?: Monitor;
+  /** Whether another process has other code for the type of this actor, and may get the actor soon. */
+  awaitsCode?(name: string): boolean;
   /** Milliseconds since 1970. This clock sets and fires all timers of the actors. */
   wallMs(): number;
   /** Asks for a call of `work` soon, from outside of any other call. */

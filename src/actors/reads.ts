@@ -1,5 +1,5 @@
 import type { ActorRow } from '../../machines/durable/changes.ts';
-import type { Outcome } from '../../machines/operations.ts';
+import { ERROR, type Outcome } from '../../machines/operations.ts';
 import type { OwnerHost } from './ports.ts';
 import { detailsOf, explanationOf } from './record.ts';
 import { type Shown, show, showAsStored, titleOf, unreadable } from './step.ts';
@@ -7,6 +7,12 @@ import { type Shown, show, showAsStored, titleOf, unreadable } from './step.ts';
 /** The answer to a read of an actor, from its committed row. */
 
 export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
+
+/** The answer for an actor that this code cannot read, while another process has other code. */
+export function duringDeploy(fault: string): Extract<Outcome, { type: 'error' }> {
+  const text = `${fault}. Another worker has other code, so repeat the request until the deploy has ended`;
+  return { type: 'error', code: ERROR.temporarilyUnavailable, text };
+}
 
 /** Shows an actor as the present code reads it. Migrations run under the deadline of a step, and store nothing. */
 export function present(

@@ -10,7 +10,7 @@ import { type Audience, limitedRefusal, shownTo } from './actor-answers.ts';
 import { traceRequest } from './actor-monitor.ts';
 import type { ActorService } from './actor-service.ts';
 import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question } from './authorization.ts';
-import { HttpError, malformed } from './errors.ts';
+import { HttpError, malformed, unavailable } from './errors.ts';
 import { checkKey, ownedBy } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './key-routes.ts';
 
@@ -120,8 +120,12 @@ export async function admit(
   return { type, audience: { machine: caller.isRich ? type.machine : null, limited }, dependsOnActor };
 }
 
-/** @throws HttpError 404, with the types that there are if the caller may know them */
+/** @throws HttpError 404, with the types that there are if the caller may know them; 503 during a deploy */
 async function unknownType({ actors, ask }: Caller, type: string): Promise<never> {
+  if (await actors.hasElsewhere?.(type))
+    throw unavailable(
+      `this worker has no actor type ${JSON.stringify(type)}, but another one has; ask that one`,
+    );
   const mayKnow = await ask?.({ action: 'types' }).catch(() => false);
   const known = actors.types.names.join(', ');
   const text =

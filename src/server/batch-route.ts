@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../machines/operations.ts';
 import { RICH_JSON } from '../client/values.ts';
+import { eventsHeard } from '../host/clock.ts';
 import { isFields, nestsTooDeep } from '../protocol/values.ts';
 import { HttpError, malformed } from './errors.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from './route-context.ts';
@@ -13,6 +14,8 @@ import { addClientResource, type Handler, type Method, type RouteContext } from 
 export const MAX_CALLS = 256;
 /** The answers of a batch have at most so many characters. The calls with further ones must be repeated alone. */
 const MAX_LENGTH = 8 * 1024 * 1024;
+/** An actor may have 12 MB. So a batch reads so many at a time, and no more once its answers are too long. */
+const ACTOR_READS = 16;
 /** The headers that belong to a call. All others, such as the client's credentials, are those of the batch. */
 export const CALL_HEADERS: readonly string[] = [
   'idempotency-key',
@@ -71,6 +74,8 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
     const calls = callsIn(request);
     let mayWrite = false;
     let length = 0;
+    let isFull = false;
+    const inTurn = inGroupsOf(ACTOR_READS);
     const carryOut = async (given: unknown): Promise<string> => {
       const answer = new CallReply();
       let found: ReturnType<typeof routed> | undefined;
@@ -81,14 +86,16 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
           routes.authorizeClient(request, 'write');
           mayWrite = true;
         }
-        const result = await found.handler(found.call, answer as unknown as FastifyReply);
+        const { handler, call, url } = found;
+        const run = () => handler(call, answer as unknown as FastifyReply);
+        const result = await (call.method === 'GET' && url !== '/kv/*'
+          ? inTurn(async () => (isFull || reply.raw.destroyed ? tooLong() : run()))
+          : run());
         if (result !== answer) answer.body = typeof result === 'string' ? result : JSON.stringify(result);
-        if (length + answer.body.length > MAX_LENGTH)
-          throw new HttpError(
-            504,
-            ERROR.timeout,
-            'the answers of this batch are too long; repeat this call alone',
-          );
+        if (length + answer.body.length > MAX_LENGTH) {
+          isFull = true;
+          tooLong();
+        }
         length += answer.body.length;
       } catch (error) {
         answer.fail(routes.failureOf(error, request, reply));
@@ -106,6 +113,22 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
     return `[${answers.join()}]`;
   };
   addClientResource(routes, '/batch', { POST }, { POST: 'read' });
+}
+
+function tooLong(): never {
+  throw new HttpError(504, ERROR.timeout, 'the answers of this batch are too long; repeat this call alone');
+}
+
+/** Runs so many tasks at once. The next group begins after they have ended, and the node has done its other work. */
+function inGroupsOf(size: number): (task: () => Promise<unknown>) => Promise<unknown> {
+  let before: Promise<void> | null = null;
+  const group: Promise<unknown>[] = [];
+  return (task) => {
+    if (group.length === size) before = Promise.allSettled(group.splice(0)).then(eventsHeard);
+    const result = before === null ? task() : before.then(task);
+    group.push(result);
+    return result;
+  };
 }
 
 function callsIn({ body }: FastifyRequest): readonly unknown[] {

@@ -7,10 +7,11 @@ import { text as textOf } from 'node:stream/consumers';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import * as v from 'valibot';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, setup, waitFor } from 'xstate';
 import { z } from 'zod';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { RaftActors } from '../../src/actors/raft-actors.ts';
 import { connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type Schemas, startNode } from '../../src/server/index.ts';
 import { OPERATIONS } from '../../src/server/route-schemas.ts';
@@ -28,6 +29,7 @@ const cartWith = (schemas: Schemas) =>
   } as never) as unknown as AnyStateMachine;
 const tree: z.ZodType = z.lazy(() => z.object({ parts: z.array(tree) }));
 const actors = {
+  large: createMachine({ context: { text: 'x'.repeat(1_000_000) } }),
   zod: cartWith({
     input: z.object({ user: z.string().trim() }),
     events: {
@@ -358,6 +360,18 @@ describe('batches', () => {
     ]);
     const entries = await Promise.all(Array.from({ length: 12 }, () => cluster.get<string>('large')));
     expect(entries.map(({ value }) => value?.length)).toEqual(Array(12).fill(900_000));
+  });
+
+  it('stop reading actors when their answers are too long', async () => {
+    await node.create('large', 'a');
+    const reads = vi.spyOn(RaftActors.prototype, 'readActor');
+    onTestFinished(() => reads.mockRestore());
+    const { body } = await ask('POST', '/batch', Array(256).fill({ method: 'GET', path: '/actors/large/a' }));
+    expect(body.map(({ status }: { status: number }) => status)).toEqual([
+      ...Array(8).fill(200),
+      ...Array(248).fill(504),
+    ]);
+    expect(reads.mock.calls.length).toBe(16);
   });
 
   it('refuse a malformed call, and carry out the others', async () => {

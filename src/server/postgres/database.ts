@@ -45,6 +45,10 @@ export type DatabaseOptions = {
 const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;
 type Use = keyof typeof CONNECTIONS;
 const CONNECT_MS = 3000;
+/** After a fallback of `sslmode`, new connections do not try the preferred way for so long. */
+const FALLBACK_MS = 10_000;
+/** The server has no TLS, the handshake has failed, or the server has refused the user. */
+const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
 const READ_MS = 30_000;
 const OLDEST_SERVER = 13;
 
@@ -70,6 +74,9 @@ export class Database {
   #silence: DatabaseFailure | null = null;
   /** The number of such timeouts, and what it was at the latest use of each connection. */
   #timeouts = 0;
+  /** Whether `sslmode` allows a second way to connect, and until when new connections take it. */
+  readonly #hasFallback: boolean = false;
+  #fallbackUntilMs = 0;
   readonly #timeoutsAtUse = new WeakMap<pg.PoolClient, number>();
 
   /** @throws UsageError when the URL is malformed */
@@ -81,14 +88,18 @@ export class Database {
       this.title = 'the database of the pool';
       return;
     }
-    const config = configOf(store, options.option);
+    const connectionTimeoutMillis = Math.max(timeoutMs, CONNECT_MS);
+    const [config, fallback] = configsOf(store, options.option);
     const { host, port, database } = new pg.Client(config);
-    const poolOf = (max: number) =>
-      // The next statement meets the same fault as an idle connection, and reports it.
-      new pg.Pool({ ...config, max, connectionTimeoutMillis: Math.max(timeoutMs, CONNECT_MS) }).on(
-        'error',
-        ignore,
-      );
+    this.#hasFallback = fallback !== undefined;
+    const next = () => (this.#isFallingBack ? fallback : config);
+    class Client extends pg.Client {
+      constructor() {
+        super({ ...next(), connectionTimeoutMillis });
+      }
+    }
+    // The next statement meets the same fault as an idle connection, and reports it.
+    const poolOf = (max: number) => new pg.Pool({ Client, max, connectionTimeoutMillis }).on('error', ignore);
     this.#pools = {
       owner: poolOf(CONNECTIONS.owner),
       reads: poolOf(CONNECTIONS.reads),
@@ -195,12 +206,35 @@ export class Database {
     const { store, timeoutMs } = this.#options;
     for (;;) {
       const client = await (typeof store === 'string'
-        ? pool.connect()
+        ? this.#connectEitherWay(pool)
         : connectWithin(pool, Math.max(timeoutMs, CONNECT_MS)));
       const isStale = (this.#timeoutsAtUse.get(client) ?? this.#timeouts) < this.#timeouts;
       this.#timeoutsAtUse.set(client, this.#timeouts);
       if (!isStale) return client;
       client.release(true);
+    }
+  }
+
+  get #isFallingBack(): boolean {
+    return monotonicMs() < this.#fallbackUntilMs;
+  }
+
+  /** With `sslmode=prefer` or `allow`, a server that refuses a connection is asked again with the other choice of TLS. */
+  async #connectEitherWay(pool: pg.Pool): Promise<pg.PoolClient> {
+    const wasFallingBack = this.#isFallingBack;
+    try {
+      return await pool.connect();
+    } catch (first) {
+      if (!this.#hasFallback || !REFUSED_WAY.test(signOf(first))) throw first;
+      this.#fallbackUntilMs = wasFallingBack ? 0 : monotonicMs() + FALLBACK_MS;
+      return pool.connect().catch((second) => {
+        this.#fallbackUntilMs = 0;
+        // A wrong password says more than that the server refuses the other way.
+        throw /^28000|does not support SSL/.test(signOf(second)) &&
+          !/does not support SSL/.test(signOf(first))
+          ? first
+          : second;
+      });
     }
   }
 
@@ -314,28 +348,36 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/^42501/, 'let an administrator run CREATE SCHEMA $schema AUTHORIZATION USER, and connect as that user'],
   [/^42/, 'the schema $schema has tables of another program; choose another schema'],
   [/^E(?!RR_)/, 'check the host and the port, and that the server runs'],
-  [
-    /does not support SSL/,
-    'the driver does not fall back as psql does; write sslmode=disable, or turn TLS on in the server',
-  ],
+  [/does not support SSL/, 'turn TLS on in the server, or write sslmode=prefer'],
   [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
 ];
 
 const TLS_VARIABLES = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'];
+const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
 
-/** The URL as psql reads it. The driver itself ignores three of these variables, and reads `sslmode` in its own way. */
-function configOf(store: string, option: string): pg.PoolConfig {
+/**
+ * The URL as psql reads it. The driver itself ignores three of these variables, and reads `sslmode` in its own way.
+ * @returns the ways to connect, the preferred one first
+ */
+function configsOf(store: string, option: string): readonly [pg.ClientConfig, pg.ClientConfig?] {
   const given = new URLSearchParams(/\?(.*)/s.exec(store)?.[1]);
   const more = new URLSearchParams({ uselibpqcompat: 'true' });
   for (const name of TLS_VARIABLES) {
     const value = process.env[`PG${name.toUpperCase()}`];
     if (value && !given.has(name)) more.set(name, value);
   }
+  const mode = given.getAll('sslmode').at(-1) ?? more.get('sslmode');
+  if (mode !== null && !SSL_MODES.includes(mode))
+    throw new UsageError(`${option}: sslmode is ${JSON.stringify(mode)}`, `it takes ${SSL_MODES.join(', ')}`);
   try {
     // With a bare / or # in the password, its parts would be the port and the database, which messages name.
     if (/^[^/]*\/\/[^/?#@]*:[^/?#@]*[/#][^?]*@/.test(store)) throw new TypeError();
     const config = toClientConfig(parse(`${store}${store.includes('?') ? '&' : '?'}${more}`));
-    return { fallback_application_name: 'actorum', keepAlive: true, ...config };
+    const strict = { fallback_application_name: 'actorum', keepAlive: true, ...config };
+    if (mode !== 'prefer' && mode !== 'allow') return [strict];
+    const plain = { ...strict, ssl: false };
+    const encrypted = { ...strict, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
+    return mode === 'prefer' ? [encrypted, plain] : [plain, encrypted];
   } catch (error) {
     // The URL may have a password, so the message does not repeat it.
     const reason =
@@ -357,6 +399,12 @@ function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
     });
     connecting.then(resolve, reject).finally(() => timers.clearAll());
   });
+}
+
+/** The code of an error of the driver, or its message if it has none. */
+function signOf(error: unknown): string {
+  const { code, message } = error as Error & { code?: string };
+  return code ?? message;
 }
 
 function callOf(name: string, values: readonly unknown[]): string {

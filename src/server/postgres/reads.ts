@@ -2,7 +2,7 @@ import type { ActorSummary } from '../../../machines/durable/changes.ts';
 
 import { ERROR } from '../../../machines/operations.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
-import { ABSENT, lookOf, present } from '../../actors/reads.ts';
+import { ABSENT, duringDeploy, lookOf, present } from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../replica/raft/actor-tables.ts';
@@ -33,7 +33,10 @@ export function asUnavailable(error: unknown): never {
  * Every worker reads from the database, and not from an owner. A step is answered only after its commit, so these reads
  * are linearizable, and need no lease.
  */
-export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 'sandbox'>): Reads {
+export function openReads(
+  database: Database,
+  host: Pick<OwnerHost, 'types' | 'sandbox' | 'awaitsCode'>,
+): Reads {
   const query = <Row>(text: string, ...values: unknown[]) =>
     database.read<Row>(text, values).catch(asUnavailable);
   const find = inBatches((names: readonly string[]) =>
@@ -64,6 +67,8 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
         };
       if (found.view === null) return { outcome: ABSENT, index: found.position };
       const actor = present({ ...host, wallMs }, name, rowIn(found));
+      if (actor.fault !== undefined && host.awaitsCode?.(name))
+        return { outcome: duringDeploy(actor.fault), index: null };
       return {
         outcome: lookOf(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()),
         index: found.position,
@@ -154,10 +159,10 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
   };
 }
 
-/** Collects the calls of one turn, and serves them together. @param all returns one result for each item, in order */
+/** Collects the calls of one turn, and serves them together. @param all returns the results of the first items, in order */
 function inBatches<T, R>(all: (items: readonly T[]) => Promise<readonly R[]>): (item: T) => Promise<R> {
   let batch: { readonly items: T[]; readonly results: Promise<readonly R[]> } | null = null;
-  return async (item) => {
+  return async function one(item): Promise<R> {
     if (batch === null || batch.items.length === MAX_READS) {
       const items: T[] = [];
       const results = new Promise<void>(afterThisTurn).then(() => {
@@ -167,6 +172,6 @@ function inBatches<T, R>(all: (items: readonly T[]) => Promise<readonly R[]>): (
       batch = { items, results };
     }
     const place = batch.items.push(item) - 1;
-    return (await batch.results)[place] as R;
+    return (await batch.results)[place] ?? one(item);
   };
 }

@@ -46,7 +46,7 @@ const RESEND_MS = 1000;
  * idempotency key, so it can follow its partition from owner to owner.
  */
 export class Router {
-  topology: Topology = { version: 0, sessions: [], owners: [] };
+  topology: Topology = { version: 0, skipped: [], codes: [], sessions: [], owners: [] };
   /** Emits the name of an actor when another worker has answered a request for it. */
   readonly forwarded = new Subject<string>();
   readonly #own: string;
@@ -167,7 +167,14 @@ export class Router {
   }
 
   #end(number: number, outcome: Outcome, index: number | null): void {
-    this.#calls.get(number)?.resolve({ outcome, index });
+    const call = this.#calls.get(number);
+    // An owner keeps no record of this refusal, so another copy may still be applied.
+    const isInDoubt =
+      outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable && call?.copies !== 1;
+    call?.resolve({
+      outcome: isInDoubt && index !== null ? { ...outcome, code: ERROR.timeout } : outcome,
+      index,
+    });
     this.#calls.delete(number);
   }
 

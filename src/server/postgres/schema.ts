@@ -20,6 +20,11 @@ const READS = `language plpgsql stable ${PLANNED}`;
 /** A function that returns large rows stops after so many bytes, so that it ends well within a lease. */
 export const PART_BYTES = 4_000_000;
 
+/** Whether a function may have stopped after rows with these texts. A character has at most three bytes. */
+export function mayBeCut(texts: readonly string[]): boolean {
+  return 3 * texts.reduce((sum, { length }) => sum + length, 0) >= PART_BYTES;
+}
+
 const TABLES = `
 create table store (
   is_one boolean primary key default true check (is_one),
@@ -29,6 +34,10 @@ create table store (
   secret text not null,
   -- Indexes below this one are from before a restore, or from before a loss of commits.
   floor bigint not null default 0,
+  -- The server that the sessions were made for, its timeline, and the indexes that were skipped at each change of the server.
+  server text,
+  timeline text,
+  skipped int8range[] not null default '{}',
   restore_id text not null default '',
   -- The number of loaded parts; -1 after an abort.
   restore_parts int not null default -1,
@@ -41,6 +50,8 @@ create table sessions (
   process text not null,
   worker text not null,
   address text not null,
+  -- The JSON of a fingerprint for each of its types.
+  code text not null,
   joined_at timestamptz not null default clock_timestamp(),
   expires_at timestamptz not null,
   ended_at timestamptz,
@@ -160,35 +171,57 @@ end $$;
 create function topology() returns json ${READS} as $$ begin
   return (select json_build_object(
     'version', version,
+    'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
+    'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
     'sessions', (select coalesce(json_agg(json_build_object(
         'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
       from sessions where ended_at is null),
     'owners', (select json_agg(session order by partition) from partitions)) from store where is_one);
 end $$;
 
+-- This changes with each start of a server, and when the tables are copied. Commits can be lost in no other way.
+create function present_server() returns text ${READS} as $$ begin
+  return concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint, 'store'::regclass::oid,
+    (select oid from pg_database where datname = current_database()));
+end $$;
+
+-- It changes with a promotion, and with a recovery to a point in time. Null on a server that does not show its WAL.
+create function present_timeline() returns text ${WRITES} as $$ begin
+  return left(pg_walfile_name(pg_current_wal_lsn()), 8);
+exception when others then return null;
+end $$;
+
 -- known_index is the latest commit that the database has confirmed to this process, in known_session. That is null if the
 -- session had no commit of its own.
 create function join_cluster(
-  own text, own_process text, own_worker text, own_address text, lease_ms int, known_session text, known_index bigint
+  own text, own_process text, own_worker text, own_address text, own_code text, lease_ms int,
+  known_session text, known_index bigint
 ) returns json ${WRITES} as $$
 declare
   state store;
-  kept bigint;
+  has_lost boolean;
+  first_index bigint;
 begin
   select * into state from store where is_one for update;
   if state.restore_time > clock_timestamp() - interval '10 seconds' then return null; end if;
   if state.restore_time is not null then perform abort_restore(); end if;
   perform end_sessions(array(select session from sessions where ended_at is null and process = own_process));
-  kept := case when known_session is null then highest_index()
+  has_lost := known_index <@ any(state.skipped) or known_index > case when known_session is null then highest_index()
     else coalesce((select last_index from sessions where session = known_session), 0) end;
-  if kept < known_index and state.floor <= known_index then
-    -- Clients have seen the lost indexes, so no later step gets one of them.
+  if state.server <> present_server() or (has_lost and state.floor <= known_index) then
+    -- Clients may have seen lost indexes, so no later step gets one of them. The clock keeps two restores of a backup apart.
     perform end_sessions(array(select session from sessions where ended_at is null));
-    update store set floor = greatest(highest_index(), known_index) + 4294967296 where is_one;
+    first_index := greatest(
+      greatest(highest_index(), known_index) + 4294967296, (extract(epoch from clock_timestamp()) * 1000000)::bigint);
+    update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
+      floor = case when has_lost then first_index else floor end where is_one;
   end if;
-  insert into sessions (session, process, worker, address, expires_at, last_index)
-    values (own, own_process, own_worker, own_address, clock_timestamp() + lease_ms * interval '1 ms', highest_index());
-  return json_build_object('index', (select last_index from sessions where session = own), 'hasLost', kept < known_index);
+  update store set server = present_server(), timeline = present_timeline() where is_one;
+  insert into sessions (session, process, worker, address, code, expires_at, last_index) values (
+    own, own_process, own_worker, own_address, own_code, clock_timestamp() + lease_ms * interval '1 ms',
+    coalesce(first_index, highest_index()));
+  return json_build_object('index', (select last_index from sessions where session = own), 'hasLost', has_lost,
+    'hasNewTimeline', coalesce(state.timeline <> present_timeline(), false));
 end $$;
 
 create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json ${WRITES} as $$
@@ -196,7 +229,8 @@ declare
   expired text[];
 begin
   update sessions set expires_at = clock_timestamp() + lease_ms * interval '1 ms', full_mailboxes = mailboxes
-    where session = own and ended_at is null and last_index >= known_index;
+    where session = own and ended_at is null and last_index >= known_index
+      and present_server() = (select server from store where is_one);
   if not found then return null; end if;
   expired := array(
     select session from sessions where ended_at is null and expires_at < clock_timestamp() for update skip locked);
@@ -360,6 +394,7 @@ declare
   old garbage;
   swept int := 0;
   expired int;
+  cancelled tid[];
 begin
   insert into requests select -1, f.floor, 0, now(), f.key, f.series, '' from unnest(floor_keys, floor_series, floors) f (key, series, floor)
     order by f.key on conflict (key, number) do update set index = greatest(requests.index, excluded.index), time = now();
@@ -381,7 +416,18 @@ begin
       update partitions set purged_index = old.index where partition = old.partition and purged_index < old.index;
     end if;
   end loop;
-  delete from summaries where ctid = any(array(select ctid from summaries where count = 0 for update skip locked));
+  -- An actor may enter a state in one shard and leave it in another. Locked rows that add up to 0 can go together. The
+  -- deletion is a statement of its own, so that it sees the versions that are locked.
+  cancelled := array(
+    select ctid from (
+      select ctid, count, sum(count) over (partition by type, summary) total from (
+        select s.* from (
+          select type, summary, sum(count) total from summaries group by type, summary having sum(count) = 0 or bool_or(count = 0)) g,
+        lateral (
+          select ctid, * from summaries where type = g.type and summary = g.summary and 0 in (count, g.total)
+          for update skip locked) s) locked) summed
+    where 0 in (count, total));
+  delete from summaries where ctid = any(cancelled);
   delete from sessions where ended_at < now() - interval '7 days' and last_index < highest_index();
   return most in (expired, swept);
 end $$;
@@ -405,11 +451,19 @@ create function positions(names text[], homes smallint[]) returns table (place b
 end $$;
 
 create function read_actors(names text[], homes smallint[])
-returns table ("position" bigint, index bigint, since_ms bigint, view text, details text) ${READS} as $$ begin
-  return query
+returns table ("position" bigint, index bigint, since_ms bigint, view text, details text) ${READS} as $$
+declare
+  bytes int := 0;
+begin
+  for "position", index, since_ms, view, details in
     select p.position, a.index, a.since_ms, a.view, a.details
     from positions(names, homes) p
-    left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place;
+    left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place
+  loop
+    return next;
+    bytes := bytes + coalesce(octet_length(view) + octet_length(details), 0);
+    exit when bytes >= ${PART_BYTES};
+  end loop;
 end $$;
 
 -- For each stream: whether it can get all steps after its index, and whether it has them all.
@@ -417,7 +471,8 @@ create function check_streams(names text[], homes smallint[], cursors bigint[])
 returns table ("position" bigint, is_complete boolean, is_current boolean) ${READS} as $$ begin
   return query
     select p.position,
-      w.cursor between (select floor from store where is_one) and (select highest_index()) and w.cursor >= coalesce(
+      w.cursor between (select floor from store where is_one) and (select highest_index())
+      and not w.cursor <@ any((select skipped from store where is_one)::int8range[]) and w.cursor >= coalesce(
         nullif(coalesce(later.before, (select index from actor_rows a where a.name = w.name)), 0),
         (select purged_index from partitions where partition = w.partition)),
       later.before is null
@@ -427,16 +482,25 @@ returns table ("position" bigint, is_complete boolean, is_current boolean) ${REA
     order by w.place;
 end $$;
 
--- The next steps of each stream: at most 100, and about a megabyte. A stream from before a loss of commits finds a gap.
+-- The next steps of the streams, in their order: at most 100 and about a megabyte for each. A stream from before a loss of
+-- commits finds a gap.
 create function next_steps(names text[], cursors bigint[])
-returns table (place bigint, index bigint, before bigint, view text, emitted text) ${READS} as $$ begin
-  return query
+returns table (place bigint, index bigint, before bigint, view text, emitted text) ${READS} as $$
+declare
+  bytes int := 0;
+begin
+  for place, index, before, view, emitted in
     select w.place, s.index, greatest(s.before, (select floor from store where is_one)), s.view, s.emitted
     from unnest(names, cursors) with ordinality w (name, cursor, place) cross join lateral (
       select s.*, sum(octet_length(s.view) + octet_length(s.emitted)) over (
         order by s.index rows between unbounded preceding and 1 preceding) earlier
       from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 100) s
-    where is_serving() and coalesce(s.earlier, 0) < 1000000 order by w.place, s.index;
+    where is_serving() and coalesce(s.earlier, 0) < 1000000 order by w.place, s.index
+  loop
+    return next;
+    bytes := bytes + octet_length(view) + octet_length(emitted);
+    exit when bytes >= ${PART_BYTES};
+  end loop;
 end $$;
 `;
 

@@ -25,7 +25,7 @@ import { asUnavailable, openReads } from './reads.ts';
 import { Router } from './router.ts';
 import { MAX_TYPE_BYTES, PARTITIONS, toText } from './rows.ts';
 import { StepStreams } from './streams.ts';
-import { Worker } from './worker.ts';
+import { type Topology, Worker } from './worker.ts';
 
 /** A worker that has left still answers for so long, until the others have heard of it. */
 const LINGER_MS = 100;
@@ -185,7 +185,7 @@ type Parts = Parameters<typeof openReads>[1] &
 function backendOf(parts: Parts): OpenBackend {
   const { cluster, database, worker, router, transport, types } = parts;
   return ({ timers, keepAliveMs }) => {
-    const reads = openReads(database, parts);
+    const reads = openReads(database, { ...parts, awaitsCode: worker.awaitsCode });
     const streams = new StepStreams(database, timers, keepAliveMs);
     worker.events.subscribe((event) => {
       if (event.type === 'committed' && streams.size > 0)
@@ -196,8 +196,24 @@ function backendOf(parts: Parts): OpenBackend {
       actors: {
         ...reads,
         types,
-        request: (op) => router.request(op),
-        watch: (type, id, after) => streams.prepare(type, id, after),
+        async hasElsewhere(type) {
+          const [row] = await database
+            .rows<{ topology: Topology }>('topology', [], database.read)
+            .catch(asUnavailable);
+          return row?.topology.codes.some((code) => code.some(([one]) => one === type)) === true;
+        },
+        request(op) {
+          worker.witness(op.ifIndex);
+          return router.request(op);
+        },
+        read(type, id, seen) {
+          worker.witness(seen);
+          return reads.read(type, id, seen);
+        },
+        watch(type, id, after) {
+          worker.witness(after);
+          return streams.prepare(type, id, after);
+        },
       },
       addRoutes(routes) {
         addWorkerRoutes(routes, parts);

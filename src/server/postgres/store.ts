@@ -17,7 +17,7 @@ import {
   toText,
   Writes,
 } from './rows.ts';
-import { PART_BYTES } from './schema.ts';
+import { mayBeCut } from './schema.ts';
 import type { Session } from './session.ts';
 
 /** What a store needs of its worker. */
@@ -417,11 +417,6 @@ export class PostgresStore implements ActorStore {
     );
     return { ...outcome, view: fromText(step?.view ?? '') };
   }
-}
-
-/** Whether a function may have stopped after rows with these texts. A character has at most three bytes. */
-function mayBeCut(texts: readonly string[]): boolean {
-  return 3 * texts.reduce((sum, { length }) => sum + length, 0) >= PART_BYTES;
 }
 
 function loadedOf({ stored }: Entry, first: Loaded['first']): Loaded {

@@ -6,6 +6,7 @@ import { changesGone, unavailable } from '../errors.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import { fromText, partitionOf, toText } from './rows.ts';
+import { mayBeCut } from './schema.ts';
 
 type Stream = {
   readonly name: string;
@@ -155,7 +156,11 @@ export class StepStreams {
     const groups = [...alike.values()] as [Stream, ...Stream[]][];
     if (groups.length === 0) return;
     const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
-    for (const step of await this.#database.rows<Step>('next_steps', values, this.#database.read)) {
+    const steps = await this.#database.rows<Step>('next_steps', values, this.#database.read);
+    // The streams that the statement has not reached come first in the next one.
+    if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
+      for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
+    for (const step of steps) {
       const text = answerText(step.index, fromText(step.view), 'emitted', fromText(step.emitted));
       for (const stream of groups[step.place - 1] ?? []) {
         if (!this.#isReady(stream)) continue;

@@ -6,22 +6,32 @@ import {
   type OwnershipEvent,
   ownershipMachine,
 } from '../../../machines/durable/ownership.machine.ts';
+import { statesOf } from '../../actors/actor-types.ts';
 import { Owner } from '../../actors/owner.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
+import { partsOf } from '../../actors/record.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
 import { ChartActor, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
+import { hash } from '../../util/hash.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 import { keyOf, PARTITIONS } from './rows.ts';
 import { columnsOf, Session } from './session.ts';
 import { PostgresStore } from './store.ts';
 
+/** The types of a worker. Each has a fingerprint of its version and its states, which decide what it can read. */
+type Code = readonly (readonly [type: string, fingerprint: number])[];
+
 /** The sessions of all workers, oldest first, and the session of each partition. */
 export type Topology = {
   readonly version: number;
+  /** The database has no commit with an index from `first` to before `end`. It has skipped them at a change of its server. */
+  readonly skipped: readonly (readonly [first: number, end: number])[];
+  /** The different codes that the workers run. */
+  readonly codes: readonly Code[];
   readonly sessions: readonly {
     readonly session: string;
     /** The name of the process, and where other workers reach it. */
@@ -92,9 +102,20 @@ export class Worker {
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
+  readonly #code: ReadonlyMap<string, number>;
+  #codes: Topology['codes'] = [];
+  #skipped: Topology['skipped'] = [];
+  /** The end of the skipped indexes at the latest loss that this worker has reported. */
+  #reportedIndex = 0;
 
   constructor(options: WorkerOptions) {
     this.#options = options;
+    this.#code = new Map(
+      options.types.all.map(({ name, version, machine }) => [
+        name,
+        hash(0, JSON.stringify([version, ...statesOf(machine.root).map(({ path }) => path)])),
+      ]),
+    );
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start(undefined);
   }
@@ -119,6 +140,24 @@ export class Worker {
   /** Whether requests for this actor go to `owner`. */
   holds(name: string): boolean {
     return this.#ownership?.store.share.holds(name) === true;
+  }
+
+  /** @see OwnerHost.awaitsCode */
+  readonly awaitsCode = (name: string): boolean => {
+    const [type] = partsOf(name);
+    const own = this.#code.get(type);
+    // Only a worker that has the type forwards a request for it, and it may have joined since the latest renewal.
+    return (
+      own === undefined ||
+      this.#codes.some((code) => code.some(([one, other]) => one === type && other !== own))
+    );
+  };
+
+  /** Takes an index that a client has seen. It may be one of a commit that the database has lost. */
+  witness(index: number | null | undefined): void {
+    if (index == null || index < this.#reportedIndex) return;
+    const [, end] = this.#skipped.find(([first, end]) => first <= index && index < end) ?? [];
+    if (end !== undefined) this.#reportLoss(end, `the index ${index}, which a client claims to have seen`);
   }
 
   /** Looks at the share of this worker now. */
@@ -166,9 +205,9 @@ export class Worker {
   async #join(): Promise<void> {
     const { id, process, address, database, leaseMs, log } = this.#options;
     const [own, sentMs] = [randomId(), monotonicMs()];
-    const values = [own, process, id, address, leaseMs, ...this.#known];
+    const values = [own, process, id, address, JSON.stringify([...this.#code]), leaseMs, ...this.#known];
     const joined = await database
-      .call<{ index: number; hasLost: boolean } | null>('join_cluster', ...values)
+      .call<{ index: number; hasLost: boolean; hasNewTimeline: boolean } | null>('join_cluster', ...values)
       .then(
         (answer) => {
           this.#onStatement(null);
@@ -183,16 +222,25 @@ export class Worker {
       );
     if (joined === null) return this.#tell({ type: 'join.failed' });
     this.#known = [null, joined.hasLost ? 0 : this.#known[1]];
-    if (joined.hasLost) {
-      this.counts.rollbacks += 1;
-      log.error(
-        `${database.title} has gone back in time: it lacks commits that it had confirmed to this worker. Actors go on ` +
-          'from their earlier states. A restore or a failover to an asynchronous standby does that; see docs/postgres.md',
+    if (joined.hasLost) this.#reportLoss(joined.index, 'commits that it had confirmed to this worker');
+    else if (joined.hasNewTimeline)
+      log.warn(
+        `${database.title} has a new timeline: a standby was promoted, or a backup was restored. Unless that was a ` +
+          'synchronous standby, actors may have lost their latest steps; see docs/postgres.md',
       );
-    }
     this.#ownership = this.#own(own, joined.index, sentMs);
     this.#sweepAfter(this.#ownership, SWEEP.idleMs);
     this.#tell({ type: 'joined' });
+  }
+
+  #reportLoss(index: number, lack: string): void {
+    const { database, log } = this.#options;
+    this.#reportedIndex = index;
+    this.counts.rollbacks += 1;
+    log.error(
+      `${database.title} has gone back in time: it lacks ${lack}. Actors go on from their earlier states. A restore or ` +
+        'a failover to an asynchronous standby does that; see docs/postgres.md',
+    );
   }
 
   #own(id: string, index: number, sentMs: number): Ownership {
@@ -221,6 +269,7 @@ export class Worker {
       ...this.#options,
       timers: session.timers,
       wallMs,
+      awaitsCode: this.awaitsCode,
       observer: () => null,
       wake: () => this.#wake(),
     };
@@ -258,6 +307,7 @@ export class Worker {
       this.failures.next(this.failure);
       this.#tell({ type: 'stop' });
     }
+    [this.#codes, this.#skipped] = [topology.codes, topology.skipped];
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
     this.events.next({ type: 'topology', topology });
     // The others renew when they hear this. Two workers without partitions must not keep each other at it.

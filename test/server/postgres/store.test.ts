@@ -4,11 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import pg from 'pg';
-import { firstValueFrom, take, toArray } from 'rxjs';
+import { firstValueFrom, from, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
 import { Owner } from '../../../src/actors/owner.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { connect } from '../../../src/client/index.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { backupStore } from '../../../src/server/postgres/backup.ts';
@@ -183,6 +184,24 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect.poll(sizes, PATIENT).toEqual({ steps: 4, requests: 0 });
   });
 
+  it('deletes the counts of shards that cancel out, but none beside a commit that is under way', async () => {
+    const { sql, store, storeSchema } = await workers();
+    const rows =
+      "('a', 1, 2), ('a', 2, -2), ('b', 1, 2), ('b', 2, -1), ('b', 3, 0), ('c', 1, 2), ('c', 2, -2)";
+    const committer = new pg.Client(store);
+    await committer.connect();
+    onTestFinished(() => committer.end());
+    await committer.query(`set search_path = ${storeSchema}; select pg_advisory_lock('garbage'::regclass::oid::bigint);
+      insert into summaries select 't/', *, '', '', '' from (values ${rows}) v`);
+    await committer.query(`begin; update summaries set count = 3 where summary = 'c' and shard = 1;
+      select pg_advisory_unlock_all()`);
+    const left = async () =>
+      (await sql('select summary || shard as name from $schema.summaries order by 1')).map(
+        ({ name }) => name,
+      );
+    await expect.poll(left, PATIENT).toEqual(['b1', 'b2', 'c1', 'c2']);
+  });
+
   it('does not apply a numbered request again after its client has declared it answered', async () => {
     const { ask, sql } = await workers();
     const send = (number: number) =>
@@ -281,6 +300,13 @@ describe.skipIf(!hasPostgres)('a worker', () => {
         )
       ).length,
     ]).toEqual([3, 3]);
+    const names = "'{big/0,big/1,big/2,big/3}', '{0,0,0,0}'";
+    for (const name of ['next_steps', 'read_actors'])
+      expect(await sql(`select from $schema.${name}(${names})`)).toHaveLength(3);
+    const streamed = ids.map((id) => firstValueFrom(from(client.actor('big', id, { since: 0 }))));
+    const read = ids.map((id) => client.actor('big', id).getSnapshot());
+    for (const snapshot of await Promise.all([...streamed, ...read]))
+      expect(snapshot?.context.text).toHaveLength(1_500_000);
     const database = connected(store, storeSchema);
     const lengths: number[] = [];
     await backupStore(database, '').backup(async (_header, pages) => {
@@ -387,11 +413,54 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     await expect.poll(heard, PATIENT).toEqual(ids.map((number) => 3 * number));
   });
 
+  it('answer 503 for types and versions that only some have, and apply the repetition after the deploy', async () => {
+    const cart = (version: string) => createMachine({ ...(register.config as object), version });
+    const { store, storeSchema } = await newSchema();
+    const next = await worker({ store, storeSchema, actors: { cart: cart('2'), listener } });
+    // The older worker gets the upper half of the partitions.
+    const [cartId, listenerId] = ['cart', 'listener'].map((type) =>
+      String(range(20).find((id) => partitionOf(`${type}/${id}`) >= 128)),
+    ) as [string, string];
+    await next.create('cart', cartId);
+    const old = await worker({ store, storeSchema, actors: { cart: cart('1') } });
+    await expect
+      .poll(async () => (await fetch(`${old.url}/health`)).json(), PATIENT)
+      .toMatchObject({ partitions: 128 });
+    const statuses = ({ url }: EmbeddedNode) => {
+      const post = (path: string, event: object) =>
+        fetch(url + path, {
+          method: 'POST',
+          headers: { 'idempotency-key': path },
+          body: JSON.stringify(event),
+        });
+      const answers = [
+        post(`/actors/listener/${listenerId}`, { type: 'HEAR', number: 1 }),
+        post(`/actors/cart/${cartId}`, write(1)),
+        fetch(`${url}/actors/cart/${cartId}`),
+        fetch(`${url}/actors/none/a`),
+      ];
+      // On a busy machine, a request may be forwarded twice.
+      return Promise.all(answers.map(async (answer) => (await answer).status)).then((all) =>
+        all.join().replaceAll('504', '503'),
+      );
+    };
+    expect([await statuses(old), await statuses(next)]).toEqual(['503,503,503,404', '503,503,200,404']);
+    const client = connect([old.url, next.url], { deadlineMs: 60_000 });
+    onTestFinished(() => client.close());
+    const sent = client.actor('listener', listenerId).send({ type: 'HEAR', number: 2 });
+    await old.stop();
+    expect([(await sent).context, await statuses(next)]).toEqual([{ heard: [2] }, '200,200,200,404']);
+    // Without other code, the refusal is final.
+    await next.stop();
+    const alone = await worker({ store, storeSchema, actors: { cart: cart('1') } });
+    await expect(alone.send('cart', cartId, write(2))).rejects.toMatchObject({ status: 409 });
+  });
+
   it('that wait for partitions do not keep each other renewing', async () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
     await server.sql(`set search_path = ${storeSchema};
-      select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', 600000, null, 0); select acquire('dead', 256)`);
+      select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', '[]', 600000, null, 0); select acquire('dead', 256)`);
     const calls = vi.spyOn(Database.prototype, 'call');
     onTestFinished(() => calls.mockRestore());
     const beganMs = performance.now();
@@ -550,7 +619,10 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       ],
       [{ store: 'postgres://me:s3cret@host:port/shop' }, /store: it is no URL/],
       [{ store: 'postgres://me:1/s3cret@host/shop' }, /store: it is no URL/],
-      [{ store: `${store}?sslmode=prefer` }, /does not support SSL.*sslmode=disable/],
+      [{ store: `${store}?sslmode=require` }, /does not support SSL.*sslmode=prefer/],
+      [{ store: `${store}?sslmode=requre` }, /sslmode is "requre"; it takes disable, allow/],
+      [{ store: `${as('s3cret')}?sslmode=prefer` }, /password authentication failed/],
+      [{ store: `${as('s3cret')}?sslmode=allow` }, /password authentication failed/],
       [{ store: 'mysql://me:s3cret@host/shop' }, /store is not for PostgreSQL; it takes a URL/],
       [{ store: server.urlOf('app:s3cret', 'none') }, /"none" does not exist; create it/],
       [{ store: server.urlOf('app', storeSchema) }, /encoding is LATIN1/],
@@ -584,9 +656,29 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     onTestFinished(() => server.end());
     server.write('server.crt', cert);
     server.write('server.key', key);
+    /** Whether the connections use TLS, if several are opened at once. */
+    const usesTls = async (user: string, mode: string) => {
+      const database = connected(`${server.urlOf(user)}?sslmode=${mode}`, 'none');
+      const text = 'select ssl from pg_stat_ssl where pid = pg_backend_pid()';
+      const rows = await Promise.all(range(3).map(() => database.read<{ ssl: boolean }>(text)));
+      return [...new Set(rows.flat().map(({ ssl }) => ssl))].join();
+    };
+    expect(await usesTls('app', 'prefer')).toBe('false');
+    await server.sql('create user plain');
     await server.sql('alter system set ssl = on');
-    await server.authenticate('hostnossl all app 127.0.0.1/32 reject');
+    await server.authenticate('hostnossl all app 127.0.0.1/32 reject\nhostssl all plain 127.0.0.1/32 reject');
     await expect.poll(() => server.sql('show ssl'), PATIENT).toEqual([{ ssl: 'on' }]);
+    for (const [user, prefer, allow] of [
+      ['admin', 'true', 'false'],
+      ['app', 'true', 'true'],
+      ['plain', 'false', 'false'],
+    ] as const)
+      expect([user, await usesTls(user, 'prefer'), await usesTls(user, 'allow')]).toEqual([
+        user,
+        prefer,
+        allow,
+      ]);
+    await expect(usesTls('plain', 'require')).rejects.toThrow('rejects connection');
     await expect(worker({ store: server.url })).rejects.toThrow(/no encryption.*sslmode/);
     await expect(worker({ store: `${server.url}?sslmode=verify-full` })).rejects.toThrow(/sslrootcert=FILE/);
     await (await worker({ store: `${server.url}?sslmode=require` })).stop();
@@ -634,6 +726,36 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       .finally(() => held.release());
     await node.stop();
     await pool.end();
+  });
+
+  it('is noticed after all workers have restarted: a new timeline, and an index of a lost commit', async () => {
+    const server = await PostgresServer.start();
+    const log = captured();
+    const first = await worker({ store: server.url });
+    const kept = await first.send('register', 'a', write('kept'));
+    const standby = await server.copy();
+    onTestFinished(() => {
+      for (const part of [server, standby]) part.end();
+    });
+    await standby.sql('select pg_promote()');
+    const lost = await first.send('register', 'a', write('lost'));
+    await first.stop();
+    const next = await worker({ store: standby.url, logLevel: 'warn' });
+    expect(log.join()).toContain('has a new timeline');
+    const later = await next.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });
+    expect(later.index).toBeGreaterThan(lost.index);
+    const resume = async ({ index }: { index: number }) => {
+      const headers = { accept: 'text/event-stream' };
+      const answer = await fetch(`${next.url}/actors/register/a?since=${index}`, { headers });
+      await answer.body?.cancel();
+      return [answer.status, log.filter((line) => line.includes('has gone back in time')).length];
+    };
+    expect([await resume(kept), await resume(later), await resume(lost), await resume(lost)]).toEqual([
+      [200, 0],
+      [200, 0],
+      [410, 1],
+      [410, 1],
+    ]);
   });
 
   it('is survived: an outage gives 503, and a database that went back in time is noticed', async () => {
