@@ -56,6 +56,15 @@ export function sameJson(a: Json, b: Json): boolean {
 
 type Members = { readonly [name: string]: Json };
 
+/** The value of a JSON text; undefined if the text is not JSON. */
+export function parseJson(text: string): Json | undefined {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
 /** A value as JSON for a message, with at most `length` characters. */
 export function excerpt(value: unknown, length = 300): string {
   const text = JSON.stringify(value) ?? 'nothing';

@@ -2,6 +2,7 @@ import { createReadStream, createWriteStream, existsSync, renameSync, rmSync, st
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
+import { parseJson } from '../../machines/json.ts';
 import { monotonicMs, sleep } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
@@ -196,11 +197,8 @@ const sizeText = (bytes: number) =>
   bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
 
 function reasonIn(body = ''): string {
-  try {
-    return String(JSON.parse(body).text);
-  } catch {
-    return 'no node answers there';
-  }
+  const answer = parseJson(body);
+  return isFields(answer) ? String(answer.text) : 'no node answers there';
 }
 
 function fail(command: string, subject: string, error: unknown, result?: string): number {

@@ -12,6 +12,7 @@ import { type Reported, reportLines } from '../testing/processes/terminal-report
 import { openReport, writeReport } from '../testing/report/file.ts';
 import type { RunSource } from '../testing/report/source.ts';
 import { summaryOf } from '../testing/report/summary.ts';
+import { survivalOf } from '../testing/workloads/lww-kv.ts';
 import type { Validity, Workload } from '../testing/workloads/workload.ts';
 import { exitCodeOf, headlineText } from '../testing/workloads/workload.ts';
 import { counted, formatMoment, formatPairs, messageOf, type Style, styleOf } from '../util/format.ts';
@@ -205,6 +206,7 @@ async function perform(
   running.trace?.close(
     valid === true ? 'ok' : valid === false ? 'illegal' : 'unknown',
     last === undefined ? '' : headlineText(last),
+    survivalOf(verdict)?.lost,
   );
   return { source: { ...source, verdict }, summary };
 }

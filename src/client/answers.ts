@@ -1,4 +1,5 @@
 import type { Json } from '../../machines/json.ts';
+import { parseJson } from '../../machines/json.ts';
 import type { Request } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
 
@@ -28,7 +29,7 @@ export type Answer = {
 };
 
 export function answerOf({ status, headers }: Response, text: string): Answer {
-  return { status, header: (name) => headers.get(name), body: parse(text), text };
+  return { status, header: (name) => headers.get(name), body: parseJson(text), text };
 }
 
 /** An attempt that failed. */
@@ -118,12 +119,4 @@ function causeOf(error: unknown): unknown {
 function indexIn(body: Json): number {
   const { index } = (body ?? {}) as { readonly index?: unknown };
   return typeof index === 'number' ? index : Number.NaN;
-}
-
-function parse(text: string): Json | undefined {
-  try {
-    return JSON.parse(text) as Json;
-  } catch {
-    return undefined;
-  }
 }

@@ -1,6 +1,7 @@
 import { existsSync, lstatSync, unlinkSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { dirname } from 'node:path';
+import { parseJson } from '../../machines/json.ts';
 import { quoted } from '../util/format.ts';
 import { createLineSplitter } from './lines.ts';
 
@@ -45,7 +46,7 @@ export type LineSocket = {
   /** Sends what was written, then closes. */
   close(): void;
   /** Closes at once, and passes the reason to `onWarning`. */
-  hangUp(reason: string): void;
+  disconnect(reason: string): void;
 };
 
 export type LineHandlers = {
@@ -96,7 +97,7 @@ export async function serveLines(
     sockets.set(end.number, end);
     const admission = setTimeout(() => {
       if (handlers.isAdmitted?.(end) === false)
-        end.hangUp(`it sent no token within ${ADMISSION_MS / 1000} s`);
+        end.disconnect(`it sent no token within ${ADMISSION_MS / 1000} s`);
     }, ADMISSION_MS);
     socket.on('close', () => {
       clearTimeout(admission);
@@ -114,7 +115,7 @@ export async function serveLines(
         for (const socket of sockets.values()) socket.close();
         // A client that does not read must not keep this process from ending.
         const timeout = setTimeout(() => {
-          for (const socket of sockets.values()) socket.hangUp('it has not read its last answers');
+          for (const socket of sockets.values()) socket.disconnect('it has not read its last answers');
         }, CLOSING_MS);
         server.close(() => {
           clearTimeout(timeout);
@@ -146,10 +147,10 @@ function attachLines(
     number: connections,
     write(message) {
       if (socket.writableLength <= unreadLimitBytes) socket.write(`${JSON.stringify(message)}\n`);
-      else end.hangUp(`it has not read ${socket.writableLength} bytes of answers`);
+      else end.disconnect(`it has not read ${socket.writableLength} bytes of answers`);
     },
     close: () => socket.destroySoon(),
-    hangUp(reason) {
+    disconnect(reason) {
       if (socket.destroyed) return;
       socket.destroy();
       onWarning?.(`closed a connection: ${reason}`);
@@ -157,15 +158,16 @@ function attachLines(
   };
   const splitter = createLineSplitter({
     limitBytes: LINE_LIMIT_BYTES,
-    warn: (text) => end.hangUp(text.replace('ignored', 'it sent')),
+    warn: (text) => end.disconnect(text.replace('ignored', 'it sent')),
   });
   socket.on('data', (chunk: Buffer) => {
     for (const { text } of splitter.push(chunk)) {
       // The connection was closed after an earlier line.
       if (!socket.writable) return;
-      const message = objectIn(text);
-      if (message === null) return end.hangUp(`it sent a line that is not a JSON message: ${quoted(text)}`);
-      onMessage(message, end, text);
+      const message = parseJson(text);
+      if (typeof message !== 'object' || message === null)
+        return end.disconnect(`it sent a line that is not a JSON message: ${quoted(text)}`);
+      onMessage(message as Fields, end, text);
     }
     if (socket.writableLength <= PAUSE_BYTES) return;
     socket.pause();
@@ -175,15 +177,6 @@ function attachLines(
   socket.on('error', () => {});
   socket.on('close', () => onClose?.());
   return end;
-}
-
-function objectIn(text: string): Fields | null {
-  try {
-    const message: unknown = JSON.parse(text);
-    return typeof message === 'object' ? (message as Fields | null) : null;
-  } catch {
-    return null;
-  }
 }
 
 /** Removes the socket file that a killed process has left behind. Refuses if a process still listens there. */

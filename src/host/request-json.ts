@@ -1,6 +1,7 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { type RequestOptions, request as requestHttps } from 'node:https';
 import { text } from 'node:stream/consumers';
+import { parseJson } from '../../machines/json.ts';
 
 export type JsonRequest = {
   readonly method?: string;
@@ -34,13 +35,8 @@ export async function openRequest(
 /** Sends one request, and reads the answer. `body` is undefined if it is not JSON. Otherwise like `openRequest`. */
 export async function requestJson(url: string, options: JsonRequest = {}): Promise<JsonAnswer> {
   const response = await openRequest(url, options);
-  const [status, answer] = [response.statusCode ?? 0, await text(response)];
-  try {
-    return { status, body: JSON.parse(answer) };
-  } catch {
-    // Another program answers there.
-    return { status, body: undefined };
-  }
+  // Another program may answer there, with a body that is not JSON.
+  return { status: response.statusCode ?? 0, body: parseJson(await text(response)) };
 }
 
 /** A `fetch` for the client that trusts this CA. It reads each answer to its end, so it cannot follow streams. */

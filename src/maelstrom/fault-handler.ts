@@ -1,5 +1,6 @@
 import * as v from 'valibot';
 import type { Json } from '../../machines/json.ts';
+import { parseJson } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
 import type { Fields } from '../host/line-server.ts';
 import { read } from '../protocol/messages.ts';
@@ -43,13 +44,14 @@ export class FaultHandler {
 
   /** Carries out all `inject` requests. @returns the other lines */
   take<T extends { readonly text: string }>(lines: readonly T[]): readonly T[] {
-    return lines.filter(({ text }) => !this.#obey(text));
+    return lines.filter(({ text }) => !this.#handle(text));
   }
 
   /** @returns false for any other line */
-  #obey(text: string): boolean {
+  #handle(text: string): boolean {
     // Fast path: almost all lines are other requests, and need not be parsed here.
-    const { src, dest, body } = text.includes('"inject"') ? fieldsIn(text) : {};
+    const message = text.includes('"inject"') ? parseJson(text) : null;
+    const { src, dest, body }: Fields = isFields(message) ? message : {};
     if (!isFields(body) || body.type !== 'inject') return false;
     if (typeof src !== 'string' || typeof dest !== 'string') return false;
     const asked = read(INJECT, body);
@@ -64,15 +66,6 @@ export class FaultHandler {
       : { type: 'error', code: ERROR.malformedRequest, text: asked.text };
     this.#answer(dest, src, { ...reply, in_reply_to: body.msg_id });
     return true;
-  }
-}
-
-function fieldsIn(text: string): Fields {
-  try {
-    const message: unknown = JSON.parse(text);
-    return isFields(message) ? message : {};
-  } catch {
-    return {};
   }
 }
 

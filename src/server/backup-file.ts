@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { parseJson } from '../../machines/json.ts';
 import { isFields } from '../protocol/values.ts';
 
 /**
@@ -110,12 +111,7 @@ export class BackupReader {
   }
 
   #header(text: string): void {
-    let header: unknown;
-    try {
-      header = JSON.parse(text);
-    } catch {
-      // Reported below.
-    }
+    const header = parseJson(text);
     if (!isFields(header) || header.format !== FORMAT.format) throw new Error('this is no backup of actorum');
     if (header.version !== FORMAT.version && header.version !== KEYS_ONLY)
       throw new Error(`the backup has version ${header.version}, and this program reads ${FORMAT.version}`);

@@ -1,5 +1,6 @@
 import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
+import { parseJson } from '../../machines/json.ts';
 import type { RestoreOperation } from '../../machines/operations.ts';
 import { eventsHeard, wallMs } from '../host/clock.ts';
 import { isRestoreOperation } from '../protocol/state-items.ts';
@@ -103,12 +104,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
 }
 
 function restoreIn(text: string): RestoreOperation {
-  let body: unknown;
-  try {
-    body = nestsTooDeep(text) ? null : JSON.parse(text);
-  } catch {
-    // Reported below.
-  }
+  const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
   const { id, action, part, records, parts, index } = isFields(body) ? body : {};
   const floor = isCount(index) ? Math.max(index + INDEX_GAP, Math.floor(wallMs()) * 1000) : null;
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};

@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { parseJson } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { RICH_JSON } from '../client/values.ts';
 import { eventsHeard } from '../host/clock.ts';
@@ -132,12 +133,7 @@ function inGroupsOf(size: number): (task: () => Promise<unknown>) => Promise<unk
 }
 
 function callsIn({ body }: FastifyRequest): readonly unknown[] {
-  let calls: unknown;
-  try {
-    calls = typeof body === 'string' && !nestsTooDeep(body) ? JSON.parse(body) : null;
-  } catch {
-    // Reported below.
-  }
+  const calls = typeof body === 'string' && !nestsTooDeep(body) ? parseJson(body) : null;
   if (Array.isArray(calls) && calls.length <= MAX_CALLS) return calls;
   throw malformed(
     `the body must be a list of up to ${MAX_CALLS} calls: {"method", "path", "headers", "body"}`,

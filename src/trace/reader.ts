@@ -1,3 +1,4 @@
+import { parseJson } from '../../machines/json.ts';
 import { isFields } from '../protocol/values.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from './format.ts';
 
@@ -6,7 +7,7 @@ export type Problem = { readonly problem: string };
 
 /** Parses the first line of a trace. */
 export function parseHeader(line: string): TraceHeader | Problem {
-  const value = parse(line);
+  const value = parseJson(line);
   if (!isFields(value) || value.format !== TRACE_FORMAT) {
     return { problem: `is no trace: its first line has no "format":"${TRACE_FORMAT}"` };
   }
@@ -23,7 +24,7 @@ export function parseHeader(line: string): TraceHeader | Problem {
 
 /** Parses any other line. Checks only the fields that the readers of records need. */
 export function parseRecord(line: string): TraceRecord | Problem {
-  const value = parse(line);
+  const value = parseJson(line);
   if (value === undefined) return { problem: 'is not JSON' };
   if (!isFields(value)) return { problem: 'is JSON but no record' };
   const checks = CHECKS.get(value.kind);
@@ -65,11 +66,3 @@ const CHECKS = new Map<unknown, { readonly [field: string]: (value: unknown) => 
   ['verdict', { verdict: isText, text: isText }],
   ['dropped', { count: isNumber }],
 ]);
-
-function parse(line: string): unknown {
-  try {
-    return JSON.parse(line);
-  } catch {
-    return undefined;
-  }
-}

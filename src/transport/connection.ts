@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { parseJson } from '../../machines/json.ts';
 import { shorten } from '../../machines/long-strings.ts';
 import { createLineWriter, type LineWriter } from '../host/line-writer.ts';
 import { createLineSplitter, type Line, type LineSplitter } from '../host/lines.ts';
@@ -30,7 +31,7 @@ export type ConnectionHandlers = {
 export const TICK_MS = 250;
 /** A connection on which nothing has arrived for so many ticks is closed. */
 const SILENT_TICKS = 6;
-/** The longest line before the handshake, so that strangers cannot fill the memory. */
+/** The longest line before the handshake, so that unauthenticated peers cannot fill the memory. */
 const HANDSHAKE_LIMIT_BYTES = 256 * 1024;
 const WORD = /^([a-z]+)(?: (.*))?$/;
 
@@ -134,7 +135,7 @@ export class Connection {
     const [, word = '', json = 'null'] = WORD.exec(text) ?? [];
     this.#isOtherReceiving = word === 'receiving';
     if (word === 'alive' || word === 'receiving') return;
-    const value = parsed(json);
+    const value = parseJson(json);
     if (word !== '' && value !== undefined) return this.#handlers.onWord(word, value);
     this.drop(`it sent ${JSON.stringify(text.slice(0, 40))}, which is no message of a node`);
   }
@@ -142,13 +143,5 @@ export class Connection {
   #splitterOf(limitBytes: number): LineSplitter {
     const warn = (text: string) => this.drop(text.replace('ignored', 'it sent'));
     return createLineSplitter({ limitBytes, warn, shorten });
-  }
-}
-
-function parsed(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    return undefined;
   }
 }

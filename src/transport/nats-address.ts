@@ -23,7 +23,8 @@ export function readNatsAddress(text: string): NatsAddress | null {
   let needsTls = false;
   for (const part of text.split(',')) {
     const written = part.trim();
-    const url = parsed(written.includes('://') ? written : `nats://${written}`);
+    const whole = written.includes('://') ? written : `nats://${written}`;
+    const url = URL.canParse(whole) ? new URL(whole) : null;
     if (url === null || !SCHEMES.includes(url.protocol) || url.hostname === '') return null;
     if (url.search !== '' || url.hash !== '' || !['', '/'].includes(url.pathname)) return null;
     servers.push(`${url.hostname}:${url.port || DEFAULT_PORT}`);
@@ -32,14 +33,6 @@ export function readNatsAddress(text: string): NatsAddress | null {
     if (user !== '') login = pass === '' ? { token: user } : { user, pass };
   }
   return { servers, ...login, needsTls };
-}
-
-function parsed(text: string): URL | null {
-  try {
-    return new URL(text);
-  } catch {
-    return null;
-  }
 }
 
 /**

@@ -1,9 +1,11 @@
 import { credsAuthenticator } from '@nats-io/transport-node';
+import { parseJson } from '../../machines/json.ts';
 import { shorten } from '../../machines/long-strings.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import { createLineSplitter, type LineSplitter } from '../host/lines.ts';
 import { LINE_LIMIT_BYTES } from '../protocol/receiver.ts';
+import { isFields } from '../protocol/values.ts';
 import { NATS_RULE, natsTls, readNatsAddress } from './nats-address.ts';
 import { NatsLane } from './nats-connection.ts';
 import { Joiner } from './parts.ts';
@@ -236,13 +238,10 @@ function bytesOf(messages: readonly Message[]): Uint8Array {
 }
 
 function readHeartbeat(payload: Uint8Array) {
-  try {
-    const { id, start, isReceiving } = JSON.parse(Buffer.from(payload).toString());
-    const isValid = typeof id === 'string' && typeof start === 'string';
-    return isValid ? { id, start, isReceiving: isReceiving === true } : null;
-  } catch {
-    return null;
-  }
+  const heartbeat = parseJson(Buffer.from(payload).toString());
+  const { id, start, isReceiving } = isFields(heartbeat) ? heartbeat : {};
+  const isValid = typeof id === 'string' && typeof start === 'string';
+  return isValid ? { id, start, isReceiving: isReceiving === true } : null;
 }
 
 /** The name of a node in a subject; null if no node can have written it. */

@@ -72,12 +72,12 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const timers = new NamedTimers();
   const peers = new Map<string, Peer>();
   /** Connections that have sent no handshake yet, with their age in ticks. */
-  const strangers = new Map<Connection, number>();
+  const unidentified = new Map<Connection, number>();
 
   const place = readHostAndPort(options.listen);
   if (place === null)
     throw new Error(`${options.listen} is not an address: write a host and a port, such as 10.0.0.1:7001`);
-  const listener = await listen(place, tls, welcome, refuse);
+  const listener = await listen(place, tls, accept, refuse);
   const address = options.address ?? formatHostAndPort({ host: place.host, port: listener.port });
   const book = new AddressBook(id, address, wallMs());
 
@@ -150,7 +150,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   }
 
   /** Takes a new connection of another node. */
-  function welcome(socket: Socket, certificateFault: string | null): void {
+  function accept(socket: Socket, certificateFault: string | null): void {
     const host = hostOf(socket);
     let sender: string | null = null;
     const connection: Connection = new Connection(socket, {
@@ -169,16 +169,16 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         const fault = typeof found === 'string' ? found : refusalOf(found);
         if (typeof found === 'string' || fault !== null) return reject(fault ?? '');
         sender = found.from;
-        strangers.delete(connection);
+        unidentified.delete(connection);
         admit(connection, found);
       },
       onClose(reason) {
-        strangers.delete(connection);
+        unidentified.delete(connection);
         if (sender !== null) peers.get(sender)?.incoming.delete(connection);
         else if (reason !== null) warn(`closed a connection from ${host}: ${reason}`);
       },
     });
-    strangers.set(connection, 0);
+    unidentified.set(connection, 0);
     if (certificateFault !== null) reject(certificateFault);
 
     function reject(reason: string): void {
@@ -247,9 +247,9 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       large.tick();
       for (const connection of incoming.keys()) connection.tick();
     }
-    for (const [connection, age] of strangers) {
+    for (const [connection, age] of unidentified) {
       if (age > HANDSHAKE_TICKS) connection.drop('it sent no handshake');
-      strangers.set(connection, age + 1);
+      unidentified.set(connection, age + 1);
     }
     timers.set('tick', TICK_MS, tick);
   }
@@ -297,7 +297,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       const links = [...peers.values()].flatMap(({ main, large }) => [main, large]);
       for (const link of links) link.close();
       const incoming = [...peers.values()].flatMap((peer) => [...peer.incoming.keys()]);
-      for (const connection of [...incoming, ...strangers.keys()]) connection.end();
+      for (const connection of [...incoming, ...unidentified.keys()]) connection.end();
       timers.set('closing', CLOSING_MS, () => {
         for (const link of links) link.abort();
         listener.abort();

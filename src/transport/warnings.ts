@@ -12,7 +12,7 @@ export function rarely(warn: (text: string) => void): (text: string) => void {
     if (nowMs - (saidMs.get(text) ?? Number.NEGATIVE_INFINITY) < PAUSE_MS) return;
     if (saidMs.size >= MAX_TEXTS) saidMs.clear();
     saidMs.set(text, nowMs);
-    // A part of the text may come from a stranger.
+    // A part of the text may come from an unauthenticated peer.
     warn(text.slice(0, MAX_LENGTH).replace(/\p{Cc}/gu, ' '));
   };
 }

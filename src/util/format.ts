@@ -17,9 +17,14 @@ export function counted(count: number, one: string, many = `${one}s`): string {
   return `${formatNumber(count)} ${count === 1 ? one : many}`;
 }
 
+/** A time in seconds: `1.2 s`. */
+export function formatSeconds(ms: number, digits = 1): string {
+  return `${(ms / 1000).toFixed(digits)} s`;
+}
+
 /** A time with a suitable unit: `0.4 ms`, `38 ms`, `1.2 s`. */
 export function formatMs(ms: number): string {
-  return ms < 1000 ? `${formatNumber(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
+  return ms < 1000 ? `${formatNumber(ms)} ms` : formatSeconds(ms);
 }
 
 /** A share from 0 to 1 in percent: `98.2 %`. Only 1 becomes `100 %`. */
@@ -35,7 +40,7 @@ export function formatPairs(pairs: readonly (readonly [name: string, text: strin
 
 /** A time of the run, right-aligned: `   5.0 s`. */
 export function formatMoment(ms: number): string {
-  return `${(ms / 1000).toFixed(1).padStart(6)} s`;
+  return formatSeconds(ms).padStart(8);
 }
 
 /** Aligns columns: the first one to the left, the others to the right. */

@@ -214,8 +214,8 @@ function nextStep(members: Members, { add = [], learners = [], remove = [] }: Ch
     return `a change is in progress, from ${list(outgoing)} to ${list(voters)} (index ${index})`;
   }
   const all = everyone(members);
-  const strangers = [...add, ...learners].filter((node) => !all.includes(node));
-  if (strangers.length > 0) return { type: 'change_members', learners: strangers, if_index: index };
+  const unknown = [...add, ...learners].filter((node) => !all.includes(node));
+  if (unknown.length > 0) return { type: 'change_members', learners: unknown, if_index: index };
   const rising = add.filter((node) => !voters.includes(node));
   const leaving = remove.filter((node) => all.includes(node));
   if (rising.length === 0 && leaving.length === 0) return null;

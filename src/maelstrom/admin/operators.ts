@@ -68,7 +68,8 @@ export class Operators {
     const server = await serveLines(address, {
       onMessage(message, socket, text) {
         const request = requestIn(message);
-        if (request === null) return socket.hangUp('it sent a message that is not a request with a msg_id');
+        if (request === null)
+          return socket.disconnect('it sent a message that is not a request with a msg_id');
         const { src, dest, body } = request;
         const reply = answer(text, request, socket);
         if (reply === null) return;

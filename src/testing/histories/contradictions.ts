@@ -41,7 +41,7 @@ export function contradictionsIn(
     const culprits = culprit === null ? core.filter((one) => stuck.includes(one)) : [culprit];
     return [{ title, text, operations: core, culprits }];
   });
-  const letDown = (sessions?.violations ?? []).map(
+  const broken = (sessions?.violations ?? []).map(
     ({ guarantee, session, operations: [first, second], text }) => ({
       title: `Session ${show(session)} breaks its guarantee of ${guarantee}`,
       text,
@@ -55,7 +55,7 @@ export function contradictionsIn(
     operations: inOrder(those),
     culprits: [],
   }));
-  return [registers, letDown, misplaced].flatMap((some) => some.slice(0, MOST));
+  return [registers, broken, misplaced].flatMap((some) => some.slice(0, MOST));
 }
 
 /**

@@ -22,7 +22,7 @@ export type SearchResult = {
 
 const STATES_BETWEEN_CANCEL_CHECKS = 1024;
 /** A history that is known to be illegal is only searched for a long partial order, for the explanation. */
-const DOOMED_MAX_STATES = 2000;
+const IMPOSSIBLE_MAX_STATES = 2000;
 
 /**
  * Searches for a linearization of the steps of one register. It is a depth-first search over the orders that respect
@@ -41,11 +41,11 @@ const DOOMED_MAX_STATES = 2000;
  */
 export function search(steps: readonly Step[], limits: SearchLimits): SearchResult {
   const search = new Search(steps);
-  if (!search.isDoomed) return search.run(limits);
+  if (!search.hasImpossibleStep) return search.run(limits);
   if (limits.verdictOnly === true) return { verdict: 'illegal', states: 0, order: [] };
   const { states, order } = search.run({
     ...limits,
-    maxStates: Math.min(limits.maxStates, DOOMED_MAX_STATES),
+    maxStates: Math.min(limits.maxStates, IMPOSSIBLE_MAX_STATES),
   });
   return { verdict: 'illegal', states, order };
 }
@@ -123,7 +123,7 @@ class Search {
   }
 
   /** Whether some step needs a value that no write could have written before the step returned. */
-  get isDoomed(): boolean {
+  get hasImpossibleStep(): boolean {
     return this.#required.some(({ step: { need, needed, returnedAt } }) => {
       if (need !== NEED.value) return need === NEED.impossible;
       return (this.#writers.first(needed)?.calledAt ?? returnedAt) >= returnedAt;

@@ -45,7 +45,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   readonly #observed: AnyStateMachine;
   readonly #entered = new Set<unknown>();
   readonly #taken = new Set<unknown>();
-  readonly #said = new Map<string, Set<boolean>>();
+  readonly #guardResults = new Map<string, Set<boolean>>();
   #runs = 0;
   #steps = 0;
 
@@ -85,9 +85,9 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
       untaken: transitions
         .filter(({ transition }) => !this.#taken.has(transition))
         .map(({ name }) => plain(name)),
-      guards: this.#said.size,
-      oneSided: [...this.#said].flatMap(([name, said]) =>
-        [true, false].filter((answer) => !said.has(answer)).map((answer) => `${name} is never ${answer}`),
+      guards: this.#guardResults.size,
+      oneSided: [...this.#guardResults].flatMap(([name, results]) =>
+        [true, false].filter((answer) => !results.has(answer)).map((answer) => `${name} is never ${answer}`),
       ),
     };
   }
@@ -119,12 +119,12 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   }
 
   #listen(place: string, guard: GuardFunction | undefined): GuardFunction {
-    const said = new Set<boolean>();
-    this.#said.set(place, said);
+    const results = new Set<boolean>();
+    this.#guardResults.set(place, results);
     return (args, params) => {
       if (guard === undefined) throw new Error(`the guard of ${place} has no implementation`);
       const answer = guard(args, params);
-      said.add(answer);
+      results.add(answer);
       return answer;
     };
   }

@@ -157,10 +157,10 @@ export function objectionTo<M extends AnyStateMachine>(
   paths: Iterable<Path<M>>,
   reference: Reference<M>,
 ): string | null {
-  const stage = driverOf(machine);
+  const driver = driverOf(machine);
   for (const path of paths) {
     try {
-      takePath(path, stage, reference);
+      takePath(path, driver, reference);
     } catch (error) {
       return messageOf(error);
     }

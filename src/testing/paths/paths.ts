@@ -9,6 +9,7 @@ import type {
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { messageOf } from '../../util/format.ts';
 import { type Driver, type PartialModel, type Reference, stepperOf } from './model.ts';
+import { statesOf } from './names.ts';
 
 /** The input and the events of one run. */
 export type Path<M extends AnyStateMachine> = {
@@ -74,14 +75,10 @@ export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>)
       }
     }
   }
-  const unreached = nodesIn(machine.root)
+  const unreached = statesOf(machine.root)
     .filter((node) => !reached.has(node.id) && canRest(node))
     .map(({ path }) => path.join('.'));
   return { states, paths, unreached };
-}
-
-function nodesIn(node: AnyStateNode): AnyStateNode[] {
-  return [node, ...Object.values(node.states).flatMap(nodesIn)];
 }
 
 /** Whether a machine can wait in this state for the next event. */
@@ -153,12 +150,12 @@ function tenOfEach(): (snapshot: AnyMachineSnapshot) => boolean {
  */
 export function takePath<M extends AnyStateMachine>(
   { input, events }: Path<M>,
-  stage: Driver<M>,
+  driver: Driver<M>,
   reference: Reference<M>,
 ): void {
   const happened: EventFromLogic<M>[] = [];
-  telling(input, happened, () => {
-    const { first, step } = stage.start(input);
+  withPathInErrors(input, happened, () => {
+    const { first, step } = driver.start(input);
     const check = reference(input, first);
     for (const event of events) {
       happened.push(event);
@@ -178,15 +175,15 @@ export function takePath<M extends AnyStateMachine>(
 export function takeWalk<M extends AnyStateMachine>(
   model: PartialModel<M>,
   choices: readonly number[],
-  stage: Driver<M>,
+  driver: Driver<M>,
   reference: Reference<M>,
 ): Path<M> {
   const { inputs = [undefined as InputFrom<M>] } = model;
   const [begin = 0, ...rest] = choices;
   const input = inputs[begin % inputs.length] as InputFrom<M>;
   const happened: EventFromLogic<M>[] = [];
-  telling(input, happened, () => {
-    const { first, step } = stage.start(input);
+  withPathInErrors(input, happened, () => {
+    const { first, step } = driver.start(input);
     const check = reference(input, first);
     let { snapshot } = first;
     for (const choice of rest) {
@@ -203,7 +200,7 @@ export function takeWalk<M extends AnyStateMachine>(
 }
 
 /** Runs the function, and adds the input and all events to the message of an error. */
-function telling(input: unknown, happened: readonly unknown[], run: () => void): void {
+function withPathInErrors(input: unknown, happened: readonly unknown[], run: () => void): void {
   try {
     run();
   } catch (cause) {

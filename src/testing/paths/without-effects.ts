@@ -21,9 +21,9 @@ export function isPure({ root, implementations }: AnyStateMachine): boolean {
 export function withoutEffects<M extends AnyStateMachine>(machine: M): M {
   if (isPure(machine)) return machine;
   const { actions, actors } = machine.implementations;
-  return build(still(configOf(machine), '') as StateConfig, machine).provide({
+  return build(inert(configOf(machine), '') as StateConfig, machine).provide({
     actions: Object.fromEntries(
-      Object.entries(actions).map(([name, action]) => [name, still(action, 'actions')]),
+      Object.entries(actions).map(([name, action]) => [name, inert(action, 'actions')]),
     ),
     actors: Object.fromEntries(Object.keys(actors).map((name) => [name, IDLE])),
   } as never) as M;
@@ -33,11 +33,11 @@ const IDLE = fromCallback(() => {});
 const ACTIONS = ['actions', 'entry', 'exit'];
 
 /** @param field the name of the field that contains this part of a config */
-function still(part: unknown, field: string): unknown {
+function inert(part: unknown, field: string): unknown {
   if (ACTIONS.includes(field) && typeof part === 'function' && !('resolve' in part)) return () => {};
-  if (Array.isArray(part)) return part.map((one) => still(one, field));
+  if (Array.isArray(part)) return part.map((one) => inert(one, field));
   if (typeof part !== 'object' || part === null) return part;
   if ('getInitialSnapshot' in part) return IDLE;
   if (!isPlain(part)) return part;
-  return Object.fromEntries(Object.entries(part).map(([name, inner]) => [name, still(inner, name)]));
+  return Object.fromEntries(Object.entries(part).map(([name, inner]) => [name, inert(inner, name)]));
 }

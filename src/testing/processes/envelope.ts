@@ -1,3 +1,4 @@
+import { parseJson } from '../../../machines/json.ts';
 import { isFields } from '../../protocol/values.ts';
 import { truncated } from '../../util/format.ts';
 
@@ -41,14 +42,7 @@ export function readMessage(line: string): Read | { readonly problem: string } {
 
 /** Maelstrom's parser, Cheshire, takes raw control characters in strings, and stops after the first value. */
 function parsed(line: string): Omit<Read, 'message'> & { readonly value: unknown } {
-  const attempt = (text: string): unknown => {
-    try {
-      return JSON.parse(text);
-    } catch {
-      return undefined;
-    }
-  };
-  const value = attempt(line);
+  const value = parseJson(line);
   if (value !== undefined || !line.trimStart().startsWith('{')) return { value, text: line };
   const end = outerTokens(line).find(({ 0: token }) => token === '}')?.index ?? line.length;
   const text = line
@@ -58,7 +52,7 @@ function parsed(line: string): Omit<Read, 'message'> & { readonly value: unknown
     line.slice(end + 1).trim() === ''
       ? 'wrote a control character in a string without an escape; Maelstrom allows it'
       : 'wrote more text after a message on the same line; that text was ignored, as in Maelstrom';
-  return { value: attempt(text), text, oddity: `${oddity}: ${truncated(line)}` };
+  return { value: parseJson(text), text, oddity: `${oddity}: ${truncated(line)}` };
 }
 
 /** The strings directly within the outermost object of a text, and the bracket that closes this object. */

@@ -70,9 +70,9 @@ export class RunTrace {
   }
 
   /** Ends the trace with the verdict. */
-  close(verdict: VerdictRecord['verdict'], text: string): void {
+  close(verdict: VerdictRecord['verdict'], text: string, lostWrites?: number): void {
     this.flush();
-    this.tracer.verdict(verdict, text);
+    this.tracer.verdict(verdict, text, lostWrites);
     this.flush();
   }
 

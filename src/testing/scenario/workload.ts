@@ -1,9 +1,10 @@
 import type { Json } from '../../../machines/json.ts';
-import { type ActorView, ERROR, isDefinite } from '../../../machines/operations.ts';
+import { type ActorView, ERROR } from '../../../machines/operations.ts';
 import { takenBy } from '../../actors/actor-types.ts';
 import { partsOf } from '../../actors/record.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
 import { plainText } from '../../actors/values.ts';
+import { errorOutcome } from '../workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../workloads/replies.ts';
 import {
   type Call,
@@ -170,8 +171,5 @@ function outcomeOf(f: string, reply: Reply): Outcome {
   }
   // A refusal shows the state of the actor, so it is checked like any answer.
   if (reply.code === ERROR.abort) return { type: 'ok', value: 'refused' };
-  return {
-    type: isDefinite(reply.code as number) ? 'fail' : open,
-    error: `code ${reply.code}: ${reply.text}`,
-  };
+  return errorOutcome(reply, open);
 }

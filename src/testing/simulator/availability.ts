@@ -1,5 +1,6 @@
 import { isQuorum, isVoter } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
+import { formatSeconds } from '../../util/format.ts';
 import type { Links } from '../faults/links.ts';
 import type { SimulatedHost } from './host.ts';
 import type { Schedule } from './schedule.ts';
@@ -31,7 +32,7 @@ const FAILURES = 3;
 const ELECTION_TIMEOUT_MS = 400;
 /** How many elections in a row may fail because of split votes. */
 const SPLIT_VOTES = 3;
-const CLIENT_PATIENCE_MS = 1000;
+const CLIENT_TIMEOUT_MS = 1000;
 
 /**
  * How long a cluster may need to serve again after a fault, in milliseconds:
@@ -42,7 +43,7 @@ const CLIENT_PATIENCE_MS = 1000;
  * - thirty times the longest delay of a message: on slow links messages take longer, and votes are split more often.
  */
 export function availabilityLimitMs(maxDelayMs: number): number {
-  return (4 + 2 * SPLIT_VOTES) * ELECTION_TIMEOUT_MS + CLIENT_PATIENCE_MS + 30 * maxDelayMs;
+  return (4 + 2 * SPLIT_VOTES) * ELECTION_TIMEOUT_MS + CLIENT_TIMEOUT_MS + 30 * maxDelayMs;
 }
 
 /** A healthy majority did not serve its clients. The message says which one, and since when. */
@@ -144,8 +145,8 @@ export class Availability {
     const isAlone = majority.length === 1;
     const state = isAlone ? 'ran and its disk worked' : 'could reach each other and their disks worked';
     throw new Unavailable(
-      `${majority.join(', ')} ${state} from ${seconds(healthyMs)} to ${seconds(nowMs)}, ` +
-        `but since ${seconds(fromMs)} none of ${failed.length} ${operations} succeeded; the limit is ${seconds(limitMs)}`,
+      `${majority.join(', ')} ${state} from ${formatSeconds(healthyMs)} to ${formatSeconds(nowMs)}, ` +
+        `but since ${formatSeconds(fromMs)} none of ${failed.length} ${operations} succeeded; the limit is ${formatSeconds(limitMs)}`,
     );
   }
 
@@ -235,11 +236,7 @@ export class NodeAvailability {
     const sinceMs = this.#healthy.get(node)?.sinceMs;
     if (isServed || sinceMs === undefined || startedMs < sinceMs + SETTLING_MS) return;
     throw new Unavailable(
-      `${node} ran and its disk worked since ${seconds(sinceMs)}, but it did not serve the ${f} of ${seconds(startedMs)}`,
+      `${node} ran and its disk worked since ${formatSeconds(sinceMs)}, but it did not serve the ${f} of ${formatSeconds(startedMs)}`,
     );
   }
-}
-
-function seconds(ms: number): string {
-  return `${(ms / 1000).toFixed(1)} s`;
 }

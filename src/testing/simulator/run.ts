@@ -4,12 +4,14 @@ import type { NodeOptions } from '../../replica/replica.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
+import { formatSeconds } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Tallied } from '../../util/tally.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { type HistoryEvent, isServed } from '../histories/history.ts';
 import type { Leadership } from '../report/source.ts';
 import { WORKLOADS } from '../workloads/index.ts';
+import { survivalOf } from '../workloads/lww-kv.ts';
 import type { Figure, Workload } from '../workloads/workload.ts';
 import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
@@ -196,7 +198,11 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     // A run without anything to check does not fail: the cluster may have been down all the time.
     const broken = verdict.headlines.find(({ kind }) => kind === 'bad');
     const failure = failed ?? (broken === undefined ? null : headlineText(broken));
-    this.#tracer?.verdict(failure === null ? 'ok' : 'illegal', failure ?? 'every property held');
+    this.#tracer?.verdict(
+      failure === null ? 'ok' : 'illegal',
+      failure ?? 'every property held',
+      survivalOf(verdict)?.lost,
+    );
     // Only requests name a node; faults and subscriptions do not.
     const requests = history.filter(({ node }) => node !== undefined);
     const count = (type: HistoryEvent['type']) => requests.filter((event) => event.type === type).length;
@@ -253,7 +259,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   }
 
   #say(text: string): void {
-    this.#observe(`${(this.schedule.nowMs / 1000).toFixed(3).padStart(8)} s  ${text}`);
+    this.#observe(`${formatSeconds(this.schedule.nowMs, 3).padStart(10)}  ${text}`);
   }
 }
 

@@ -2,8 +2,8 @@ import { hasLog } from '../../../machines/operations.ts';
 import { stepWithStockXState } from '../../runtime/step.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { MessageLog } from '../../util/message-log.ts';
-import type { SurvivalResult } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
+import { survivalOf } from '../workloads/lww-kv.ts';
 import { ConflictStoreRun } from './conflict-store-run.ts';
 import { HandlerRun } from './leaderless-run.ts';
 import { LogRun } from './log-run.ts';
@@ -81,7 +81,7 @@ export function runTask(
   const messageLog = logsMessages ? new MessageLog() : undefined;
   const result = createRun(options, listen, messageLog ? logging(messageLog, records) : records).run();
   const { failure, verdict, reached, traceHash, stats } = result;
-  const survival = verdict.details.survival as SurvivalResult | undefined;
+  const survival = survivalOf(verdict);
   return {
     outcome: {
       failure,

@@ -1,10 +1,11 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
-import { ERROR, isDefinite } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { isFields } from '../../protocol/values.ts';
 import { formatNumber, formatShare } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import { checkSurvival, type HistoryEvent, lossesIn, type SurvivalResult } from '../histories/index.ts';
+import { errorOutcome } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
@@ -125,8 +126,7 @@ class StoreClients implements Clients {
     if (typeof reply === 'string') return { type: unknown, error: reply };
     // A key without a value is a normal result.
     if (reply.type === 'error' && reply.code !== ERROR.keyDoesNotExist) {
-      const error = `code ${reply.code}: ${reply.text}`;
-      return { type: isDefinite(reply.code as number) ? 'fail' : unknown, error };
+      return errorOutcome(reply, unknown);
     }
     const observation =
       saw === undefined ? observationOf(reply) : { ids: [value as number], context: vectorOf(reply.vc) };
@@ -239,4 +239,9 @@ function figuresOf({ acknowledged, held, covered, lost, lostTo, converged }: Sur
     ['    to a client that had not read them', formatNumber(lostTo.unread)],
     ['all nodes agree at the end', converged ? 'yes' : 'NO'],
   ];
+}
+
+/** What became of the acknowledged writes; undefined for a verdict of another workload. */
+export function survivalOf({ details }: Verdict): SurvivalResult | undefined {
+  return details.survival as SurvivalResult | undefined;
 }

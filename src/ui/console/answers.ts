@@ -1,4 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
+import type { OpenInvocation, PendingTimer } from '../../client/snapshots.ts';
 import type { StateValue } from '../../trace/format.ts';
 
 /** The answers of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
@@ -32,18 +33,8 @@ export type Step = {
 export type Actor = Summary &
   Pick<Step, 'index' | 'context' | 'output'> & {
     readonly takes: readonly string[];
-    readonly timers: readonly { key: string; event: string | null; due: number; child?: string }[];
-    readonly invocations: readonly {
-      id: string;
-      src: string;
-      key: string;
-      kind: string;
-      since: number;
-      attempts: number;
-      waiting: boolean;
-      error: string | null;
-      retryAt: number | null;
-    }[];
+    readonly timers: readonly PendingTimer[];
+    readonly invocations: readonly OpenInvocation[];
     readonly children: readonly {
       id: string;
       src: string;

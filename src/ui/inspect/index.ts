@@ -16,7 +16,7 @@ export type LiveView = {
 export type ViewOptions = Pick<ServerOptions, 'prepare'>;
 
 /** How long viewers have to receive the last records. */
-const LAST_WORDS_MS = 300;
+const FLUSH_MS = 300;
 
 /**
  * Starts the server for a view.
@@ -40,7 +40,7 @@ export async function openLiveView(
     feed,
     async close() {
       feed.end();
-      if (feed.viewers > 0) await pause(LAST_WORDS_MS);
+      if (feed.viewers > 0) await pause(FLUSH_MS);
       await server.close();
     },
   };

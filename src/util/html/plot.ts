@@ -1,4 +1,5 @@
 import { line as lineOf } from 'd3-shape';
+import { formatSeconds } from '../format.ts';
 import { type Attributes, element, line, rounded, text } from './markup.ts';
 
 /** What the plots of the report, the lab and the live view have in common. Positions are pixels. */
@@ -15,7 +16,7 @@ export function roundUp(value: number): number {
 /** A time in seconds, with enough digits for a range of `spanMs`: `1.250 s`. */
 export function timeText(ms: number, spanMs: number): string {
   const digits = spanMs > 20_000 ? 0 : spanMs > 2000 ? 1 : spanMs > 200 ? 2 : 3;
-  return `${(ms / 1000).toFixed(digits)} s`;
+  return formatSeconds(ms, digits);
 }
 
 /** A picture as SVG elements, in pixels from its top left corner. */

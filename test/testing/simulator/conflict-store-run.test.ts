@@ -20,6 +20,17 @@ const drawn = (seed: number, more: Partial<SimulationOptions> = {}): SimulationO
 });
 
 describe('the conflict store under every fault', () => {
+  it('counts the lost writes in the verdict of its trace', () => {
+    let last: unknown;
+    const { verdict } = simulateConflictStore(drawn(FIRST_SEED, { mode: 'lww' }), undefined, (record) => {
+      last = record;
+      return true;
+    });
+    const { lost } = verdict.details.survival as SurvivalResult;
+    expect(lost).toBeGreaterThan(0);
+    expect(last).toMatchObject({ kind: 'verdict', verdict: 'ok', lostWrites: lost });
+  });
+
   it(`keeps its promises for ${SEEDS} seeds, and meets what makes them hard`, () => {
     const met = new Set<string>();
     const lost = { lww: 0, vv: 0 };

@@ -1,4 +1,4 @@
-import { counted, formatNumber, shortened } from '../../../util/format.ts';
+import { counted, formatNumber, formatSeconds, shortened } from '../../../util/format.ts';
 import { element, escaped, legend, line, text } from '../../../util/html/markup.ts';
 import { svg } from '../../../util/html/plot.ts';
 import type { LoggedMessage } from '../../../util/message-log.ts';
@@ -60,7 +60,7 @@ export function lamportFigure(source: RunSource, faults: readonly ShownFault[]):
   );
   return `<figure class="messages"><figcaption>${TITLES[around]}${keys}</figcaption>
 <div class="scroll" tabindex="0" role="region" aria-label="Lamport diagram">${draw(excerpt, source.nodes, faults)}</div>
-<p class="note">A Lamport diagram of ${some} messages from ${secondsOf(first.sentMs)} to ${secondsOf(last.sentMs)}. Time runs down, not to scale. ${all}
+<p class="note">A Lamport diagram of ${some} messages from ${formatSeconds(first.sentMs, 3)} to ${formatSeconds(last.sentMs, 3)}. Time runs down, not to scale. ${all}
 ${source.ran === 'test' ? '<code>--log-net-send</code> prints' : '<code>--trace</code> records'} all of them.</p></figure>`;
 }
 
@@ -79,7 +79,7 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
   const height = y(rows.length);
   const marks = rows.map((row, place) => {
     const top = y(place);
-    const time = text(TIMES - 8, top + 4, secondsOf(row.timeMs), 'tick', 'end');
+    const time = text(TIMES - 8, top + 4, formatSeconds(row.timeMs, 3), 'tick', 'end');
     const label = (kind: string) => time + text(right + 6, top + 4, words[place] as string, kind);
     if (row.kind === 'fault')
       return element(
@@ -175,8 +175,4 @@ function arrow({ lost, endedMs }: LoggedMessage, [x1, y1]: Point, [toX, toY]: Po
     element('path', { class: 'shaft', d: shaft }) +
     element('path', { d: tip, transform: `translate(${to}) rotate(${angle.toFixed(0)})` })
   );
-}
-
-function secondsOf(timeMs: number): string {
-  return `${(timeMs / 1000).toFixed(3)} s`;
 }

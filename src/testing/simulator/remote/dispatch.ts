@@ -21,7 +21,7 @@ const OFFER_MS = 250;
 /** How many tasks are offered at a time, before it is known how many processes are free. */
 const OFFERED_AT_ONCE = 64;
 /** After this time without any worker, the user gets a hint. */
-const PATIENCE_MS = 3000;
+const NOTICE_AFTER_MS = 3000;
 
 /**
  * Processes on other machines, which do tasks for this one. The NATS server gives each task to a free process. A task is
@@ -36,7 +36,7 @@ export class RemoteWorkers<T, R> {
   /** The orders without a worker, the earliest first. */
   #waiting: Order<T, R>[] = [];
   readonly #offers = new Map<string, Offer<T, R>>();
-  readonly #strangers = new Set<string>();
+  readonly #ofOtherBuilds = new Set<string>();
   #lastOrder = 0;
   #lastOffer = 0;
 
@@ -44,9 +44,9 @@ export class RemoteWorkers<T, R> {
     this.#connection = connection;
     this.#warn = warn;
     connection.subscribe(`${this.#inbox}.*`, { callback: (_, message) => this.#receive(message) });
-    connection.subscribe(HERE, { callback: (_, message) => this.#meet(message.json<Introduction>()) });
+    connection.subscribe(HERE, { callback: (_, message) => this.#checkBuild(message.json<Introduction>()) });
     connection.publish(WHO, this.#build);
-    this.#timers.set('patience', PATIENCE_MS, () =>
+    this.#timers.set('notice', NOTICE_AFTER_MS, () =>
       warn(`no worker has answered yet; start one with: npx actorum worker ${url}`),
     );
     this.#tick();
@@ -107,7 +107,7 @@ export class RemoteWorkers<T, R> {
       this.#offers.delete(message.subject);
       order.resolve(null);
     }
-    this.#timers.clear('patience');
+    this.#timers.clear('notice');
     // Where one process was free, there may be more.
     this.#offer(1);
   }
@@ -125,10 +125,10 @@ export class RemoteWorkers<T, R> {
     this.#timers.set('tick', OFFER_MS, () => this.#tick());
   }
 
-  #meet({ build, machine }: Introduction): void {
-    if (build === this.#build) this.#timers.clear('patience');
-    if (build === this.#build || this.#strangers.has(machine)) return;
-    this.#strangers.add(machine);
+  #checkBuild({ build, machine }: Introduction): void {
+    if (build === this.#build) this.#timers.clear('notice');
+    if (build === this.#build || this.#ofOtherBuilds.has(machine)) return;
+    this.#ofOtherBuilds.add(machine);
     this.#warn(
       `the worker on ${machine} gets no seeds, because it runs ${build} and this is ${this.#build}; install the same version on both`,
     );

@@ -5,7 +5,7 @@ import type {
   StateModel,
   TransitionModel,
 } from '../../../runtime/introspection/model.ts';
-import { type Block, balanced, flow, type Span, stack, type Voice, words } from './text.ts';
+import { type Block, balanced, flow, type Role, type Span, stack, words } from './text.ts';
 
 /** Arranges the text in the boxes of states and on arrows. */
 
@@ -43,7 +43,7 @@ const NOTE_WIDTH = 560;
 /** The diameter of the circle for a history state. */
 const HISTORY_SIZE = 28;
 
-export const VOICES: { readonly [kind in ActionKind]: Voice } = {
+export const ROLES: { readonly [kind in ActionKind]: Role } = {
   'updates the context': 'update',
   'emits effects': 'effect',
   'is not implemented here': 'words',
@@ -60,9 +60,9 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   function actionWords(names: readonly string[]): Span[][] {
     return names.map((name, place) => {
       const kind = kinds.get(baseName(name)) ?? 'is not implemented here';
-      const span: Span = { voice: VOICES[kind], text: kind === 'emits effects' ? `›${name}` : name };
-      const before: Span[] = place === 0 ? [{ voice: 'mark', text: '/ ' }] : [];
-      const after: Span[] = place === names.length - 1 ? [] : [{ voice: 'mark', text: ',' }];
+      const span: Span = { role: ROLES[kind], text: kind === 'emits effects' ? `›${name}` : name };
+      const before: Span[] = place === 0 ? [{ role: 'mark', text: '/ ' }] : [];
+      const after: Span[] = place === names.length - 1 ? [] : [{ role: 'mark', text: ',' }];
       return [...before, span, ...after];
     });
   }
@@ -87,9 +87,9 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
       block: flow(parts, room, INDENT),
       transitions: about,
     });
-    const keyword = (text: string): Span[] => [{ voice: 'mark', text }];
+    const keyword = (text: string): Span[] => [{ role: 'mark', text }];
     const listed = (names: readonly string[]): Span[][] =>
-      names.map((text, place) => [{ voice: 'words', text: place === names.length - 1 ? text : `${text},` }]);
+      names.map((text, place) => [{ role: 'words', text: place === names.length - 1 ? text : `${text},` }]);
     const own = [
       ...(tags.length === 0 ? [] : [row([keyword('tags'), ...listed(tags)], [])]),
       ...(invoked.length === 0 ? [] : [row([keyword('invoke'), ...listed(invoked)], [])]),
@@ -100,7 +100,7 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
       const [first] = group as [TransitionModel, ...TransitionModel[]];
       const events = group.map((transition, place) => [
         ...eventWord(transition),
-        ...(place === group.length - 1 ? [] : [{ voice: 'mark', text: ',' } as const]),
+        ...(place === group.length - 1 ? [] : [{ role: 'mark', text: ',' } as const]),
       ]);
       const isIgnored = first.actions.length === 0 && first.guard === null;
       return isIgnored
@@ -154,8 +154,8 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
 /** The name of the guard; `else` if there is none, but an earlier transition for the event has one. */
 function conditionWords({ guard, place, words: said }: TransitionModel): Span[][] {
   if (said !== undefined) return [];
-  if (guard !== null) return [[{ voice: 'guard', text: `[${guard}]` }]];
-  return place === 0 ? [] : [[{ voice: 'mark', text: '[else]' }]];
+  if (guard !== null) return [[{ role: 'guard', text: `[${guard}]` }]];
+  return place === 0 ? [] : [[{ role: 'mark', text: '[else]' }]];
 }
 
 /** The first words of an arrow's label: the event, or the text from an overview, which may be broken into lines. */
@@ -165,7 +165,7 @@ function eventWords(transition: TransitionModel): Span[][] {
 
 /** Events that somebody sends are bold, and those that XState makes are not. */
 function eventWord({ event, label }: TransitionModel): Span[] {
-  return [{ voice: event === label ? 'event' : 'words', text: label }];
+  return [{ role: event === label ? 'event' : 'words', text: label }];
 }
 
 /** Groups transitions that do the same for different events, if each is the only one for its event. */

@@ -7,7 +7,7 @@ import {
 import { escaped } from '../../../util/html/markup.ts';
 import type { Arrow } from './arrows.ts';
 import { anyOf, dotOf } from './arrows.ts';
-import { type Content, VOICES } from './content.ts';
+import { type Content, ROLES } from './content.ts';
 import { moved, overlap, type Point, type Rect, spanned } from './geometry.ts';
 import type { Scene } from './layout.ts';
 import { STYLE } from './style.ts';
@@ -28,20 +28,20 @@ const TIP = 8;
 function legendOf({ isOverview, guards, actions }: ChartModel): Span[] {
   if (isOverview || guards.length + actions.length === 0) return [];
   const guard: Span[] = [
-    { voice: 'mark', text: ' ' },
-    { voice: 'guard', text: '[guard]' },
+    { role: 'mark', text: ' ' },
+    { role: 'guard', text: '[guard]' },
   ];
   const done: Span[] = [
-    { voice: 'update', text: 'update of the context' },
-    { voice: 'effect', text: '›effect' },
-    { voice: 'words', text: 'action' },
+    { role: 'update', text: 'update of the context' },
+    { role: 'effect', text: '›effect' },
+    { role: 'words', text: 'action' },
   ];
-  const voices = new Set(actions.map(({ kind }) => VOICES[kind]));
-  const shown = done.filter(({ voice }) => voices.has(voice));
+  const roles = new Set(actions.map(({ kind }) => ROLES[kind]));
+  const shown = done.filter(({ role }) => roles.has(role));
   return [
-    { voice: 'event', text: 'event' },
+    { role: 'event', text: 'event' },
     ...(guards.length === 0 ? [] : guard),
-    ...shown.flatMap((span, place): Span[] => [{ voice: 'mark', text: place === 0 ? ' / ' : ', ' }, span]),
+    ...shown.flatMap((span, place): Span[] => [{ role: 'mark', text: place === 0 ? ' / ' : ', ' }, span]),
   ];
 }
 
@@ -171,7 +171,7 @@ function contentOf({ placed }: Content, at: Point, source: string): string[] {
 
 /** @param anchor `end` right-aligns the line, so that it never extends beyond `x`, even in a wider font */
 function lineOf({ spans, width }: Line, x: number, y: number, anchor: 'start' | 'end' = 'start'): string {
-  const pieces = spans.map(({ voice, text }: Span) => `<tspan class="${voice}">${escaped(text)}</tspan>`);
+  const pieces = spans.map(({ role, text }: Span) => `<tspan class="${role}">${escaped(text)}</tspan>`);
   const end = anchor === 'end' ? ' text-anchor="end"' : '';
   return `<text x="${n(x)}" y="${n(y)}"${end} textLength="${n(width)}" lengthAdjust="spacingAndGlyphs">${pieces.join('')}</text>`;
 }

@@ -3,9 +3,9 @@ import { widthOf } from './glyphs.ts';
 /** Breaks text in several styles into lines that fit into a width. */
 
 /** The style of a piece of text. Drawings have a CSS class for each. */
-export type Voice = 'name' | 'event' | 'words' | 'guard' | 'update' | 'effect' | 'note' | 'mark';
+export type Role = 'name' | 'event' | 'words' | 'guard' | 'update' | 'effect' | 'note' | 'mark';
 
-export type Span = { readonly voice: Voice; readonly text: string };
+export type Span = { readonly role: Role; readonly text: string };
 
 export type Line = {
   readonly spans: readonly Span[];
@@ -18,7 +18,7 @@ export type Line = {
 /** Lines below each other, with their total size in pixels. */
 export type Block = { readonly lines: readonly Line[]; readonly width: number; readonly height: number };
 
-const SIZES: { readonly [voice in Voice]: number } = {
+const SIZES: { readonly [role in Role]: number } = {
   name: 14,
   event: 12,
   words: 12,
@@ -28,19 +28,19 @@ const SIZES: { readonly [voice in Voice]: number } = {
   note: 11.5,
   mark: 12,
 };
-const BOLD: ReadonlySet<Voice> = new Set(['name', 'event']);
+const BOLD: ReadonlySet<Role> = new Set(['name', 'event']);
 
 export const LINE_HEIGHT = 15;
 
 /** The font size in pixels, and the weight. */
-export function fontOf(voice: Voice): { readonly size: number; readonly bold: boolean } {
-  return { size: SIZES[voice], bold: BOLD.has(voice) };
+export function fontOf(role: Role): { readonly size: number; readonly bold: boolean } {
+  return { size: SIZES[role], bold: BOLD.has(role) };
 }
 
 /** The width of spans on one line, in pixels. */
 export function measure(spans: readonly Span[]): number {
-  return spans.reduce((sum, { voice, text }) => {
-    const { size, bold } = fontOf(voice);
+  return spans.reduce((sum, { role, text }) => {
+    const { size, bold } = fontOf(role);
     return sum + widthOf(text, size, bold);
   }, 0);
 }
@@ -84,16 +84,16 @@ function block(lines: readonly Line[]): Block {
 }
 
 /** Splits plain text into words of one style. */
-export function words(voice: Voice, text: string): Span[][] {
+export function words(role: Role, text: string): Span[][] {
   return text
     .split(/\s+/)
     .filter((word) => word !== '')
-    .map((word) => [{ voice, text: word }]);
+    .map((word) => [{ role, text: word }]);
 }
 
 function spaced(word: readonly Span[]): Span[] {
   const [first, ...rest] = word;
-  return first === undefined ? [] : [{ voice: 'mark', text: ' ' }, first, ...rest];
+  return first === undefined ? [] : [{ role: 'mark', text: ' ' }, first, ...rest];
 }
 
 /** Combines neighbouring spans of the same style, including the space between them. */
@@ -101,9 +101,9 @@ function joined(spans: readonly Span[]): Span[] {
   const all: Span[] = [];
   for (const [place, span] of spans.entries()) {
     const last = all.at(-1);
-    const isGap = span.text === ' ' && spans[place + 1]?.voice === last?.voice;
-    if (last !== undefined && (last.voice === span.voice || isGap)) {
-      all[all.length - 1] = { voice: last.voice, text: last.text + span.text };
+    const isGap = span.text === ' ' && spans[place + 1]?.role === last?.role;
+    if (last !== undefined && (last.role === span.role || isGap)) {
+      all[all.length - 1] = { role: last.role, text: last.text + span.text };
     } else all.push(span);
   }
   return all;

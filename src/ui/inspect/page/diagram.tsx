@@ -1,5 +1,5 @@
 import { useMemo, useRef } from 'preact/hooks';
-import { shortened } from '../../../util/format.ts';
+import { formatSeconds, shortened } from '../../../util/format.ts';
 import { ticksOf, timeText } from '../../../util/html/plot.ts';
 import { type Placed, placedArrows, type Scene, withNames } from './arrows.ts';
 import { useSize } from './frames.tsx';
@@ -143,7 +143,7 @@ function timesIn(
   let last = '';
   return placed.flatMap(({ arrow }) => {
     const t = beganMs(arrow);
-    const text = `${((recording.recordAt(recording.momentAt(t))?.t ?? 0) / 1000).toFixed(2)} s`;
+    const text = formatSeconds(recording.recordAt(recording.momentAt(t))?.t ?? 0, 2);
     if (text === last) return [];
     last = text;
     return [[t, text] as const];

@@ -1,3 +1,4 @@
+import { formatNumber } from '../../../util/format.ts';
 import { tint } from './labels.ts';
 import type { Recording } from './recording.ts';
 
@@ -7,11 +8,9 @@ type BarProps = { readonly recording: Recording; readonly open: (file: File) => 
 export function Bar({ recording, open }: BarProps) {
   const { header, isLive, isOfActors, before, missed, problems } = recording;
   const notes = [
-    ...(before > 0
-      ? [`${before.toLocaleString('en-US')} older records were dropped: memory is bounded.`]
-      : []),
+    ...(before > 0 ? [`${formatNumber(before)} older records were dropped: memory is bounded.`] : []),
     ...(missed > 0
-      ? [`This page was too slow for ${missed.toLocaleString('en-US')} records, and continued after them.`]
+      ? [`This page was too slow for ${formatNumber(missed)} records, and continued after them.`]
       : []),
     ...problems.slice(0, 3),
     ...(problems.length > 3 ? [`and ${problems.length - 3} more such lines`] : []),
@@ -67,7 +66,7 @@ function Verdict({ recording }: Pick<BarProps, 'recording'>) {
       style={tint({ ok: 'good', unknown: 'refusal', illegal: 'lost' }[appearance])}
       title={text}
     >
-      {lostWrites > 0 ? `${lostWrites.toLocaleString('en-US')} acknowledged writes were lost` : text}
+      {lostWrites > 0 ? `${formatNumber(lostWrites)} acknowledged writes were lost` : text}
     </span>
   );
 }

@@ -1,9 +1,9 @@
 import type { World } from '../../../trace/world.ts';
 import { counted } from '../../../util/format.ts';
+import { inWords } from '../../../util/usage.ts';
 import { isCut, type NodeStatus, statusesOf } from './node-status.ts';
 
 /** `n1`, `n1 and n2`, `n1, n2 and n3`. */
-const LIST = new Intl.ListFormat('en-GB');
 
 /**
  * The current moment in one sentence. Of a cluster: the leader, and the nodes that are down, paused or cut off. Of
@@ -45,7 +45,10 @@ function leadershipOf(statuses: readonly NodeStatus[]): string {
   const candidates = withRole('candidate');
   if (candidates.length > 0) {
     const asks = candidates.length === 1 ? 'asks' : 'ask';
-    return `No leader: ${LIST.format(candidates.map(({ name }) => name))} ${asks} for votes`;
+    return `No leader: ${inWords(
+      candidates.map(({ name }) => name),
+      'and',
+    )} ${asks} for votes`;
   }
   if (withRole('follower').length > 0) return 'No leader: the followers wait for one';
   if (withRole('other').length > 0) return 'Every node takes writes';
@@ -58,7 +61,7 @@ function problemOf(
   text: string,
 ): string | null {
   const names = statuses.filter(has).map(({ name }) => name);
-  return names.length === 0 ? null : `${LIST.format(names)} ${names.length === 1 ? 'is' : 'are'} ${text}`;
+  return names.length === 0 ? null : `${inWords(names, 'and')} ${names.length === 1 ? 'is' : 'are'} ${text}`;
 }
 
 /** Describes a partition in which every node can still reach another one. */

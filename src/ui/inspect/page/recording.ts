@@ -98,7 +98,7 @@ export class Recording {
     this.#times.push(t);
     apply(this.#world, record);
     this.picture.add(record, t, this.#world);
-    if (this.records.length > this.#maxRecords) this.#letGo();
+    if (this.records.length > this.#maxRecords) this.#evict();
     this.version += 1;
   }
 
@@ -156,7 +156,7 @@ export class Recording {
     this.version += 1;
   }
 
-  #letGo(): void {
+  #evict(): void {
     const frames = Math.ceil(this.#maxRecords / 10 / KEYFRAME_EVERY);
     const count = frames * KEYFRAME_EVERY;
     this.records.splice(0, count);

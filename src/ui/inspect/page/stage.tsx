@@ -1,4 +1,4 @@
-import { formatMs } from '../../../util/format.ts';
+import { formatMs, formatSeconds } from '../../../util/format.ts';
 import { flightsAt } from './arrows.ts';
 import { Chart } from './chart.tsx';
 import { Cluster } from './cluster.tsx';
@@ -67,7 +67,7 @@ export function Stage(props: Props) {
 function latestNews({ news, isOfActors }: Picture, ms: number): string {
   const latest = news.findLast(({ t }) => t <= ms);
   if (latest === undefined) return '';
-  return isOfActors ? latest.text : `${((ms - latest.t) / 1000).toFixed(2)} s ago: ${latest.text}`;
+  return isOfActors ? latest.text : `${formatSeconds(ms - latest.t, 2)} ago: ${latest.text}`;
 }
 
 function Welcome() {

@@ -7,7 +7,7 @@ import {
 } from '../../../../machines/register/siblings.machine.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import { printVector, type Strategy } from './strategy.ts';
+import { joinVectorContexts, printVector, type Strategy } from './strategy.ts';
 
 const stepper = createStepper(siblingsRegisterMachine);
 
@@ -19,8 +19,7 @@ export const dotted: Strategy = {
   colour: '#009e73',
   keepsSiblings: true,
   countsIncarnations: true,
-  joinContexts: (a, b) =>
-    join((a as VersionVector | null) ?? EMPTY_VECTOR, (b as VersionVector | null) ?? EMPTY_VECTOR),
+  joinContexts: joinVectorContexts,
   createReplica({ node, nodes, incarnation }) {
     let { snapshot } = stepper.start(undefined);
     let floor = 0;

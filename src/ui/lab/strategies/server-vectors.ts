@@ -5,7 +5,7 @@ import {
   join,
   type VersionVector,
 } from '../../../../machines/clocks/version-vector.ts';
-import { printVector, type Strategy } from './strategy.ts';
+import { joinVectorContexts, printVector, type Strategy } from './strategy.ts';
 
 type Held = {
   readonly vector: VersionVector;
@@ -23,8 +23,7 @@ export const serverVectors: Strategy = {
   idea: 'A write whose client had read all versions replaces them. Any other write is added.',
   colour: '#7f7f7f',
   keepsSiblings: true,
-  joinContexts: (a, b) =>
-    join((a as VersionVector | null) ?? EMPTY_VECTOR, (b as VersionVector | null) ?? EMPTY_VECTOR),
+  joinContexts: joinVectorContexts,
   createReplica({ node }) {
     let held: Held = { vector: EMPTY_VECTOR, versions: [] };
     const hold = (vector: VersionVector, versions: Held['versions']) => {

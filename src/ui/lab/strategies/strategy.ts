@@ -1,3 +1,4 @@
+import { EMPTY_VECTOR, join, type VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Json } from '../../../../machines/json.ts';
 
 /**
@@ -110,4 +111,9 @@ export function printVector(
   vector: readonly (readonly [name: string, count: number, ...unknown[]])[],
 ): string {
   return `{${vector.map(([name, count]) => `${name}:${count}`).join(', ')}}`;
+}
+
+/** `joinContexts` of the strategies whose context is a version vector. */
+export function joinVectorContexts(a: Context, b: Context): Context {
+  return join((a as VersionVector | null) ?? EMPTY_VECTOR, (b as VersionVector | null) ?? EMPTY_VECTOR);
 }
