@@ -129,7 +129,7 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
     return refused(`the cluster has ${parts} parts of this restore`);
   if (op.action === 'end') {
     await query(
-      'update $schema.store set restore_time = null, floor = greatest($1, $schema.highest_index() + 1)',
+      "update $schema.store set restore_time = null, skipped = '{}', floor = greatest($1, $schema.highest_index() + 1)",
       [op.floor],
     );
     return DONE;

@@ -1,5 +1,4 @@
 import pg from 'pg';
-import { parse, toClientConfig } from 'pg-connection-string';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
@@ -7,6 +6,7 @@ import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { PostgresPool } from '../options.ts';
 import { MIGRATIONS } from './schema.ts';
+import { configsOf } from './url.ts';
 
 /** A statement has failed. */
 export class DatabaseFailure extends Error {
@@ -18,7 +18,11 @@ export class DatabaseFailure extends Error {
 
   constructor(error: unknown, wasSent: boolean) {
     const { message, code = '', errors } = error as Error & { code?: string; errors?: Error[] };
-    super(message || errors?.[0]?.message || code);
+    super(
+      /client password must be/.test(message)
+        ? 'the server wants a password'
+        : message || errors?.[0]?.message || code,
+    );
     this.code = code;
     // After an error of the classes 08 and 57 the connection ends, perhaps during the commit.
     this.isDefinite = !wasSent || (/^[\dA-Z]{5}$/.test(code) && !/^(E|08|57|58|XX)/.test(code));
@@ -77,6 +81,7 @@ export class Database {
   /** Whether `sslmode` allows a second way to connect, and until when new connections take it. */
   readonly #hasFallback: boolean = false;
   #fallbackUntilMs = 0;
+  #cluster: string | undefined;
   readonly #timeoutsAtUse = new WeakMap<pg.PoolClient, number>();
 
   /** @throws UsageError when the URL is malformed */
@@ -169,6 +174,7 @@ export class Database {
       const [names] = await this.read<{ cluster: string; secret: string }>(
         'select cluster, secret from $schema.store',
       );
+      this.#cluster = names?.cluster;
       return names as NonNullable<typeof names>;
     } catch (error) {
       if (!(error instanceof DatabaseFailure)) throw error;
@@ -179,8 +185,11 @@ export class Database {
     }
   }
 
-  /** Why this program cannot work with a schema of this version; null if it can. */
-  faultOf(version: number): UsageError | null {
+  /** Why this program cannot work with a schema of this version and cluster; null if it can. */
+  faultOf(version: number, cluster = this.#cluster): UsageError | null {
+    // The new workers have another secret, and could not reach the actors of this one.
+    if (cluster !== this.#cluster)
+      return this.#refusal(`its schema ${this.#options.schema} was created again`, 'restart this worker');
     if (version <= MIGRATIONS.length) return null;
     const problem = `its schema ${this.#options.schema} has version ${version}, and this program knows ${MIGRATIONS.length}`;
     return this.#refusal(problem, 'a newer actorum has migrated it, so run that one');
@@ -343,7 +352,7 @@ export class Database {
 
 const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/^28000/, 'check the user in the URL, and add sslmode=verify-full if the server wants TLS'],
-  [/^28/, 'check the user and the password in the URL, or in PGUSER and PGPASSWORD'],
+  [/^28|wants a password/, 'check the user and the password in the URL, or in PGUSER and PGPASSWORD'],
   [/^3D000/, 'create it, or name another one'],
   [/^42501/, 'let an administrator run CREATE SCHEMA $schema AUTHORIZATION USER, and connect as that user'],
   [/^42/, 'the schema $schema has tables of another program; choose another schema'],
@@ -351,43 +360,6 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/does not support SSL/, 'turn TLS on in the server, or write sslmode=prefer'],
   [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
 ];
-
-const TLS_VARIABLES = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'];
-const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
-
-/**
- * The URL as psql reads it. The driver itself ignores three of these variables, and reads `sslmode` in its own way.
- * @returns the ways to connect, the preferred one first
- */
-function configsOf(store: string, option: string): readonly [pg.ClientConfig, pg.ClientConfig?] {
-  const given = new URLSearchParams(/\?(.*)/s.exec(store)?.[1]);
-  const more = new URLSearchParams({ uselibpqcompat: 'true' });
-  for (const name of TLS_VARIABLES) {
-    const value = process.env[`PG${name.toUpperCase()}`];
-    if (value && !given.has(name)) more.set(name, value);
-  }
-  const mode = given.getAll('sslmode').at(-1) ?? more.get('sslmode');
-  if (mode !== null && !SSL_MODES.includes(mode))
-    throw new UsageError(`${option}: sslmode is ${JSON.stringify(mode)}`, `it takes ${SSL_MODES.join(', ')}`);
-  try {
-    // With a bare / or # in the password, its parts would be the port and the database, which messages name.
-    if (/^[^/]*\/\/[^/?#@]*:[^/?#@]*[/#][^?]*@/.test(store)) throw new TypeError();
-    const config = toClientConfig(parse(`${store}${store.includes('?') ? '&' : '?'}${more}`));
-    const strict = { fallback_application_name: 'actorum', keepAlive: true, ...config };
-    if (mode !== 'prefer' && mode !== 'allow') return [strict];
-    const plain = { ...strict, ssl: false };
-    const encrypted = { ...strict, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
-    return mode === 'prefer' ? [encrypted, plain] : [plain, encrypted];
-  } catch (error) {
-    // The URL may have a password, so the message does not repeat it.
-    const reason =
-      error instanceof TypeError || error instanceof URIError ? 'it is no URL' : (error as Error).message;
-    throw new UsageError(
-      `${option}: ${reason}`,
-      'write postgres://USER:PASSWORD@HOST:PORT/DATABASE, with percent-encoded parts',
-    );
-  }
-}
 
 /** The pool of an application may wait for a connection without end. */
 function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {

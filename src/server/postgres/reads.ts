@@ -10,8 +10,9 @@ import { type ActorFilter, type ActorService, PAGE_CHARACTERS, selects, shown } 
 import { type HttpError, unavailable } from '../errors.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 import { type ActorColumns, fromText, partitionOf, rowIn, stepIn, toText } from './rows.ts';
+import type { Topology } from './worker.ts';
 
-type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts'>;
+type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'hasElsewhere'>;
 type Group = ActorSummary & { readonly summary: string; readonly count: number };
 /** The columns of the actor are null if it does not exist. */
 type Found = { readonly position: number } & Pick<ActorColumns, 'index' | 'since_ms' | 'view' | 'details'>;
@@ -57,6 +58,14 @@ export function openReads(
   }
 
   return {
+    hasElsewhere: inBatches(async (types: readonly string[]) => {
+      const [row] = await database
+        .rows<{ topology: Topology }>('topology', [], database.read)
+        .catch(asUnavailable);
+      const known = new Set(row?.topology.codes.flat().map(([type]) => type));
+      return types.map((type) => known.has(type));
+    }),
+
     async read(type, id) {
       const name = nameOf(type, id);
       const found = await find(name).catch((error: HttpError) => error);

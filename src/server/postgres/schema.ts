@@ -15,6 +15,8 @@ const PLANNED = `set search_path = $schema, pg_temp set lock_timeout = '2s'
   set plan_cache_mode = force_generic_plan set enable_seqscan = off set enable_bitmapscan = off
   set enable_hashjoin = off set enable_mergejoin = off set jit = off`;
 const WRITES = `language plpgsql ${PLANNED}`;
+/** A server with `extra_float_digits = 0` rounds the doubles that it sends. So these functions return `::text::numeric`. */
+const READS_TIMES = `language plpgsql stable ${PLANNED} set extra_float_digits = 3`;
 const READS = `language plpgsql stable ${PLANNED}`;
 
 /** A function that returns large rows stops after so many bytes, so that it ends well within a lease. */
@@ -170,7 +172,7 @@ end $$;
 
 create function topology() returns json ${READS} as $$ begin
   return (select json_build_object(
-    'version', version,
+    'version', version, 'cluster', cluster,
     'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
     'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
     'sessions', (select coalesce(json_agg(json_build_object(
@@ -321,14 +323,16 @@ end $$;
 
 -- With the type of the table as its result, a call would wait for a lock before lock_timeout applies.
 create function load_actors(names text[]) returns table (
-  index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint, due_ms double precision,
+  index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint, due_ms numeric,
   partition smallint, needs_recovery boolean, name text, summary text, view text, details text
-) ${READS} as $$
+) ${READS_TIMES} as $$
 declare
   bytes int := 0;
 begin
   for index, born, first_step, next_step, since_ms, due_ms, partition, needs_recovery, name, summary, view, details in
-    select * from actor_rows a where a.name = any(names)
+    select a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric,
+      a.partition, a.needs_recovery, a.name, a.summary, a.view, a.details
+    from actor_rows a where a.name = any(names)
   loop
     return next;
     bytes := bytes + octet_length(view) + octet_length(details);
@@ -377,9 +381,9 @@ end $$;
 
 -- The due timers after a position of the index, and one more.
 create function due_timers(held smallint[], after_ms double precision, after_name text, now_ms double precision, most int)
-returns table (name text, due_ms double precision) ${READS} as $$ begin
+returns table (name text, due_ms numeric) ${READS_TIMES} as $$ begin
   for name, due_ms in
-    select a.name, a.due_ms from actor_rows a
+    select a.name, a.due_ms::text::numeric from actor_rows a
     where a.due_ms is not null and (a.due_ms, a.name) > (after_ms, after_name) and a.partition + 0 = any(held)
     order by a.due_ms, a.name limit most + 1
   loop

@@ -25,7 +25,7 @@ import { asUnavailable, openReads } from './reads.ts';
 import { Router } from './router.ts';
 import { MAX_TYPE_BYTES, PARTITIONS, toText } from './rows.ts';
 import { StepStreams } from './streams.ts';
-import { type Topology, Worker } from './worker.ts';
+import { Worker } from './worker.ts';
 
 /** A worker that has left still answers for so long, until the others have heard of it. */
 const LINGER_MS = 100;
@@ -196,12 +196,6 @@ function backendOf(parts: Parts): OpenBackend {
       actors: {
         ...reads,
         types,
-        async hasElsewhere(type) {
-          const [row] = await database
-            .rows<{ topology: Topology }>('topology', [], database.read)
-            .catch(asUnavailable);
-          return row?.topology.codes.some((code) => code.some(([one]) => one === type)) === true;
-        },
         request(op) {
           worker.witness(op.ifIndex);
           return router.request(op);

@@ -28,6 +28,7 @@ type Code = readonly (readonly [type: string, fingerprint: number])[];
 /** The sessions of all workers, oldest first, and the session of each partition. */
 export type Topology = {
   readonly version: number;
+  readonly cluster: string;
   /** The database has no commit with an index from `first` to before `end`. It has skipped them at a change of its server. */
   readonly skipped: readonly (readonly [first: number, end: number])[];
   /** The different codes that the workers run. */
@@ -300,8 +301,8 @@ export class Worker {
         JSON.stringify(owner.fullMailboxes),
       ),
     );
-    const { version, sessions, owners } = topology;
-    const fault = database.faultOf(version);
+    const { version, cluster, sessions, owners } = topology;
+    const fault = database.faultOf(version, cluster);
     if (fault !== null && this.failure === null) {
       this.failure = `${fault.message}; ${fault.hint}`;
       this.failures.next(this.failure);

@@ -323,6 +323,31 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect.poll(() => sql('select from $schema.outbox'), PATIENT).toEqual([]);
   });
 
+  it('reads the exact times of timers from a server that rounds its numbers', async () => {
+    const { client, store, storeSchema } = await workers();
+    await client.actor('alarm', 'a').send({ type: 'ARM', number: 1, ms: 1e6 + 2 / 3 });
+    const { timers = [] } = (await client.actor('alarm', 'a').getSnapshot()) ?? {};
+    const database = connected(`${store}?options=-c%20extra_float_digits%3D0`, storeSchema);
+    // The search for timers goes on after this time. A rounded one would skip others.
+    const rows = [
+      ...(await database.rows('due_timers', [range(256), 0, '', 0, 1])),
+      ...(await database.rows('load_actors', [['alarm/a']])),
+    ];
+    expect(rows).toMatchObject(range(2).map(() => ({ due_ms: timers[0]?.due })));
+  });
+
+  it('asks the database once for many requests with unknown types', async () => {
+    const { ask } = await workers();
+    const calls = vi.spyOn(Database.prototype, 'rows');
+    onTestFinished(() => calls.mockRestore());
+    await ask(
+      'POST',
+      '/batch',
+      range(100).map((type) => ({ method: 'DELETE', path: `/actors/${type}/a` })),
+    );
+    expect(calls.mock.calls.filter(([name]) => name === 'topology')).toHaveLength(1);
+  });
+
   it('serves reads while backups wait for their clients', async () => {
     const { store, storeSchema } = await newSchema();
     const database = connected(store, storeSchema);
@@ -582,7 +607,10 @@ it.skipIf(!hasPostgres)(
       [0, 1],
       expect.stringContaining('--without-keys'),
     ]);
+    // The indexes of the backup are no sign of a loss, even if this database has skipped them after a restart.
+    await second.sql(`update $schema.store set skipped = '{"[1,1000000)"}'`);
     expect(await move(first, second, '--without-keys')).toEqual([0, 0]);
+    expect(await second.sql("select from $schema.store where skipped = '{}'")).toHaveLength(1);
     expect([await picture(second), await repeat(second)]).toEqual([before, answers]);
     expect([await move(first, second, '--without-keys'), errors.at(-1)]).toEqual([
       [0, 1],
@@ -623,6 +651,11 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       [{ store: `${store}?sslmode=requre` }, /sslmode is "requre"; it takes disable, allow/],
       [{ store: `${as('s3cret')}?sslmode=prefer` }, /password authentication failed/],
       [{ store: `${as('s3cret')}?sslmode=allow` }, /password authentication failed/],
+      [{ store: as('') }, /wants a password.*PGPASSWORD/],
+      [{ store: 'postgres://me:s3cret@one:1,two:2/shop' }, /names several hosts; name one/],
+      [{ store: 'postgres://me:s3cret@one,two/shop' }, /names several hosts; name one/],
+      [{ store: server.urlOf('app', 'a%2Fb%26c') }, /"a\/b&c" does not exist/],
+      [{ store: `${store}?dbname=other` }, /"other" does not exist/],
       [{ store: 'mysql://me:s3cret@host/shop' }, /store is not for PostgreSQL; it takes a URL/],
       [{ store: server.urlOf('app:s3cret', 'none') }, /"none" does not exist; create it/],
       [{ store: server.urlOf('app', storeSchema) }, /encoding is LATIN1/],
@@ -681,18 +714,25 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     await expect(usesTls('plain', 'require')).rejects.toThrow('rejects connection');
     await expect(worker({ store: server.url })).rejects.toThrow(/no encryption.*sslmode/);
     await expect(worker({ store: `${server.url}?sslmode=verify-full` })).rejects.toThrow(/sslrootcert=FILE/);
+    await expect(worker({ store: `${server.url}?sslrootcert=system` })).rejects.toThrow(/unable to verify/);
+    await expect(worker({ store: `${server.url}?sslrootcert=system&sslmode=require` })).rejects.toThrow(
+      /needs sslmode=verify-full/,
+    );
     await (await worker({ store: `${server.url}?sslmode=require` })).stop();
     vi.stubEnv('PGSSLROOTCERT', server.write('ca.crt', ca));
     onTestFinished(() => void vi.unstubAllEnvs());
     await (await worker({ store: `${server.url}?sslmode=verify-full` })).send('register', 'a', write(1));
   });
 
-  it('stops a worker when a newer one migrates the schema', async () => {
+  it.each([
+    ['version = 2', 'a newer actorum'],
+    ["cluster = 'other'", 'was created again'],
+  ])('stops a worker when its schema gets %s', async (change, text) => {
     const { ask, sql } = await workers(1, ACTORS, { logLevel: 'silent' });
-    await sql('update $schema.store set version = 2');
+    await sql(`update $schema.store set ${change}`);
     await expect
       .poll(() => ask('GET', '/health'), PATIENT)
-      .toMatchObject({ status: 503, body: { text: expect.stringContaining('a newer actorum') } });
+      .toMatchObject({ status: 503, body: { text: expect.stringContaining(text) } });
     await expect
       .poll(() => sql('select from $schema.partitions where session is not null'), PATIENT)
       .toEqual([]);

@@ -1,0 +1,72 @@
+import type { ClientConfig } from 'pg';
+import { parse, toClientConfig } from 'pg-connection-string';
+import { UsageError } from '../../util/usage.ts';
+
+const TLS_VARIABLES = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'];
+const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
+
+/**
+ * Reads a URL as libpq does. The driver itself ignores three of the variables for TLS, reads `sslmode` in its own way, and
+ * may connect to another database than the URL names (findings/pg-url-names-another-database.sh).
+ * @param option what errors call the URL. It may have a password, so they do not repeat it
+ * @returns the ways to connect, the preferred one first
+ * @throws UsageError
+ */
+export function configsOf(store: string, option: string): readonly [ClientConfig, ClientConfig?] {
+  const [, base = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(store) ?? [];
+  const parameters = new URLSearchParams(query);
+  parameters.set('uselibpqcompat', 'true');
+  for (const name of TLS_VARIABLES) {
+    const value = process.env[`PG${name.toUpperCase()}`];
+    if (value && !parameters.has(name)) parameters.set(name, value);
+  }
+  const mode = modeIn(parameters, option);
+  const [, hosts = '', path = ''] = /^[^/]*\/\/(?:[^/]*@)?([^/]*)\/?(.*)$/s.exec(base) ?? [];
+  let config: ClientConfig;
+  try {
+    // With a bare / or # in the password, its parts would be the port and the database, which messages name.
+    if (/^[^/]*\/\/[^/?#@]*:[^/?#@]*[/#][^?]*@/.test(store)) throw new TypeError();
+    const database = parameters.get('dbname') ?? decodeURIComponent(path);
+    // The parser would decode other parameters wrongly in a URL with a bare space or percent sign.
+    const url = `${base.replace(/[ #]|%(?![\da-f]{2})/gi, encodeURIComponent)}?${parameters}`;
+    config = hosts.includes(',') ? { host: hosts } : toClientConfig(parse(url));
+    config = {
+      fallback_application_name: 'actorum',
+      keepAlive: true,
+      ...config,
+      ...(database && { database }),
+    };
+  } catch (error) {
+    const reason =
+      error instanceof TypeError || error instanceof URIError ? 'it is no URL' : (error as Error).message;
+    throw new UsageError(
+      `${option}: ${reason}`,
+      'write postgres://USER:PASSWORD@HOST:PORT/DATABASE, with percent-encoded parts',
+    );
+  }
+  if (config.host?.includes(','))
+    throw new UsageError(
+      `${option} names several hosts`,
+      'name one that leads to the primary, by DNS or a proxy',
+    );
+  if (mode !== 'prefer' && mode !== 'allow') return [config];
+  const plain = { ...config, ssl: false };
+  const encrypted = { ...config, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
+  return mode === 'prefer' ? [encrypted, plain] : [plain, encrypted];
+}
+
+/** Checks `sslmode`. It replaces `sslrootcert=system`, which the driver would take for a file, with the CAs of Node. */
+function modeIn(parameters: URLSearchParams, option: string): string | undefined {
+  const mode = parameters.getAll('sslmode').at(-1);
+  if (mode !== undefined && !SSL_MODES.includes(mode))
+    throw new UsageError(`${option}: sslmode is ${JSON.stringify(mode)}`, `it takes ${SSL_MODES.join(', ')}`);
+  if (parameters.get('sslrootcert') !== 'system') return mode;
+  if (mode !== undefined && mode !== 'verify-full')
+    throw new UsageError(
+      `${option}: sslrootcert=system needs sslmode=verify-full`,
+      `write that in place of ${mode}`,
+    );
+  parameters.delete('sslrootcert');
+  parameters.set('sslmode', 'verify-full');
+  return 'verify-full';
+}
