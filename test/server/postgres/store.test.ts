@@ -4,17 +4,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import pg from 'pg';
-import { firstValueFrom, from, take, toArray } from 'rxjs';
+import { firstValueFrom, from, Subject, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
+import { ERROR } from '../../../machines/operations.ts';
 import { Owner } from '../../../src/actors/owner.ts';
+import { duringDeploy } from '../../../src/actors/reads.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { connect } from '../../../src/client/index.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { backupStore } from '../../../src/server/postgres/backup.ts';
 import { Database } from '../../../src/server/postgres/database.ts';
+import { Router } from '../../../src/server/postgres/router.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
+import type { WorkerEvent } from '../../../src/server/postgres/worker.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import {
   hasPgBouncer,
@@ -98,6 +102,25 @@ it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', (
       if (isWellFormed(a) && isWellFormed(b)) expect(order(toText(a), toText(b))).toBe(order(a, b));
     }),
   );
+});
+
+it.each([
+  [1, ERROR.temporarilyUnavailable],
+  [2, ERROR.timeout],
+])('gives the refusal of an older owner for one of %i copies the code %i', async (copies, code) => {
+  const events = new Subject<WorkerEvent>();
+  const peers = () => ['a', 'b'].map((id) => ({ id, isConnected: true }));
+  const transport = { send() {}, keep() {}, peers };
+  const router = new Router('own', { events, owner: null } as never, null as never, transport as never);
+  onTestFinished(() => router.close());
+  const answer = router.request({ type: 'create', actor: 'new', id: '1' });
+  for (const session of ['a', 'b'].slice(0, copies)) {
+    const topology = { sessions: [{ session, process: session }], owners: Array(256).fill(session) };
+    events.next({ type: 'topology', topology: topology as never });
+  }
+  const text = JSON.stringify({ type: 'answer', number: 1, outcome: duringDeploy('no machine'), index: 1 });
+  router.receive([{ text }], 'a');
+  expect((await answer).outcome).toMatchObject({ code });
 });
 
 describe.skipIf(!hasPostgres)('a worker', () => {
@@ -766,6 +789,17 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       .finally(() => held.release());
     await node.stop();
     await pool.end();
+  });
+
+  it('makes running workers join again after each start of the server, and skips indexes once', async () => {
+    const { client, sql } = await workers(2, ACTORS, { logLevel: 'silent' });
+    await sql("update $schema.store set server = 'an earlier one'");
+    const live = 'select from $schema.sessions where ended_at is null and last_index > 1e15';
+    await expect.poll(() => sql(live), PATIENT).toHaveLength(2);
+    expect((await client.actor('register', 'a').send(write(1))).index).toBeGreaterThan(1e15);
+    expect(await sql('select cardinality(skipped), floor from $schema.store')).toEqual([
+      { cardinality: 1, floor: '0' },
+    ]);
   });
 
   it('is noticed after all workers have restarted: a new timeline, and an index of a lost commit', async () => {
