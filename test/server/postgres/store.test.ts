@@ -119,7 +119,7 @@ it.each([
     events.next({ type: 'topology', topology: topology as never });
   }
   const text = JSON.stringify({ type: 'answer', number: 1, outcome: duringDeploy('no machine'), index: 1 });
-  router.receive([{ text }], 'a');
+  router.receive([{ text, bytes: text.length }], 'a');
   expect((await answer).outcome).toMatchObject({ code });
 });
 
