@@ -33,8 +33,6 @@ function readOptions(argv: readonly string[]) {
     baseline: { type: 'string' },
     keep: { type: 'string' },
     repetitions: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help' as const;
   return {

@@ -43,8 +43,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
   const given = parseOptions('bench:check', argv, {
     repetitions: { type: 'string', default: '1' },
     'max-states': { type: 'string', default: '3000000' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   return {

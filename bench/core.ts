@@ -44,8 +44,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
     repetitions: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '1' },
     'no-peers': { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   const count = (option: string, text: string, max: number): number =>

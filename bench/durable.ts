@@ -74,8 +74,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
     dir: { type: 'string', default: 'store' },
     repetitions: { type: 'string', default: '3' },
     seed: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   const count = (option: `--${string}`, text: string, min: number, max: number): number =>

@@ -30,8 +30,6 @@ function readOptions(argv: readonly string[]) {
     open: { type: 'string', default: '10000' },
     seconds: { type: 'string', default: '15' },
     repetitions: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help' as const;
   const count = (name: 'open' | 'seconds' | 'repetitions', max: number) =>

@@ -68,8 +68,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
     seconds: { type: 'string', default: '10' },
     'data-dir': { type: 'boolean', default: false },
     repetitions: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   return {

@@ -72,8 +72,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
     repetitions: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '1' },
     seed: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   const count = (option: string, text: string, max: number): number =>

@@ -65,8 +65,6 @@ function readOptions(argv: readonly string[]) {
     node: { type: 'string', default: process.execPath },
     repetitions: { type: 'string', default: '1' },
     seed: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help' as const;
   const whole = (name: 'count' | 'rate' | 'kills' | 'repetitions' | 'seed', min: number, max: number) =>

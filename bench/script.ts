@@ -25,14 +25,22 @@ export type Script<O extends Options, R extends Row> = {
   readonly subject: (options: O) => string;
 };
 
-/** @throws UsageError on an unknown option, a missing value or an unexpected argument */
+const COMMON_OPTIONS = {
+  json: { type: 'boolean', default: false },
+  help: { type: 'boolean', short: 'h', default: false },
+} as const;
+
+/**
+ * Reads the options of a script, and `--json` and `--help`.
+ * @throws UsageError on an unknown option, a missing value or an unexpected argument
+ */
 export function parseOptions<const T extends ParseArgsConfig['options']>(
   script: string,
   args: readonly string[],
   options: T,
 ) {
   try {
-    return parseArgs({ args: [...args], options, strict: true }).values;
+    return parseArgs({ args: [...args], options: { ...options, ...COMMON_OPTIONS }, strict: true }).values;
   } catch (error) {
     throw new UsageError((error as Error).message, `try: npm run ${script} -- --help`);
   }

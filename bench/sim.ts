@@ -51,8 +51,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
     runs: { type: 'string', default: '40' },
     repetitions: { type: 'string', default: '5' },
     seed: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   return {

@@ -52,8 +52,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
     differing: { type: 'string', default: '1,100,10000' },
     repetitions: { type: 'string', default: '3' },
     seed: { type: 'string', default: '1' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   const count = (option: `--${string}`, text: string, max: number): number =>

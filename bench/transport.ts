@@ -28,8 +28,6 @@ function readOptions(argv: readonly string[]): Options | 'help' {
   const given = parseOptions('bench:transport', argv, {
     seconds: { type: 'string', default: '3' },
     repetitions: { type: 'string', default: '3' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
   });
   if (given.help) return 'help';
   return {
