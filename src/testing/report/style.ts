@@ -80,6 +80,7 @@ h2 { margin-top: 2.4rem; }
 .tiles div { background: var(--panel); border: 1px solid var(--line); border-radius: 10px; padding: 0.6rem 0.75rem; }
 .tiles dt, .tiles small { color: var(--soft); font-size: 0.85rem; }
 .tiles dd { margin: 0; font-size: 1.45rem; font-weight: 650; line-height: 1.25; }
+.tiles dd.text { font-size: 0.95rem; }
 .tiles small { display: block; font-weight: 400; line-height: 1.3; }
 .over-time figure { margin-bottom: 0.8rem; padding: 0.7rem 1rem; border-top-width: 1px; }
 figcaption, .over-time figcaption { font-size: 1rem; margin-bottom: 0.4rem; }

@@ -11,6 +11,8 @@ export type ReportedRun = { readonly source: RunSource; readonly summary: Summar
 
 /** The most rows in a table. A note names the number of omitted rows. */
 const MOST_ROWS = 200;
+/** A longer value is a sentence. In large type its words would not fit into a tile. */
+const LONGEST_NUMBER = 14;
 
 /** Compares the figures of several runs with the same load. */
 export function comparisonTable(runs: readonly ReportedRun[]): string {
@@ -44,7 +46,10 @@ export function tiles({ source, summary }: ReportedRun): string {
     // A history from a file does not say how many messages or faults there were.
     if (source.ran === 'verify' && name === 'messages between nodes') break;
     if (name.startsWith(' ')) cells.push(`${cells.pop()}<small>${name.trim()}: ${escaped(value)}</small>`);
-    else cells.push(`<dt>${name}</dt><dd>${escaped(value)}`);
+    else
+      cells.push(
+        `<dt>${name}</dt><dd${value.length > LONGEST_NUMBER ? ' class="text"' : ''}>${escaped(value)}`,
+      );
   }
   return `<dl class="tiles">${cells.map((cell) => `<div>${cell}</dd></div>`).join('')}</dl>`;
 }
