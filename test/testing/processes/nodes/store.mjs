@@ -68,7 +68,7 @@ function request(client, body) {
   if (me !== 'n1' && !is('local') && !isCached && body.type !== 'echo') return passOn(client, body);
   const answer = perform(body);
   reply(client, body.msg_id, answer);
-  if (is('twice') && requests === 5) reply(client, body.msg_id, answer);
+  if (is('twice') && requests <= 5) reply(client, body.msg_id, answer);
 }
 
 function receive({ src, body }) {
