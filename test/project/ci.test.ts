@@ -43,7 +43,7 @@ describe('.ci/run', () => {
 
   const INSTALLS = [
     'update',
-    'install -y --no-install-recommends chromium',
+    'install -y --no-install-recommends chromium-headless-shell',
     'install -y --no-install-recommends nats-server',
     'install -y --no-install-recommends openssl',
     'install -y --no-install-recommends python3',
