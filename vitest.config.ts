@@ -1,25 +1,22 @@
 import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { MORE } from './test/support/more.ts';
-import { hasPostgres } from './test/support/postgres.ts';
+import { MORE, soakOnly } from './test/support/more.ts';
 
 /** These tests replace modules, so each needs a process of its own. */
-const ISOLATED = ['test/{runtime/accelerate/catalogue,regressions/two-processes-lock-one-directory}.test.ts'];
-
-/** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
-const CONFORMANCE = [
-  'test/server/{repairs,history-and-lists,authorization}.test.ts',
-  'test/{client/ref,cli/actors}.test.ts',
-];
+const ISOLATED = ['test/regressions/two-processes-lock-one-directory.test.ts'];
+/** So does this one. Only the soak runs it, because Vite would have to transform the whole simulator. */
+const CATALOGUE = 'test/runtime/accelerate/catalogue.test.ts';
 
 /** These files take longest. At the end of a run, they would leave a core idle. */
 const LONGEST =
-  /\/(models|readme|namespaces|seeds|installed-package|explain|orders|rolling-restart|serve|nodes|commands|workers|page|own-nodes|imports|reductions|planted|actor-run|hour)\.test\.ts$/;
+  /\/(conformance|installed-package|models|faults|store|page|first-node.*|readme|namespaces|nodes|commands|planted|actor-run|dev|report|kill|owner)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification) => (LONGEST.test(moduleId) ? 0 : 1);
+    // A change of the project ends a process, and the next one has to load and optimize all modules again.
+    const rank = ({ project, moduleId }: TestSpecification) =>
+      project.name === 'isolated' ? 0 : LONGEST.test(moduleId) ? 1 : 2;
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
   }
 }
@@ -49,24 +46,18 @@ const shared = {
   ...COMMON,
   name: 'shared',
   include: ['{test,examples}/**/*.test.ts'],
-  exclude: [...configDefaults.exclude, ...ISOLATED],
+  exclude: [...configDefaults.exclude, ...ISOLATED, CATALOGUE],
   // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
   // Node imports the modules itself. Vite's runner calls a getter at each use of an import: see decision 0062.
   experimental: { viteModuleRunner: false, nodeLoader: false },
   setupFiles: ['test/support/typescript.mjs', ...COMMON.setupFiles],
 };
-const isolated = { ...COMMON, name: 'isolated', include: ISOLATED };
-const postgres = {
-  ...shared,
-  name: 'postgres',
-  include: hasPostgres ? CONFORMANCE : [],
-  env: { ...COMMON.env, TEST_STORE: 'postgres' },
-};
+const isolated = { ...COMMON, name: 'isolated', include: [...ISOLATED, ...soakOnly(CATALOGUE)] };
 
 export default defineConfig({
   test: {
-    projects: [shared, isolated, postgres].map((test) => ({ test })),
+    projects: [shared, isolated].map((test) => ({ test })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/support/build-once.ts'],
     sequence: { sequencer: LongestFirst },

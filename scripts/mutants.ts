@@ -14,7 +14,7 @@ import { MUTANTS, type Mutant } from './mutants.list.ts';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** The maximum duration of a test. A bug may cause an endless loop, which counts as noticed. */
 const TIMEOUT_MS = 120_000;
-const LEFT_OUT = new Set(['node_modules', '.git', 'dist']);
+const LEFT_OUT = new Set(['node_modules', '.git']);
 
 type Verdict = 'noticed' | 'SURVIVED' | 'BROKEN';
 type Run = {
@@ -29,7 +29,7 @@ const HELP = `Usage: npm run mutants -- [--only NAME]
 
 Applies each bug of scripts/mutants.list.ts to a copy of the repository, and runs the test that must notice it.
 
-  --only NAME   only bugs whose name contains NAME
+  --only NAME   only bugs whose name or test file contains NAME
   -h, --help    this text
 
 Exit code: 0 every bug is noticed, 1 a bug is not noticed or does not match the sources, 2 wrong usage.
@@ -51,7 +51,7 @@ function main(args: readonly string[]): number {
     process.stderr.write(`${(error as Error).message}\nTry: npm run mutants -- --help\n`);
     return 2;
   }
-  const mutants = MUTANTS.filter(({ name }) => name.includes(only));
+  const mutants = MUTANTS.filter(({ name, test }) => name.includes(only) || test.includes(only));
   if (mutants.length === 0) {
     process.stderr.write(
       `no bug has "${only}" in its name; the names are: ${MUTANTS.map(({ name }) => name).join(', ')}\n`,
@@ -72,10 +72,10 @@ function copyOfTheTree(): string {
   const copy = mkdtempSync(join(tmpdir(), 'actorum-mutants-'));
   cpSync(ROOT, copy, { recursive: true, filter: (path) => path === ROOT || !LEFT_OUT.has(basename(path)) });
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
-  // This config does not build the bundle. No test of the list uses it, and the build takes longer than most
-  // tests.
-  const alias = JSON.stringify({ 'actorum/check': join(copy, 'src/testing/model-check/index.ts') });
-  const config = `export default { test: { alias: ${alias}, include: ['test/**/*.test.ts'], testTimeout: ${TIMEOUT_MS}, pool: 'forks' } };\n`;
+  // This config does not build the bundle. No test of the list notices its bug through it.
+  const config = `import all from './vitest.config.ts';
+export default { test: { ...all.test.projects[0].test, bail: 1, testTimeout: ${TIMEOUT_MS} } };
+`;
   writeFileSync(join(copy, 'mutants.config.ts'), config);
   return copy;
 }

@@ -3,7 +3,8 @@ import { expect, it } from 'vitest';
 import { testNode } from '../test-node.ts';
 import scenario, { booking, seat } from './seats.ts';
 
-it('keeps its properties in every order of events', () => {
+// This check takes seconds, so only `npm run soak` runs it.
+it.runIf(process.env.MORE)('keeps its properties in every order of events', () => {
   expect(check(scenario)).toMatchObject({ verdict: 'holds', property: null });
 });
 

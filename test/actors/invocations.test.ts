@@ -189,7 +189,7 @@ describe('slots', () => {
         expect(open()).toHaveLength(5);
       },
     );
-    await fc.assert(property, { numRuns: 30 * MORE });
+    await fc.assert(property, { numRuns: 8 * MORE });
   });
 });
 

@@ -12,7 +12,7 @@ function run(ownsProcess: boolean, code: string) {
     ${code}`;
   const { status, stdout } = spawnSync(
     process.execPath,
-    ['--import', 'tsx', '--input-type=module', '-e', program],
+    ['--import', './test/support/typescript.mjs', '--input-type=module', '-e', program],
     { encoding: 'utf8' },
   );
   return [status, stdout.replace(/ at .*/s, '')];

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
 import { inspectCommand } from '../../src/cli/inspect.ts';
+import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PAGE = readFileSync(join(ROOT, 'docs/check.md'), 'utf8');
@@ -88,7 +89,7 @@ describe('actorum check', () => {
     expect(readFileSync(file('lights.html'), 'utf8')).toContain('YOUR_TURN');
   });
 
-  it('writes tests that fail until the system is mended', async () => {
+  it.runIf(SOAK)('writes tests that fail until the system is mended', async () => {
     // A check of single states, one of whole runs, and one that holds in no state.
     const withClaim = (kind: string) =>
       LIGHTS.replace('always,', `${kind},`).replace(

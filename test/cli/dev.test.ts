@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { NodeProcess } from '../end-to-end/node-process.ts';
+import { SOAK } from '../support/more.ts';
 
 const PATIENT = { timeout: 100_000, interval: 50 };
 
@@ -108,7 +109,7 @@ it('reloads when an import changes, keeps actors and timers, and outlasts a synt
   expect(await dev.exit()).toBe(0);
 });
 
-it('exits with 2 if there is no old code that could run on', async () => {
+it.runIf(SOAK)('exits with 2 if there is no old code that could run on', async () => {
   const { save, start } = project();
   save('counter.ts', machine('./absent.ts'));
   const { dev } = start('counter.ts');

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { BUNDLE } from '../end-to-end/node-process.ts';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 
 const cwd = mkdtempSync(join(tmpdir(), 'actorum-new-'));
 afterAll(() => rmSync(cwd, { recursive: true, force: true }));
@@ -40,6 +40,7 @@ it.for([
     const commands = `${stdout.match(/^ {4}.*/gm)?.join('\n')} --time-limit 1 --rate 30 --node-count 1`;
     expect(shell(commands)).toMatchObject({ status: 0, stdout: expect.stringContaining('each equal') });
 
+    if (!SOAK) return;
     const source = join(cwd, `my ${lang}`, file);
     const edited = readFileSync(source, 'utf8').replace(edit[0], edit[1]).replace('  echo(', '  async echo(');
     writeFileSync(source, edited.replaceAll('echo', 'generate'));

@@ -4,6 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
+import { verifyCommand } from '../../src/cli/verify.ts';
+import { runCommand } from '../support/command.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { simulateTransactions } from '../testing/histories/transactions/database.ts';
 
 const BUNDLE = fileURLToPath(new URL('../../dist/actorum.js', import.meta.url));
@@ -16,7 +19,7 @@ function actorum(...args: string[]) {
 
 function verify(text: string, ...args: string[]) {
   writeFileSync(join(folder, 'h.edn'), text);
-  return actorum('verify', 'h.edn', ...args);
+  return runCommand(verifyCommand, ['h.edn', ...args], folder);
 }
 
 /** One operation of Jepsen, from its invocation to its completion. */
@@ -101,8 +104,8 @@ describe("checks Jepsen's histories of", () => {
     ],
     ['kafka', 'a message that the final poll lacks', sends + rewind + poll('{"k" [[0 0] [1 1]]}'), 'unseen'],
     ['kafka', 'final polls without results', sends + poll('{"k" [[0 0]]}') + rewind + poll(''), true],
-  ])('%s: %s', (workload, _, history, expected) => {
-    const { status, stdout, stderr } = verify(history, '-w', workload, '--json');
+  ])('%s: %s', async (workload, _, history, expected) => {
+    const { status, stdout, stderr } = await verify(history, '-w', workload, '--json');
     const valid = expected === true || expected === 'unknown' ? expected : false;
     expect([status, stderr]).toEqual([valid === 'unknown' ? 2 : valid ? 0 : 1, '']);
     expect(JSON.parse(stdout)).toMatchObject({
@@ -113,11 +116,13 @@ describe("checks Jepsen's histories of", () => {
   });
 });
 
-it('takes consistency models, and writes a report with the cycle and the faults', () => {
+it('takes consistency models, and writes a report with the cycle and the faults', async () => {
   const nemesis = (f: string) => `{:type :info, :process :nemesis, :f :${f}, :value "<n1>"}\n`.repeat(2);
   const history = nemesis('start-partition') + STALE + nemesis('stop-partition');
-  expect(verify(history, '-w', 'txn-rw-register', '--consistency-models', 'serializable').status).toBe(0);
-  const { status, stdout } = verify(history, '-w', 'txn-rw-register', '--out', 'new/report.html');
+  expect(
+    (await verify(history, '-w', 'txn-rw-register', '--consistency-models', 'serializable')).status,
+  ).toBe(0);
+  const { status, stdout } = await verify(history, '-w', 'txn-rw-register', '--out', 'new/report.html');
   expect(status).toBe(1);
   expect(stdout).toMatch(
     /^h.edn: 3 operations, 3 ok\nreport: new\/report.html\n[\s\S]*─rw→[\s\S]*\nNOT VALID: .*\n$/,
@@ -130,7 +135,7 @@ it('takes consistency models, and writes a report with the cycle and the faults'
 
 it.each([
   ['lin-kv', 'history.jsonl', []],
-  ['lww-kv', 'history.jsonl', ['--mode', 'lww']],
+  ...soakOnly<[[string, string, string[]]]>(['lww-kv', 'history.jsonl', ['--mode', 'lww']]),
 ])(
   'gives our own history of %s the verdict of its run',
   (workload, file, more) => {
@@ -173,8 +178,8 @@ it.each([
   ['\n{:type :ok]', [], 'h.edn line 2: has a "]"'],
   [STALE, ['-w', 'txn-rw-register', '--out', 'h.edn/report.html'], '--out is "h.edn/report.html"'],
   [STALE, ['-w', 'txn-rw-register', '--out', './h.edn'], 'which is the history'],
-])('exits with 2 for malformed input and wrong usage (%#)', (history, args, message) => {
-  const { status, stdout, stderr } = verify(history, ...args, '--json');
+])('exits with 2 for malformed input and wrong usage (%#)', async (history, args, message) => {
+  const { status, stdout, stderr } = await verify(history, ...args, '--json');
   expect([status, stdout]).toEqual([2, '']);
   expect(stderr).toContain(message);
 });
@@ -183,23 +188,34 @@ it.each([
   ['txn-list-append', op('txn', '[[:r 1 nil]]') + op('txn', '[[:append 1 1]]') + op('txn', '[[:r 1 nil]]')],
   ['txn-rw-register', STALE],
   ['kafka', sends + rewind + poll('{"k" [[0 0] [1 1]]}')],
-])('recognizes %s without -w', (workload, history) => {
-  expect(JSON.parse(verify(history, '--json').stdout)).toMatchObject({ valid: false, workload });
+])('recognizes %s without -w', async (workload, history) => {
+  expect(JSON.parse((await verify(history, '--json')).stdout)).toMatchObject({ valid: false, workload });
 });
 
-it('never writes the report over the history, also through a link', () => {
+it('never writes the report over the history, also through a link', async () => {
   symlinkSync(folder, join(folder, 'link'));
-  expect(verify(STALE, '-w', 'txn-rw-register', '--out', 'link/h.edn').status).toBe(2);
+  expect((await verify(STALE, '-w', 'txn-rw-register', '--out', 'link/h.edn')).status).toBe(2);
   expect(readFileSync(join(folder, 'h.edn'), 'utf8')).toBe(STALE);
 });
 
-it('shows progress on a large file, and says which part the report shows', () => {
-  const events = simulateTransactions({ seed: 1, count: 61_000, write: 'w', isolation: 'serial' });
-  const text = events.map((event) => JSON.stringify(event)).join('\n');
-  const { status, stdout, stderr } = verify(text, '-w', 'txn-rw-register', '--json', '--out', 'large.html');
-  expect([status, JSON.parse(stdout).operations.all.total]).toEqual([0, 61_000]);
-  expect(stderr).toMatch(/^read 4 MiB \(\d+ %\)\n[\s\S]*checking 61,000 operations\n$/);
-  expect(readFileSync(join(folder, 'large.html'), 'utf8')).toContain(
-    'The verdict covers all 61,000 operations',
-  );
-}, 60_000);
+it.runIf(SOAK)(
+  'shows progress on a large file, and says which part the report shows',
+  async () => {
+    const events = simulateTransactions({ seed: 1, count: 61_000, write: 'w', isolation: 'serial' });
+    const text = events.map((event) => JSON.stringify(event)).join('\n');
+    const { status, stdout, stderr } = await verify(
+      text,
+      '-w',
+      'txn-rw-register',
+      '--json',
+      '--out',
+      'large.html',
+    );
+    expect([status, JSON.parse(stdout).operations.all.total]).toEqual([0, 61_000]);
+    expect(stderr).toMatch(/^read 4 MiB \(\d+ %\)\n[\s\S]*checking 61,000 operations\n$/);
+    expect(readFileSync(join(folder, 'large.html'), 'utf8')).toContain(
+      'The verdict covers all 61,000 operations',
+    );
+  },
+  60_000,
+);

@@ -1,24 +1,18 @@
-import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { adminCommand } from '../../src/cli/admin.ts';
+import { runCommand } from '../support/command.ts';
+import { SOAK } from '../support/more.ts';
 import { ProcessCluster } from './cluster.ts';
-import { BUNDLE, NodeProcess } from './node-process.ts';
+import { NodeProcess } from './node-process.ts';
 
 /** `actorum admin` with real nodes. */
 
-type Ran = { readonly code: number; readonly stdout: string; readonly stderr: string };
-
-function admin(...args: readonly string[]): Promise<Ran> {
-  return new Promise((resolve) => {
-    const timed = args.includes('--via') ? [...args, '--timeout-s', '20'] : args;
-    execFile(process.execPath, [BUNDLE, 'admin', ...timed], (error, stdout, stderr) => {
-      resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr });
-    });
-  });
-}
+const admin = (...args: readonly string[]) =>
+  runCommand(adminCommand, args.includes('--via') ? [...args, '--timeout-s', '20'] : args);
 
 describe('a cluster of real processes', () => {
   const dir = mkdtempSync(join(tmpdir(), 'actorum-admin-'));
@@ -41,20 +35,20 @@ describe('a cluster of real processes', () => {
   });
 
   it('shows its members', async () => {
-    const { code, stdout } = await admin('members', '--via', socketOf('n2'));
-    expect(code).toBe(0);
+    const { status, stdout } = await admin('members', '--via', socketOf('n2'));
+    expect(status).toBe(0);
     expect(stdout).toMatch(/^n1 +voter.*\nn2 +voter.*\nn3 +voter.*\nmembers since index 0 of the log\n$/);
     expect(stdout).toMatch(/voter, leads/);
   });
 
   it('adds a node, which gets the earlier writes and still has them after kill -9', async () => {
-    const { code, stdout } = await admin('add', 'n4', '--via', socketOf('n1'), '--json');
+    const { status, stdout } = await admin('add', 'n4', '--via', socketOf('n1'), '--json');
     expect(JSON.parse(stdout)).toMatchObject({
       voters: ['n1', 'n2', 'n3', 'n4'],
       learners: [],
       confirmed: true,
     });
-    expect(code).toBe(0);
+    expect(status).toBe(0);
     await cluster.kill('n4');
     await cluster.start('n4');
     const isRead = ({ type }: { readonly type: string }) => type === 'read_ok';
@@ -76,13 +70,13 @@ describe('a cluster of real processes', () => {
   });
 
   it('refuses to remove an unknown node, and says why', async () => {
-    const { code, stdout, stderr } = await admin('remove', 'n33', '--via', socketOf('n1'), '--json');
+    const { status, stdout, stderr } = await admin('remove', 'n33', '--via', socketOf('n1'), '--json');
     const text = 'n33 is not a member; the members are n1, n2, n4';
-    expect([code, JSON.parse(stdout)]).toEqual([1, { error: { code: 14, text } }]);
+    expect([status, JSON.parse(stdout)]).toEqual([1, { error: { code: 14, text } }]);
     expect(stderr).toBe(`actorum admin: ${text}\n`);
   });
 
-  it('completes a change during which the leader gets kill -9', async () => {
+  it.runIf(SOAK)('completes a change during which the leader gets kill -9', async () => {
     await cluster.start('n5');
     const learning = await admin('add', 'n5', '--learner', '--via', socketOf('n1'), '--json');
     const { leader, learners } = JSON.parse(learning.stdout) as { leader: string; learners: string[] };
@@ -108,7 +102,7 @@ describe('a cluster of real processes', () => {
     await cluster.kill('n2');
     expect(existsSync(socketOf('n2'))).toBe(true);
     await cluster.start('n2');
-    expect((await admin('members', '--local', '--via', socketOf('n2'))).code).toBe(0);
+    expect((await admin('members', '--local', '--via', socketOf('n2'))).status).toBe(0);
     expect(await cluster.end('n2')).toBe(0);
     expect(existsSync(socketOf('n2'))).toBe(false);
   });
@@ -131,8 +125,8 @@ describe('actorum admin', () => {
     [['members', '--via', '10.0.0.1:70'], '--via is "10.0.0.1:70"; it takes the path of a unix socket'],
     [['members', '--frob', ...via], 'there is no option --frob'],
   ])('refuses the arguments %j', async (args, text) => {
-    const { code, stdout, stderr } = await admin(...args);
-    expect([code, stdout]).toEqual([2, '']);
+    const { status, stdout, stderr } = await admin(...args);
+    expect([status, stdout]).toEqual([2, '']);
     expect(stderr).toContain(`actorum: ${text}`);
     expect(stderr.trimEnd().split('\n')).toHaveLength(1);
   });
@@ -145,7 +139,7 @@ describe('actorum admin', () => {
       store.init();
       await store.reply(1);
       const told = await admin('members', '--via', socket, '--json');
-      expect(told.code).toBe(1);
+      expect(told.status).toBe(1);
       expect(JSON.parse(told.stdout)).toMatchObject({ error: { code: 10 } });
     } finally {
       store.child.kill('SIGKILL');
@@ -156,8 +150,8 @@ describe('actorum admin', () => {
       `${socket}.2`,
     );
     try {
-      const { code, stderr } = await admin('members', '--via', `${socket}.2`);
-      expect(code).toBe(1);
+      const { status, stderr } = await admin('members', '--via', `${socket}.2`);
+      expect(status).toBe(1);
       expect(stderr).toBe(
         'actorum admin: the node closed the connection; a change that was requested may still happen\n',
       );
@@ -168,16 +162,16 @@ describe('actorum admin', () => {
   });
 
   it('fails when no node listens at the address', async () => {
-    const { code, stderr } = await admin('members', ...via);
-    expect(code).toBe(1);
+    const { status, stderr } = await admin('members', ...via);
+    expect(status).toBe(1);
     expect(stderr).toMatch(
       /^actorum admin: cannot connect to \/nowhere\/at\/all\.sock: there is no such socket; start a node with --listen /,
     );
   });
 
   it('describes all its actions and options in --help', async () => {
-    const { code, stdout } = await admin('--help');
-    expect(code).toBe(0);
+    const { status, stdout } = await admin('--help');
+    expect(status).toBe(0);
     for (const word of ['members', 'add', 'remove', 'replace', 'transfer', '--via', '--json', 'Examples:']) {
       expect(stdout).toContain(word);
     }

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { NodeProcess } from './node-process.ts';
 
 let node: NodeProcess;
@@ -114,7 +114,7 @@ describe('lin-kv as its specification describes it', () => {
 
   it('answers thousands of requests in one burst exactly once each', async () => {
     node.init();
-    const count = 5000;
+    const count = SOAK ? 5000 : 2000;
     node.send(
       ...Array.from({ length: count }, (_, i) =>
         i % 2 === 0
@@ -202,7 +202,7 @@ describe('after bad input, the node still serves', () => {
     await expectServing();
   });
 
-  it.each([
+  const BAD_FIELDS = [
     ['key', '{"type":"read","msg_id":2}'],
     ['key', '{"type":"write","msg_id":2,"value":"effect"}'],
     ['value', '{"type":"write","msg_id":2,"key":"k"}'],
@@ -219,17 +219,22 @@ describe('after bad input, the node still serves', () => {
     ['key', `{"type":"read","msg_id":2,"key":${'{"a":'.repeat(100_000)}0${'}'.repeat(100_000)}}`],
     ['msg_id', '{"type":"write","msg_id":-2,"key":"k","value":"effect"}'],
     ['msg_id', '{"type":"write","msg_id":"2","key":"k","value":"effect"}'],
-  ])('answers a bad %s with error 12, and executes no part of the request', async (field, body) => {
+  ] as const;
+  it('answers a bad field with error 12, and executes no part of the request', async () => {
     node.send({ type: 'write', msg_id: 50, key: 'k', value: 'before' });
     await node.reply(50);
-    node.sendLines(`{"src":"c1","dest":"n1","body":${body}}`);
-    expect((await node.reply(JSON.parse(body).msg_id)).body).toMatchObject({
-      type: 'error',
-      code: 12,
-      text: expect.stringContaining(`"${field}"`),
-    });
-    node.send({ type: 'read', msg_id: 51, key: 'k' });
-    expect((await node.reply(51)).body.value).toBe('before');
+    for (const [field, body] of BAD_FIELDS) {
+      // The requests have the same numbers, so the earlier replies are discarded.
+      node.output.length = 0;
+      node.sendLines(`{"src":"c1","dest":"n1","body":${body}}`);
+      expect((await node.reply(JSON.parse(body).msg_id)).body, body.slice(0, 100)).toMatchObject({
+        type: 'error',
+        code: 12,
+        text: expect.stringContaining(`"${field}"`),
+      });
+      node.send({ type: 'read', msg_id: 51, key: 'k' });
+      expect((await node.reply(51)).body.value, body.slice(0, 100)).toBe('before');
+    }
   });
 
   it('answers a second init with error 14, and keeps its name', async () => {

@@ -2,6 +2,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { MAX_CRASHES } from '../../src/actors/invocations.ts';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 
 /** Deploys and bugs of the user's code, on real nodes. */
 
@@ -34,7 +35,7 @@ it('an acknowledged state survives a kill and changed code', async () => {
 });
 
 it('code that blocks or throws late harms one actor, and stops no node', async () => {
-  const ids = ['n1', 'n2', 'n3'];
+  const ids = ['n1', ...soakOnly('n2', 'n3')];
   const client = await start(...ids);
   const send = (type: string) => client.actor('careless', type).send({ type });
   const readActor = (type: string) => client.actor('careless', type).getSnapshot();
@@ -62,7 +63,7 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
   expect(ids.filter((id) => nodes.hasEnded(id))).toEqual([]);
 });
 
-it('an invocation that ends its process is suspended, and can be retried', async () => {
+it.runIf(SOAK)('an invocation that ends its process is suspended, and can be retried', async () => {
   const actor = (await start('n1')).actor('careless', 'a');
   const sent = actor.send({ type: 'EXIT' });
   for (let ends = 0; ends < MAX_CRASHES; ends += 1) {

@@ -1,10 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { SOAK, soakOnly } from '../support/more.ts';
+import { SOAK } from '../support/more.ts';
 import { ServedCluster } from '../support/served-cluster.ts';
 
 /** The client with real nodes that are really killed. */
@@ -20,8 +19,8 @@ afterAll(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-it('loses and repeats nothing while leaders are killed, paused and restarted', async () => {
-  const WRITERS = SOAK ? 8 : 4;
+it.runIf(SOAK)('loses and repeats nothing while leaders are killed, paused and restarted', async () => {
+  const WRITERS = 8;
   const clients = Array.from({ length: WRITERS }, () => connect(nodes.urls, { deadlineMs: 60_000 }));
   const [observer] = clients;
   const seen: number[] = [];
@@ -35,12 +34,10 @@ it('loses and repeats nothing while leaders are killed, paused and restarted', a
       added += 1;
       await client.put(`last/${id}`, i);
       expect((await client.get(`last/${id}`, { consistency: 'session' })).value).toBe(i);
-      // At full speed, the clients would take all cores while a node starts.
-      if (!SOAK) await sleep(40);
     }
   };
   const writing = Promise.all(clients.map(write));
-  for (const fault of ['SIGKILL', 'SIGSTOP', 'SIGTERM', ...soakOnly('SIGKILL' as const)] as const) {
+  for (const fault of ['SIGKILL', 'SIGSTOP', 'SIGTERM', 'SIGKILL'] as const) {
     const before = added;
     await expect.poll(() => added, { timeout: 60_000 }).toBeGreaterThan(before + 20);
     const leader = (await nodes.leader('n1')) ?? 'n1';

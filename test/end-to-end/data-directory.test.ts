@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   chmodSync,
@@ -14,8 +13,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { soakOnly } from '../support/more.ts';
-import { BUNDLE, NodeProcess } from './node-process.ts';
+import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
+import { runCommand } from '../support/command.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
+import { NodeProcess } from './node-process.ts';
 
 // The data directory of a real node: only one process can use it, and damage in its files is detected.
 
@@ -73,16 +74,8 @@ function damage(file: string, found: string): void {
 }
 
 async function inspectData(...args: readonly string[]) {
-  const child = spawn(process.execPath, [BUNDLE, 'inspect-data', directory, ...args]);
-  let [stdout, stderr] = ['', ''];
-  child.stdout.on('data', (chunk: Buffer) => {
-    stdout += chunk.toString();
-  });
-  child.stderr.on('data', (chunk: Buffer) => {
-    stderr += chunk.toString();
-  });
-  const [code] = await once(child, 'close');
-  return { code: code as number | null, stdout, stderr };
+  const { status, ...printed } = await runCommand(inspectDataCommand, [directory, ...args]);
+  return { code: status, ...printed };
 }
 
 describe('only one process can use a directory', () => {
@@ -157,7 +150,7 @@ describe('a directory is private', () => {
 describe('a directory has one workload', () => {
   it.each([
     [['lin-kv', 'ryw-kv'], 'lww-kv', 'a log (lin-kv, ryw-kv)'],
-    [['lww-kv', 'lww-kv'], 'lin-kv', 'a conflict store (lww-kv)'],
+    [['lww-kv', ...soakOnly('lww-kv')], 'lin-kv', 'a conflict store (lww-kv)'],
   ])('a directory of %j cannot be used with %s', async (made, other, what) => {
     for (const workload of made) {
       const own = node('--workload', workload);
@@ -203,7 +196,7 @@ describe('damage in a data directory', () => {
     expect((await inspectData()).stdout).toContain('none has used this directory yet');
   });
 
-  it('in a value is reported by inspect-data and by the node, which does not start', async () => {
+  it.runIf(SOAK)('in a value is reported by inspect-data and by the node, which does not start', async () => {
     const file = await fillDatabase(30);
     expect(await inspectData()).toMatchObject({ code: 0 });
     damage(file, 'value 17"');

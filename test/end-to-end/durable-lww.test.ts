@@ -66,7 +66,7 @@ class Writers {
 const valuesOf = (body: Body): readonly { value: number; vc: Vector }[] =>
   body.values as { value: number; vc: Vector }[];
 
-it.each([...soakOnly(1), 3])(
+it.each([1, ...soakOnly(3)])(
   'after kill -9 of all nodes during writes, no acknowledged write is lost, and no event is used twice (%s nodes)',
   async (nodes) => {
     await start(nodes);

@@ -1,4 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
+import { SOAK } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import { type Body, NodeProcess } from './node-process.ts';
 
@@ -85,7 +86,7 @@ it(
   TIMEOUT_MS,
 );
 
-it(
+it.runIf(SOAK)(
   'after kill -9 of all nodes during checkpoints, every acknowledged write can be read, and is applied once',
   async () => {
     await start();

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { checkLinearizability, type HistoryEvent, type Json } from '../../src/testing/histories/index.ts';
 import { Prng } from '../../src/util/prng.ts';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import { type Body, NodeProcess } from './node-process.ts';
 
@@ -122,12 +122,13 @@ async function killAndRestart(names: readonly string[]): Promise<void> {
 }
 
 it(
-  'after kill -9 of one node, a majority or all nodes during writes, every acknowledged write can be read',
+  'after kill -9 of nodes during writes, every acknowledged write can be read',
   async () => {
     const { names } = await start(3);
     await cluster.until({ type: 'write', key: 'first', value: 1 });
     const load = new Load(cluster, 6, 1);
-    for (const victims of [names.slice(0, 1), names.slice(1), names, ...soakOnly(names)]) {
+    while (load.acknowledged.length <= 20) await pause(20);
+    for (const victims of [...soakOnly(names.slice(0, 1), names.slice(1), names), names]) {
       await pause(400);
       await killAndRestart(victims);
       // The running nodes make progress before the next kill.
@@ -143,8 +144,9 @@ it(
   'a cluster of one node has all acknowledged writes after kill -9, and its commit index continues',
   async () => {
     await start(1, '--workload', 'ryw-kv');
+    const rounds = SOAK ? 4 : 2;
     let index = 0;
-    for (let round = 1; round <= 4; round += 1) {
+    for (let round = 1; round <= rounds; round += 1) {
       const asked = Array.from({ length: 20 }, (_, i) =>
         cluster.ask('n1', { type: 'write', key: i, value: round }),
       );
@@ -164,7 +166,7 @@ it(
     expect(await cluster.end('n1')).toBe(0);
     // The node has released its directory, and a new process has all data.
     await cluster.start('n1');
-    expect((await cluster.until({ type: 'read', key: 0 })).value).toBe(4);
+    expect((await cluster.until({ type: 'read', key: 0 })).value).toBe(rounds);
   },
   TIMEOUT_MS,
 );
@@ -255,7 +257,7 @@ it(
   TIMEOUT_MS,
 );
 
-it(
+it.runIf(SOAK)(
   'a cluster continues without a node whose disk is full',
   async () => {
     cluster = new DurableCluster(

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { identityOf } from '../../src/replica/cluster-identity.ts';
+import { soakOnly } from '../support/more.ts';
 import { NodeProcess } from './node-process.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-solutions-'));
@@ -125,7 +126,7 @@ it('ACTORUM_WORKLOAD selects the workload, and ids differ between starts with th
   await talk(as('echo'), ok('echo', { echo: 1 }, { echo: 1 }), refused({ type: 'generate' }, 10, 'echo'));
 });
 
-it.each(['txn-rw-register', 'txn-read-committed'])(
+it.each(['txn-rw-register', ...soakOnly('txn-read-committed')])(
   'a transaction of %s that is too large has no effect',
   async (workload) => {
     const large = ['w', 1, 'x'.repeat(2 ** 20)];

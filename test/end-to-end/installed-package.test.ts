@@ -1,5 +1,15 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, type TestContext } from 'vitest';
@@ -52,7 +62,7 @@ const machine = createMachine({});
 process.exitCode = accelerate(machine) === machine ? 1 : 0;
 `;
 
-describe('the package, installed into an empty project with the newest xstate 5,', () => {
+describe('the package, installed into an empty project,', () => {
   const folder = mkdtempSync(join(tmpdir(), 'installed-'));
   const own = join(folder, 'node_modules/actorum');
   // vitest.config.ts hides the certificates from all other processes.
@@ -64,9 +74,30 @@ describe('the package, installed into an empty project with the newest xstate 5,
     return { status, stdout, stderr };
   }
 
+  /** Links packages of this repository into a project. */
+  function link(project: string, names: readonly string[]): void {
+    for (const name of names) {
+      const path = join(project, 'node_modules', name);
+      mkdirSync(dirname(path), { recursive: true });
+      symlinkSync(resolve('node_modules', name), path);
+    }
+  }
+
+  /** The gate's installation, without a registry. The package finds only the dependencies that it declares. */
+  function unpack(tarball: string): void {
+    mkdirSync(own, { recursive: true });
+    expect(run('tar', '-xzf', tarball, '-C', own, '--strip-components=1')).toMatchObject({ status: 0 });
+    const { bin, dependencies, optionalDependencies, peerDependencies } = JSON.parse(
+      readFileSync(join(own, 'package.json'), 'utf8'),
+    );
+    link(folder, Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies }));
+    mkdirSync(join(folder, 'node_modules/.bin'));
+    symlinkSync(join(own, bin.actorum), join(folder, 'node_modules/.bin/actorum'));
+  }
+
   beforeAll(() => {
     const patience = ['--fetch-retries=0', '--fetch-timeout=30000'];
-    isOffline = run('npm', 'view', 'xstate@5', 'version', ...patience).status !== 0;
+    isOffline = SOAK && run('npm', 'view', 'xstate@5', 'version', ...patience).status !== 0;
     if (isOffline) {
       process.stdout.write(`${UNREACHABLE}\n`);
       return;
@@ -84,38 +115,40 @@ describe('the package, installed into an empty project with the newest xstate 5,
     });
     expect([packed.stderr, packed.status]).toEqual(['', 0]);
     writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
-    const installed = run(
-      'npm',
-      'install',
-      '--no-audit',
-      '--no-fund',
-      // The soak asks the registry for the newest versions.
-      ...(SOAK ? [] : ['--prefer-offline']),
-      // Every dependency must support this version of Node.
-      '--engine-strict',
-      `./${packed.stdout.trim()}`,
-      'xstate@5',
-    );
-    expect(installed).toMatchObject({ status: 0 });
+    const tarball = `./${packed.stdout.trim()}`;
+    // Every dependency must support this version of Node.
+    if (SOAK)
+      expect(
+        run('npm', 'install', '--no-audit', '--no-fund', '--engine-strict', tarball, 'xstate@5'),
+      ).toMatchObject({ status: 0 });
+    else unpack(tarball);
   }, 300_000);
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  /** Defines a test that is skipped if the package could not be installed. */
-  function installed(title: string, test: () => void): void {
-    it(title, ({ skip }) => {
-      skip(isOffline, UNREACHABLE);
-      test();
-    }, 120_000);
+  /** Defines a test that is skipped if the package could not be installed, or if it needs an installation by npm. */
+  function installed(title: string, test: () => void, { needsNpm = false } = {}): void {
+    it.runIf(SOAK || !needsNpm)(
+      title,
+      ({ skip }) => {
+        skip(isOffline, UNREACHABLE);
+        test();
+      },
+      120_000,
+    );
   }
 
   const filesIn = (path: string, ending: RegExp) =>
     readdirSync(join(own, path), { recursive: true, encoding: 'utf8' }).filter((name) => ending.test(name));
 
-  installed('shows its HTTP server and its other packages to npm, and so to audits and overrides', () => {
-    const { status, stdout } = run('npm', 'ls', 'fastify', 'ws');
-    expect(status).toBe(0);
-    expect(stdout).toMatch(/ fastify@\d[\s\S]* ws@\d/);
-  });
+  installed(
+    'shows its HTTP server and its other packages to npm, and so to audits and overrides',
+    () => {
+      const { status, stdout } = run('npm', 'ls', 'fastify', 'ws');
+      expect(status).toBe(0);
+      expect(stdout).toMatch(/ fastify@\d[\s\S]* ws@\d/);
+    },
+    { needsNpm: true },
+  );
 
   installed('has copies of packages only in the executable and the pages, and installs those, too', () => {
     const read = (name: string) => readFileSync(join(own, 'dist', name), 'utf8');
@@ -127,7 +160,8 @@ describe('the package, installed into an empty project with the newest xstate 5,
     expect(sources.filter((source) => source.includes('node_modules'))).toEqual([]);
     const copies = read('LICENSES.txt').match(/^\S+(?= \d+\.\d+\.\d+ \()/gm) ?? ([] as string[]);
     expect(copies).not.toContain('fastify');
-    expect(copies.filter((name) => !existsSync(join(folder, 'node_modules', name)))).toEqual(['preact']);
+    if (SOAK)
+      expect(copies.filter((name) => !existsSync(join(folder, 'node_modules', name)))).toEqual(['preact']);
   });
 
   installed('has every file that its README and its documents link to', () => {
@@ -176,11 +210,15 @@ describe('the package, installed into an empty project with the newest xstate 5,
     }
   });
 
-  installed('has a command for npx', () => {
-    const help = run('npx', '--no-install', 'actorum', '--help');
-    expect([help.status, help.stderr]).toEqual([0, '']);
-    expect(help.stdout).toContain('Usage: actorum <command>');
-  });
+  installed(
+    'has a command for npx',
+    () => {
+      const help = run('npx', '--no-install', 'actorum', '--help');
+      expect([help.status, help.stderr]).toEqual([0, '']);
+      expect(help.stdout).toContain('Usage: actorum <command>');
+    },
+    { needsNpm: true },
+  );
 
   installed('contains the files that its commands need: the simulator, pages, charts and storage', () => {
     const actorum = (...args: readonly string[]) => {
@@ -194,9 +232,9 @@ describe('the package, installed into an empty project with the newest xstate 5,
     actorum('inspect', 'run.jsonl', '--out', 'run.html');
     for (const page of ['report.html', 'run.html'])
       expect(readFileSync(join(folder, page), 'utf8')).toMatch(/^<!doctype html>/i);
-    expect(actorum('charts', 'session', '--format', 'svg')).toContain('<svg');
+    if (SOAK) expect(actorum('charts', 'session', '--format', 'svg')).toContain('<svg');
     writeFileSync(join(folder, 'lamp.ts'), LAMP);
-    expect(actorum('charts', './lamp.ts')).toContain('off --> on : after 5 s');
+    if (SOAK) expect(actorum('charts', './lamp.ts')).toContain('off --> on : after 5 s');
     expect(actorum('charts', './lamp.ts', '--format', 'png', '--out', '.')).toBe('lamp.png\n');
     expect(actorum('lab', 'skew-loss', '--out', 'lab.html')).toContain('lab.html');
     expect(actorum('node', '--data-dir', 'data')).toBe('');
@@ -218,8 +256,11 @@ describe('the package, installed into an empty project with the newest xstate 5,
     beforeAll(() => {
       if (isOffline) return;
       expect(run('node_modules/.bin/actorum', 'new', 'app').stdout).toContain('npm run dev');
-      const options = ['--no-audit', '--no-fund', ...(SOAK ? [] : ['--prefer-offline'])];
-      expect(inApp('install', ...options)).toMatchObject({ status: 0 });
+      if (SOAK) return expect(inApp('install', '--no-audit', '--no-fund')).toMatchObject({ status: 0 });
+      link(app, ['.bin/vite', 'react', 'react-dom', '@xstate/react']);
+      symlinkSync(join(folder, 'node_modules/.bin/actorum'), join(app, 'node_modules/.bin/actorum'));
+      // This repository lacks the plugin of that config, which only reloads components.
+      rmSync(join(app, 'vite.config.ts'));
     }, 600_000);
 
     it.for(['raft', ...soakOnly('postgres' as const)] as const)(

@@ -1,5 +1,6 @@
 import { cpSync, renameSync, rmSync, statSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
+import { SOAK } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import type { Body } from './node-process.ts';
 
@@ -10,24 +11,28 @@ import type { Body } from './node-process.ts';
 let cluster: DurableCluster;
 afterEach(() => cluster.destroy());
 
-it('each node of a cluster can lose its directory in turn, and no write is lost', async () => {
-  cluster = new DurableCluster(['n1', 'n2', 'n3'], ['--log-level', 'info']);
-  await cluster.startAll();
-  for (const [value, name] of cluster.names.entries()) {
-    await cluster.until({ type: 'write', key: name, value });
-    await cluster.kill(name);
-    rmSync(cluster.directory(name), { recursive: true });
-    await cluster.start(name);
-    while (!cluster.log(name).includes(`${name} has all log entries again`)) {
-      await new Promise((resolve) => setTimeout(resolve, 20));
+it.runIf(SOAK)(
+  'each node of a cluster can lose its directory in turn, and no write is lost',
+  async () => {
+    cluster = new DurableCluster(['n1', 'n2', 'n3'], ['--log-level', 'info']);
+    await cluster.startAll();
+    for (const [value, name] of cluster.names.entries()) {
+      await cluster.until({ type: 'write', key: name, value });
+      await cluster.kill(name);
+      rmSync(cluster.directory(name), { recursive: true });
+      await cluster.start(name);
+      while (!cluster.log(name).includes(`${name} has all log entries again`)) {
+        await new Promise((resolve) => setTimeout(resolve, 20));
+      }
+      const logs = cluster.names.map((other) => cluster.log(other)).join('');
+      expect(logs).toContain(`${name} has lost log entries`);
     }
-    const logs = cluster.names.map((other) => cluster.log(other)).join('');
-    expect(logs).toContain(`${name} has lost log entries`);
-  }
-  for (const [value, name] of cluster.names.entries()) {
-    expect((await cluster.until({ type: 'read', key: name })).value).toBe(value);
-  }
-}, 120_000);
+    for (const [value, name] of cluster.names.entries()) {
+      expect((await cluster.until({ type: 'read', key: name })).value).toBe(value);
+    }
+  },
+  120_000,
+);
 
 it('a follower that returns with an old copy of its directory is reported and repaired', async () => {
   // Only the leader that got the acknowledgements can notice the loss, so it must stay on a busy machine.
@@ -62,19 +67,23 @@ it('a follower that returns with an old copy of its directory is reported and re
   expect((await cluster.until({ type: 'read', key: 'a' })).value).toBe(2);
 }, 120_000);
 
-it('members and errors name a node that cannot get a majority for its recovery', async () => {
-  // The leader must stay until the empty node is back.
-  cluster = new DurableCluster(['n1', 'n2'], ['--election-timeout-ms', '4000']);
-  await cluster.startAll();
-  await cluster.until({ type: 'write', key: 'a', value: 1 });
-  const { leader } = await cluster.until({ type: 'members' });
-  const name = leader === 'n1' ? 'n2' : 'n1';
-  await cluster.kill(name);
-  rmSync(cluster.directory(name), { recursive: true });
-  await cluster.start(name);
-  const ask = (request: Body) => cluster.ask(name, request);
-  await expect
-    .poll(async () => (await ask({ type: 'write', key: 'a', value: 2 }))?.text, { timeout: 60_000 })
-    .toContain(`${name} lost log entries`);
-  expect((await ask({ type: 'members', local: true }))?.recovering).toEqual([name]);
-}, 120_000);
+it.runIf(SOAK)(
+  'members and errors name a node that cannot get a majority for its recovery',
+  async () => {
+    // The leader must stay until the empty node is back.
+    cluster = new DurableCluster(['n1', 'n2'], ['--election-timeout-ms', '4000']);
+    await cluster.startAll();
+    await cluster.until({ type: 'write', key: 'a', value: 1 });
+    const { leader } = await cluster.until({ type: 'members' });
+    const name = leader === 'n1' ? 'n2' : 'n1';
+    await cluster.kill(name);
+    rmSync(cluster.directory(name), { recursive: true });
+    await cluster.start(name);
+    const ask = (request: Body) => cluster.ask(name, request);
+    await expect
+      .poll(async () => (await ask({ type: 'write', key: 'a', value: 2 }))?.text, { timeout: 60_000 })
+      .toContain(`${name} lost log entries`);
+    expect((await ask({ type: 'members', local: true }))?.recovering).toEqual([name]);
+  },
+  120_000,
+);

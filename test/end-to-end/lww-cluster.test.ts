@@ -1,4 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
+import { SOAK } from '../support/more.ts';
 import { ProcessCluster } from './cluster.ts';
 import type { Body } from './node-process.ts';
 
@@ -58,18 +59,21 @@ it('a killed node restarts empty, gets all data from its peer, and uses no event
   });
 });
 
-it('a context with events that a node has not received yet is applied when they arrive', async () => {
-  const { ask, until } = bound(await start(['n1', 'n2']));
-  cluster.cut('n1', 'n2');
-  const { vc } = await ask('c1', 'n1', write('first'));
-  await ask('c1', 'n2', write('second', vc));
-  expect(valuesOf(await ask('c1', 'n2', read()))).toEqual(['second']);
-  cluster.heal();
-  expect(valuesOf(await until('c1', 'n1', read(), (body) => !valuesOf(body).includes('first')))).toEqual([
-    'second',
-  ]);
-  expect(valuesOf(await ask('c1', 'n2', read()))).toEqual(['second']);
-});
+it.runIf(SOAK)(
+  'a context with events that a node has not received yet is applied when they arrive',
+  async () => {
+    const { ask, until } = bound(await start(['n1', 'n2']));
+    cluster.cut('n1', 'n2');
+    const { vc } = await ask('c1', 'n1', write('first'));
+    await ask('c1', 'n2', write('second', vc));
+    expect(valuesOf(await ask('c1', 'n2', read()))).toEqual(['second']);
+    cluster.heal();
+    expect(valuesOf(await until('c1', 'n1', read(), (body) => !valuesOf(body).includes('first')))).toEqual([
+      'second',
+    ]);
+    expect(valuesOf(await ask('c1', 'n2', read()))).toEqual(['second']);
+  },
+);
 
 it('a moment of a wrong clock moves only the key that was written then', async () => {
   const { ask } = bound(await start(['n1'], '--mode', 'lww', '--allow-faults'));
@@ -89,7 +93,7 @@ it('a key refuses the 101st write without a context', async () => {
   expect(valuesOf(await ask('c1', 'n1', read()))).toHaveLength(100);
 });
 
-it('a deletion reaches all nodes, and does not delete a concurrent write', async () => {
+it.runIf(SOAK)('a deletion reaches all nodes, and does not delete a concurrent write', async () => {
   const { ask, until } = bound(await start(['n1', 'n2', 'n3'], '--tombstone-grace-ms', '0'));
   const { vc } = await ask('c1', 'n1', write('old'));
   await until('c1', 'n2', read(), (body) => valuesOf(body).length === 1);

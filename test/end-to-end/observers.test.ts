@@ -5,8 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { inspectCommand } from '../../src/cli/inspect.ts';
 import type { TraceRecord } from '../../src/trace/format.ts';
 import { parseHeader, parseRecord } from '../../src/trace/reader.ts';
+import { runCommand } from '../support/command.ts';
+import { SOAK } from '../support/more.ts';
 import { BUNDLE, NodeProcess } from './node-process.ts';
 
 let folder = '';
@@ -64,46 +67,49 @@ describe('a node with a trace or a live view', () => {
     expect([...kinds]).toEqual(['step']);
   });
 
-  it('is not slowed by a reader that does not read the trace, and reports the number of dropped records', async () => {
-    const child = spawn(process.execPath, [BUNDLE, 'node', '--trace', 'fd:3'], {
-      stdio: ['pipe', 'pipe', 'inherit', 'pipe'],
-    });
-    const trace = child.stdio[3] as Readable;
-    trace.pause();
-    let answers = '';
-    child.stdout?.on('data', (chunk) => {
-      answers += String(chunk);
-    });
-    child.stdin?.write(INPUT);
-    const requests = 4000;
-    const value = 'x'.repeat(150);
-    for (let key = 0; key < requests; key += 1) {
-      const body = { type: 'write', key: key % 10, value, msg_id: 1000 + key };
-      child.stdin?.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body })}\n`);
-    }
-    const isAnswered = () => answers.includes(`"in_reply_to":${1000 + requests - 1},`);
-    await expect.poll(isAnswered, { timeout: 20_000 }).toBe(true);
-    let told = '';
-    trace.on('data', (chunk) => {
-      told += String(chunk);
-    });
-    trace.resume();
-    child.stdin?.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body: write(3) })}\n`);
-    await expect.poll(() => told.includes('"kind":"dropped"'), { timeout: 20_000 }).toBe(true);
-    child.stdin?.end();
-    await new Promise((resolve) => child.once('close', resolve));
-    const records = recordsIn(told);
-    const gap = records.findIndex(({ kind }) => kind === 'dropped');
-    const dropped = records[gap];
-    expect(dropped?.kind === 'dropped' ? dropped.count : 0).toBeGreaterThan(requests);
-    // After a gap, the first step of each actor has its whole context again.
-    const after = records.slice(gap).flatMap((record) => (record.kind === 'step' ? [record] : []));
-    for (const actor of ['io', 'raft']) {
-      expect(after.find((record) => record.actor === actor)?.context).toBeDefined();
-    }
-  });
+  it.runIf(SOAK)(
+    'is not slowed by a reader that does not read the trace, and reports the number of dropped records',
+    async () => {
+      const child = spawn(process.execPath, [BUNDLE, 'node', '--trace', 'fd:3'], {
+        stdio: ['pipe', 'pipe', 'inherit', 'pipe'],
+      });
+      const trace = child.stdio[3] as Readable;
+      trace.pause();
+      let answers = '';
+      child.stdout?.on('data', (chunk) => {
+        answers += String(chunk);
+      });
+      child.stdin?.write(INPUT);
+      const requests = 4000;
+      const value = 'x'.repeat(150);
+      for (let key = 0; key < requests; key += 1) {
+        const body = { type: 'write', key: key % 10, value, msg_id: 1000 + key };
+        child.stdin?.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body })}\n`);
+      }
+      const isAnswered = () => answers.includes(`"in_reply_to":${1000 + requests - 1},`);
+      await expect.poll(isAnswered, { timeout: 20_000 }).toBe(true);
+      let told = '';
+      trace.on('data', (chunk) => {
+        told += String(chunk);
+      });
+      trace.resume();
+      child.stdin?.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body: write(3) })}\n`);
+      await expect.poll(() => told.includes('"kind":"dropped"'), { timeout: 20_000 }).toBe(true);
+      child.stdin?.end();
+      await new Promise((resolve) => child.once('close', resolve));
+      const records = recordsIn(told);
+      const gap = records.findIndex(({ kind }) => kind === 'dropped');
+      const dropped = records[gap];
+      expect(dropped?.kind === 'dropped' ? dropped.count : 0).toBeGreaterThan(requests);
+      // After a gap, the first step of each actor has its whole context again.
+      const after = records.slice(gap).flatMap((record) => (record.kind === 'step' ? [record] : []));
+      for (const actor of ['io', 'raft']) {
+        expect(after.find((record) => record.actor === actor)?.context).toBeDefined();
+      }
+    },
+  );
 
-  it('is not slowed by a viewer that does not read', async () => {
+  it.runIf(SOAK)('is not slowed by a viewer that does not read', async () => {
     const node = new NodeProcess(['node', '--inspect']);
     await expect
       .poll(() => node.log, { timeout: 10_000 })
@@ -144,8 +150,7 @@ describe('a node with a trace or a live view', () => {
 });
 
 describe('actorum inspect', () => {
-  const run = (...args: string[]) =>
-    spawnSync(process.execPath, [BUNDLE, 'inspect', ...args], { encoding: 'utf8' });
+  const run = (...args: string[]) => runCommand(inspectCommand, args);
 
   it.each([
     [['--out', 'x.html'], 'inspect takes one trace, not 0'],
@@ -153,13 +158,13 @@ describe('actorum inspect', () => {
     [['/nowhere.jsonl'], '/nowhere.jsonl does not exist'],
     [[BUNDLE], 'is no trace: its first line has no "format":"actorum-trace"'],
     [['x', '--port', 'y'], '--port is "y"'],
-  ])('fails with one line for the arguments %j', (args, message) => {
-    const { status, stderr } = run(...args);
+  ])('fails with one line for the arguments %j', async (args, message) => {
+    const { status, stderr } = await run(...args);
     expect(status).toBe(2);
     expect(stderr).toContain(message);
   });
 
-  it('writes one page that contains the run, and reports damaged lines', () => {
+  it('writes one page that contains the run, and reports damaged lines', async () => {
     const [file, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
     spawnSync(process.execPath, [BUNDLE, 'node', '--trace', file], { input: INPUT });
     const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
@@ -167,7 +172,7 @@ describe('actorum inspect', () => {
     const evil = { kind: 'send', t: 99, id: 99, from: 'n1', to: 'c1', body: { type: 'x', key } };
     const damaged = join(folder, 'damaged.jsonl');
     spawnSync('tee', [damaged], { input: [...lines, JSON.stringify(evil), '{"kind":"st'].join('\n') });
-    const { status, stderr, stdout } = run(damaged, '--out', page);
+    const { status, stderr, stdout } = await run(damaged, '--out', page);
     expect([status, stdout]).toEqual([0, `${page}\n`]);
     expect(stderr).toContain(`line ${lines.length + 2} of ${damaged} is not JSON`);
     const html = readFileSync(page, 'utf8');

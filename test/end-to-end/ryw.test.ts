@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { soakOnly } from '../support/more.ts';
 import { NodeProcess } from './node-process.ts';
 
 const nodes: NodeProcess[] = [];
@@ -21,7 +22,7 @@ afterEach(() => {
 });
 
 describe('a read by token in a cluster whose other nodes do not run', () => {
-  it.each([5, 999])(
+  it.each([5, ...soakOnly(999)])(
     'with token %d gets no reply before the input ends, and the node exits',
     async (token) => {
       const node = start('--workload', 'ryw-kv');
@@ -107,7 +108,7 @@ describe('ryw-kv as its specification describes it', () => {
     expect((await node.reply(2)).body).toMatchObject({ type: 'ryw_read_ok', value: null });
   });
 
-  it.each([3, 999, Number.MAX_SAFE_INTEGER])(
+  it.each([3, ...soakOnly(999, Number.MAX_SAFE_INTEGER)])(
     'answers a token after the end of its log (%d) with error 11 within 900 ms, and continues',
     async (token) => {
       const node = alone();
@@ -143,21 +144,20 @@ describe('ryw-kv as its specification describes it', () => {
 });
 
 describe('a ryw_read with a bad field', () => {
-  it.each([
-    ['last_write_index', -1],
-    ['last_write_index', 1.5],
-    ['last_write_index', '5'],
-    ['last_write_index', null],
-    ['last_write_index', 1e300],
-    ['prefer_follower', 'yes'],
-    ['prefer_follower', 1],
-    ['prefer_follower', null],
-  ])('returns error 12, which names %s, for the value %j', async (field, value) => {
+  it('returns error 12, which names the field', async () => {
     const node = alone();
-    node.send({ type: 'ryw_read', msg_id: 2, key: 'x', [field]: value });
-    const { body } = await node.reply(2);
-    expect(body).toMatchObject({ type: 'error', code: 12 });
-    expect(body.text).toContain(field);
+    const wrong = { last_write_index: [-1, 1.5, '5', null, 1e300], prefer_follower: ['yes', 1, null] };
+    let msgId = 1;
+    for (const [field, values] of Object.entries(wrong)) {
+      for (const value of values) {
+        node.send({ type: 'ryw_read', msg_id: ++msgId, key: 'x', [field]: value });
+        expect((await node.reply(msgId)).body, `${field}: ${value}`).toMatchObject({
+          type: 'error',
+          code: 12,
+          text: expect.stringContaining(field),
+        });
+      }
+    }
   });
 
   it('returns error 12 without a key', async () => {

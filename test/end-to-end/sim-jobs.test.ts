@@ -65,7 +65,7 @@ function isThere(pid: number): boolean {
 }
 
 describe('the child processes of actorum sim', () => {
-  it.each(['SIGINT', ...soakOnly('SIGTERM' as const), 'SIGKILL'] as const)(
+  it.each([...soakOnly('SIGINT' as const, 'SIGTERM' as const), 'SIGKILL'] as const)(
     'end with their parent: %s',
     async (signal) => {
       const process = await begin(2);

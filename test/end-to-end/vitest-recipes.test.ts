@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -57,13 +58,16 @@ it('the test of every path passes, and names the path on which a changed machine
   expect(runVitest()).toMatchObject({ status: 1, output: failure });
 });
 
-it('the test for a committed diagram passes, fails after a change of the machine, and redraws', () => {
-  const [recipe, ...others] = recipesIn('charts.md');
-  expect(others).toEqual([]);
-  writeFileSync(join(project, 'src/diagram.test.ts'), String(recipe));
-  expect(runVitest()).toMatchObject({ status: 0 });
-  changeMachine('2000: {', '3000: {');
-  expect(runVitest()).toMatchObject({ status: 1, output: expect.stringContaining('after 3 s') });
-  expect(runVitest('-u')).toMatchObject({ status: 0 });
-  expect(readFileSync(join(project, 'docs/checkout.svg'), 'utf8')).toContain('after 3 s');
-});
+it.runIf(SOAK)(
+  'the test for a committed diagram passes, fails after a change of the machine, and redraws',
+  () => {
+    const [recipe, ...others] = recipesIn('charts.md');
+    expect(others).toEqual([]);
+    writeFileSync(join(project, 'src/diagram.test.ts'), String(recipe));
+    expect(runVitest()).toMatchObject({ status: 0 });
+    changeMachine('2000: {', '3000: {');
+    expect(runVitest()).toMatchObject({ status: 1, output: expect.stringContaining('after 3 s') });
+    expect(runVitest('-u')).toMatchObject({ status: 0 });
+    expect(readFileSync(join(project, 'docs/checkout.svg'), 'utf8')).toContain('after 3 s');
+  },
+);

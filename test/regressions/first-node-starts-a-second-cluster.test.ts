@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { afterEach, expect, it } from 'vitest';
-import { BUNDLE } from '../end-to-end/node-process.ts';
+import { adminCommand } from '../../src/cli/admin.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
+import { runCommand } from '../support/command.ts';
 
 /**
  * A cluster grew from one node by `--join`. The first node lost its directory, restarted, and acknowledged writes as a
@@ -18,8 +17,9 @@ let cluster: ServedCluster;
 afterEach(() => cluster.end());
 
 async function admin(via: string, ...args: readonly string[]): Promise<string> {
-  const command = [BUNDLE, 'admin', ...args, '--via', cluster.url(via)];
-  return (await promisify(execFile)(process.execPath, command)).stdout;
+  const { status, stdout, stderr } = await runCommand(adminCommand, [...args, '--via', cluster.url(via)]);
+  expect(status, stderr).toBe(0);
+  return stdout;
 }
 
 async function grow(...ids: readonly string[]): Promise<void> {

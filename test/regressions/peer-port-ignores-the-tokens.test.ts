@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { readServeOptions } from '../../src/cli/serve.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
+import { soakOnly } from '../support/more.ts';
 import { eventually } from '../transport/nodes.ts';
 
 /**
@@ -22,7 +23,10 @@ function tokenFile(...lines: readonly string[]): readonly string[] {
 }
 
 it('only a node with an admin token of the cluster can take the place of a member', async () => {
-  const cluster = await ServedCluster.start(['n1', 'n2', 'n3'], ...tokenFile('boss admin', 'clerk write'));
+  const cluster = await ServedCluster.start(
+    ['n1', ...soakOnly('n2'), 'n3'],
+    ...tokenFile('boss admin', 'clerk write'),
+  );
   onTestFinished(() => cluster.end());
   for (const options of [[], tokenFile('clerk admin')]) {
     await cluster.stop('n3');

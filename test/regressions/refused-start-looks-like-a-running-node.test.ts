@@ -3,6 +3,7 @@ import { readNemesis } from '../../src/testing/faults/grammar.ts';
 import { simulate } from '../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../src/testing/simulator/options.ts';
 import { apply, emptyWorld } from '../../src/trace/world.ts';
+import { soakOnly } from '../support/more.ts';
 
 /**
  * Found in the live view of `sim --seed 7`. n2 had led term 3. Its disk was damaged, so every later start was
@@ -13,7 +14,8 @@ import { apply, emptyWorld } from '../../src/trace/world.ts';
  */
 it('a node that cannot start because of its disk is down in the trace', () => {
   const options = { ...drawOptions(7, 'lin-kv'), nodes: 3, nemesis: readNemesis('bit-flip@0.5') };
-  const refusals = [1, 2, 3, 4, 5, 6, 7, 8].flatMap((seed) => {
+  // Seed 5 has a refused start. If a change of the simulator moves it, the soak shows another one.
+  const refusals = [5, ...soakOnly(1, 2, 3, 4, 6, 7, 8)].flatMap((seed) => {
     const world = emptyWorld([]);
     const result = simulate({ ...options, seed }, undefined, (record) => {
       apply(world, record);

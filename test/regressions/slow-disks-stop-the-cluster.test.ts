@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { soakOnly } from '../support/more.ts';
 import { SlowDiskCluster, servedShare } from '../support/slow-disks.ts';
 
 /**
@@ -16,7 +17,7 @@ import { SlowDiskCluster, servedShare } from '../support/slow-disks.ts';
  *   stalled and the disks of a majority have not (`hasStalledDisk`).
  */
 
-const SEEDS = [1, 2, 3, 4, 5];
+const SEEDS = [1, 2, ...soakOnly(3, 4, 5)];
 
 describe.each(SEEDS)('seed %i', (seed) => {
   it.each([

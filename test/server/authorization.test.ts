@@ -12,7 +12,7 @@ import { checkOptions } from '../../src/server/options.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { loadMachines } from '../../src/testing/scenario/load.ts';
-import { ON_POSTGRES, sharedStore } from './own-nodes.ts';
+import { onPostgres, sharedStore } from './own-nodes.ts';
 
 const SECRET = 'the-secret';
 type Context = { owner: string; card: string; since: Map<string, Date> };
@@ -75,7 +75,7 @@ beforeAll(async () => {
   writeFileSync(join(directory, 'tokens'), 'root admin\nreader read\n');
   [serving, withTokens] = await Promise.all([
     start('a'),
-    ON_POSTGRES ? (undefined as never) : start('b', { tokenFile: join(directory, 'tokens') }),
+    onPostgres() ? (undefined as never) : start('b', { tokenFile: join(directory, 'tokens') }),
   ]);
 });
 afterAll(async () => {
@@ -347,7 +347,7 @@ it('keeps the steps of an earlier owner out of a history', async () => {
 });
 
 // PostgreSQL keeps the steps of a deleted actor for a while, so it still has the first answer.
-it.skipIf(ON_POSTGRES)(
+it.skipIf(onPostgres())(
   "shows nothing of another user's actor in the answer to a repeated request",
   async () => {
     const path = '/actors/account/again';
@@ -414,7 +414,7 @@ it('does not prepare a thousand large snapshots for a client that reads none', a
 
 it("keeps a user from spoiling another's numbered requests", async () => {
   const numbered = (n: number) => ({ 'idempotency-key': `client-${n}`, 'idempotency-floor': `${n}` });
-  for (const path of ['/actors/account/USER/n', ...(ON_POSTGRES ? [] : ['/kv/USER/n'])]) {
+  for (const path of ['/actors/account/USER/n', ...(onPostgres() ? [] : ['/kv/USER/n'])]) {
     await ask('bob', ['PUT', path.replace('USER', 'bob'), {}, numbered(900)]);
     expect((await ask('ida', ['PUT', path.replace('USER', 'ida'), {}, numbered(1)])).status).toBeLessThan(
       300,
@@ -436,7 +436,7 @@ it.each<[string, Authorize, number]>([
   expect((await asOperator(['GET', '/actors/account/never']))[0]).toContain('does not exist');
 });
 
-it.skipIf(ON_POSTGRES)(
+it.skipIf(onPostgres())(
   'lets administrators pass, and needs a token for all but keys and actors',
   async () => {
     const tokens: unknown[] = [];
@@ -462,7 +462,7 @@ it.skipIf(ON_POSTGRES)(
   },
 );
 
-it.skipIf(ON_POSTGRES)('takes the hook from a module of --actors', async () => {
+it.skipIf(onPostgres())('takes the hook from a module of --actors', async () => {
   const file = (name: string, text: string) => {
     writeFileSync(join(directory, name), text);
     return join(directory, name);

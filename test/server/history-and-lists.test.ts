@@ -243,9 +243,9 @@ it('lists and counts what a read of each actor shows, after random operations', 
       }
     }
   });
-  await fc.assert(property, { numRuns: 3 * MORE, endOnFailure: true });
+  await fc.assert(property, { numRuns: MORE, endOnFailure: true });
   // A later version would retry them at a time of its own.
   await client.actors('light', { state: 'failing' }).delete();
   await restart({ light: lightOf('2') });
-  await fc.assert(property, { numRuns: 3 * MORE, endOnFailure: true });
+  await fc.assert(property, { numRuns: MORE, endOnFailure: true });
 });

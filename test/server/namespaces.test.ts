@@ -70,25 +70,21 @@ async function survive(faults: { readonly [name: string]: Fault }, ...options: s
   expect(load.check(), `seed ${seed}`).toEqual(verdict);
 }
 
-describe.runIf(reason === null)(
+describe.runIf(SOAK && reason === null)(
   'three machines keep all promises while links and processes fail',
   { timeout: 600_000 },
   () => {
     it('over TCP', async () => {
       network = new Namespaces(IDS);
-      await survive({ ...SILENCE, ...(SOAK && { ...LINKS, ...PROCESSES }) });
+      await survive({ ...SILENCE, ...LINKS, ...PROCESSES });
     });
 
-    it.runIf(SOAK && hasNats)('over NATS, and when one of three servers is killed', async () => {
+    it.runIf(hasNats)('over NATS, and when one of three servers is killed', async () => {
       network = new Namespaces(IDS);
       servers = await startNatsOn(network, IDS);
       const url = `nats://${IDS.map((id) => `${network?.peerAddress(id)}:4222`).join()}`;
       const killServer = { 'a NATS server is killed': () => servers[0]?.kill() };
-      await survive(
-        { ...killServer, ...(SOAK && { ...SILENCE, ...LINKS, ...PROCESSES }) },
-        '--transport',
-        url,
-      );
+      await survive({ ...killServer, ...SILENCE, ...LINKS, ...PROCESSES }, '--transport', url);
     });
   },
 );

@@ -24,60 +24,63 @@ const COURSES = [
   { amount: 5, next: 'CANCEL', states: ['charging', 'paid', 'refunding', 'refunded'] },
 ] as const;
 
-it('no order is paid twice, no timer is lost, and subscribers see every state in order', {
-  timeout: 600_000,
-}, async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'actorum-orders-'));
-  vi.stubEnv('CHARGES', join(directory, 'charges'));
-  const network = whyNoNamespaces() === null ? new Namespaces(IDS) : null;
-  const nodes = await (network
-    ? ServedCluster.startOn(network, IDS, ...OPTIONS)
-    : ServedCluster.start(IDS, ...OPTIONS));
-  const cluster = connect(nodes.urls, { deadlineMs: 120_000 });
-  onTestFinished(async () => {
-    vi.unstubAllEnvs();
-    await cluster.close();
-    await nodes.end();
-    network?.close();
-    rmSync(directory, { recursive: true });
-  });
-  let orders = 0;
-  let isOver = false;
-  async function shop(): Promise<void> {
-    while (!isOver) {
-      orders += 1;
-      const id = `o-${orders}`;
-      const { amount, next, states } = COURSES[orders % COURSES.length] ?? COURSES[0];
-      const first = await cluster.actor<typeof order>('order', id).send({ type: 'PAY', amount });
-      const actor = cluster.actor<typeof order>('order', id, { since: first.index });
-      const seen = [first.value];
-      for await (const { value, status } of actor) {
-        seen.push(value);
-        if (value === 'paid') await actor.send({ type: next });
-        if (status !== 'active') break;
+it.runIf(SOAK)(
+  'no order is paid twice, no timer is lost, and subscribers see every state in order',
+  {
+    timeout: 600_000,
+  },
+  async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'actorum-orders-'));
+    vi.stubEnv('CHARGES', join(directory, 'charges'));
+    const network = whyNoNamespaces() === null ? new Namespaces(IDS) : null;
+    const nodes = await (network
+      ? ServedCluster.startOn(network, IDS, ...OPTIONS)
+      : ServedCluster.start(IDS, ...OPTIONS));
+    const cluster = connect(nodes.urls, { deadlineMs: 120_000 });
+    onTestFinished(async () => {
+      vi.unstubAllEnvs();
+      await cluster.close();
+      await nodes.end();
+      network?.close();
+      rmSync(directory, { recursive: true });
+    });
+    let orders = 0;
+    let isOver = false;
+    async function shop(): Promise<void> {
+      while (!isOver) {
+        orders += 1;
+        const id = `o-${orders}`;
+        const { amount, next, states } = COURSES[orders % COURSES.length] ?? COURSES[0];
+        const first = await cluster.actor<typeof order>('order', id).send({ type: 'PAY', amount });
+        const actor = cluster.actor<typeof order>('order', id, { since: first.index });
+        const seen = [first.value];
+        for await (const { value, status } of actor) {
+          seen.push(value);
+          if (value === 'paid') await actor.send({ type: next });
+          if (status !== 'active') break;
+        }
+        expect(seen, id).toEqual(states);
       }
-      expect(seen, id).toEqual(states);
-      if (!SOAK) await pause(200);
     }
-  }
-  async function disturb(): Promise<void> {
-    for (let fault = 0; fault < 2 * MORE; fault += 1) {
-      await pause(1500);
-      const leader = await leaderOf(nodes.urls);
-      if (fault % 2 === 0) await nodes.stop(leader, 'SIGKILL');
-      else if (network === null) nodes.pause(leader);
-      else network.cut(leader);
-      await pause(2000);
-      network?.heal();
-      nodes.resume(leader);
-      if (nodes.hasEnded(leader)) nodes.run(leader, ...OPTIONS);
-      await Promise.all(IDS.map((id) => nodes.ready(id)));
+    async function disturb(): Promise<void> {
+      for (let fault = 0; fault < 2 * MORE; fault += 1) {
+        await pause(1500);
+        const leader = await leaderOf(nodes.urls);
+        if (fault % 2 === 0) await nodes.stop(leader, 'SIGKILL');
+        else if (network === null) nodes.pause(leader);
+        else network.cut(leader);
+        await pause(2000);
+        network?.heal();
+        nodes.resume(leader);
+        if (nodes.hasEnded(leader)) nodes.run(leader, ...OPTIONS);
+        await Promise.all(IDS.map((id) => nodes.ready(id)));
+      }
+      isOver = true;
     }
-    isOver = true;
-  }
-  await Promise.all([disturb(), ...Array.from({ length: SOAK ? 40 : 6 }, shop)]);
-  // A call may be repeated after a failover, but only with the same key.
-  const keys = new Set(readFileSync(join(directory, 'charges'), 'utf8').trim().split('\n'));
-  expect([keys.size, new Set([...keys].map((key) => key.split('/')[1])).size]).toEqual([orders, orders]);
-  for (const id of IDS) expect(nodes.output(id)).not.toContain('deterministic');
-});
+    await Promise.all([disturb(), ...Array.from({ length: 40 }, shop)]);
+    // A call may be repeated after a failover, but only with the same key.
+    const keys = new Set(readFileSync(join(directory, 'charges'), 'utf8').trim().split('\n'));
+    expect([keys.size, new Set([...keys].map((key) => key.split('/')[1])).size]).toEqual([orders, orders]);
+    for (const id of IDS) expect(nodes.output(id)).not.toContain('deterministic');
+  },
+);

@@ -1,21 +1,18 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { type Cluster, connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
 import { newSchema, sweep } from '../support/postgres.ts';
 import { freePorts } from '../support/served-cluster.ts';
 
-/**
- * The conformance suite: vitest.config.ts runs some files that use `ownNodes` a second time, with workers on PostgreSQL in
- * place of Raft nodes.
- */
-export const ON_POSTGRES = process.env.TEST_STORE === 'postgres';
+/** Whether postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
+export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
 
 /** The store of a single node that a whole file shares. A busy machine must not interrupt its steps. */
 export async function sharedStore(dataDir: string): Promise<Omit<NodeOptions, 'actors'>> {
-  if (!ON_POSTGRES) return { dataDir, electionTimeoutMs: 8000 };
+  if (!onPostgres()) return { dataDir, electionTimeoutMs: 8000 };
   const { store, storeSchema } = await newSchema();
   return { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
 }
@@ -46,7 +43,7 @@ export async function ownNodes(
   const ids = Array.from({ length: count }, (_, place) => `n${place}`);
   const cluster = Object.fromEntries(ids.map((id, place) => [id, addresses[count + place] as string]));
   const { store, storeSchema } =
-    more.store !== undefined ? more : ON_POSTGRES ? await newSchema() : ({} as NodeOptions);
+    more.store !== undefined ? more : onPostgres() ? await newSchema() : ({} as NodeOptions);
   // A busy machine must not interrupt a step.
   const storeOf = (place: number) =>
     store === undefined

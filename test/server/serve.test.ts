@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { serveCommand } from '../../src/cli/serve.ts';
 import { BUNDLE } from '../end-to-end/node-process.ts';
+import { SOAK } from '../support/more.ts';
 import { ServedCluster } from './served-cluster.ts';
 
 let cluster: ServedCluster | null = null;
@@ -24,20 +25,23 @@ async function send(url: string, method = 'GET', value?: unknown, headers = {}):
 }
 
 describe('actorum serve', () => {
-  it('is a durable node without any options but places, and a second one on its port ends', async () => {
-    cluster = await ServedCluster.start(['n1']);
-    const key = `${cluster.url('n1')}/kv/greeting`;
-    expect((await send(key, 'PUT', 'hello')).status).toBe(200);
-    await cluster.stop('n1', 'SIGKILL');
-    cluster.run('n1');
-    await cluster.ready('n1');
-    expect((await send(key)).body).toBe('hello');
-    expect(cluster.output('n1')).toContain(`curl ${key}`);
-    const { host } = new URL(cluster.url('n1'));
-    const args = ['serve', '--http', host, '--data-dir', join(cluster.directory, 'other')];
-    const { status, stderr } = spawnSync(process.execPath, [BUNDLE, ...args], { encoding: 'utf8' });
-    expect([status, stderr]).toEqual([2, expect.stringContaining('EADDRINUSE')]);
-  });
+  it.runIf(SOAK)(
+    'is a durable node without any options but places, and a second one on its port ends',
+    async () => {
+      cluster = await ServedCluster.start(['n1']);
+      const key = `${cluster.url('n1')}/kv/greeting`;
+      expect((await send(key, 'PUT', 'hello')).status).toBe(200);
+      await cluster.stop('n1', 'SIGKILL');
+      cluster.run('n1');
+      await cluster.ready('n1');
+      expect((await send(key)).body).toBe('hello');
+      expect(cluster.output('n1')).toContain(`curl ${key}`);
+      const { host } = new URL(cluster.url('n1'));
+      const args = ['serve', '--http', host, '--data-dir', join(cluster.directory, 'other')];
+      const { status, stderr } = spawnSync(process.execPath, [BUNDLE, ...args], { encoding: 'utf8' });
+      expect([status, stderr]).toEqual([2, expect.stringContaining('EADDRINUSE')]);
+    },
+  );
 
   it('serves every key through every node, survives the loss of one, and hands its leadership over before it stops', async () => {
     cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
@@ -66,7 +70,7 @@ describe('actorum serve', () => {
     expect((await send(`${cluster.url(other)}/kv/a`, 'PUT', 1)).status).toBe(200);
   });
 
-  it('joins a running cluster with one command, and is a voter in the end', async () => {
+  it.runIf(SOAK)('joins a running cluster with one command, and is a voter in the end', async () => {
     cluster = await ServedCluster.start(['n1']);
     await send(`${cluster.url('n1')}/kv/a`, 'PUT', 1);
     await cluster.join('n2', 'n1');

@@ -1,11 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
+import { loadModule } from '../../src/host/load-module.ts';
+import { startNode } from '../../src/server/index.ts';
 import { FORMAT } from '../../src/storage/superblock.ts';
-import { ServedCluster } from '../server/served-cluster.ts';
-import { soakOnly } from '../support/more.ts';
+import { NodeProcess } from '../end-to-end/node-process.ts';
 
 /**
  * Data directories that earlier builds have written. For a new format, run `actorum serve` with `formats/machines.mjs` and
@@ -14,34 +16,41 @@ import { soakOnly } from '../support/more.ts';
 
 const FOLDER = 'test/storage/formats';
 const KEYED = { method: 'PUT', headers: { 'idempotency-key': 'k' } };
-let nodes: ServedCluster;
-afterEach(() => nodes?.end());
-
-/** Starts a node on a copy of a fixture. @returns its directory */
-async function open(fixture: string, before: (directory: string) => void = () => {}): Promise<string> {
-  nodes = await ServedCluster.plan(['n1']);
-  const directory = join(nodes.directory, 'n1');
-  mkdirSync(directory);
+/** Unpacks a fixture. @returns its directory */
+function unpack(fixture: string): string {
+  const directory = mkdtempSync(join(tmpdir(), 'actorum-formats-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
   execFileSync('tar', ['--no-same-owner', '-xzf', `${FOLDER}/${fixture}.tar.gz`, '-C', directory]);
-  before(directory);
-  nodes.run('n1', '--actors', `${FOLDER}/machines.mjs`);
   return directory;
 }
 
-const ask = async (path: string, init?: RequestInit) => (await fetch(nodes.url('n1') + path, init)).json();
+async function start(dataDir: string, actors = {}) {
+  const node = await startNode({
+    dataDir,
+    actors,
+    http: '127.0.0.1:0',
+    logLevel: 'error',
+    electionTimeoutMs: 8000,
+  });
+  onTestFinished(() => node.stop());
+  return {
+    stop: () => node.stop(),
+    ask: async (path: string, init?: RequestInit) => (await fetch(node.url + path, init)).json(),
+  };
+}
+
+const machines = await loadModule(`${FOLDER}/machines.mjs`);
 
 it('the present format has a fixture', () => {
   expect(existsSync(`${FOLDER}/${FORMAT}.tar.gz`)).toBe(true);
 });
 
-it.each(['3-keys', ...soakOnly('4', '5'), '4-checkpoint', '6'])(
+it.each(['3-keys', '4', '4-checkpoint', '5', '6'])(
   'format %s keeps its keys and their idempotency records, also after a restart',
   async (fixture) => {
-    await open(fixture);
-    await nodes.ready('n1');
-    await nodes.stop('n1');
-    nodes.run('n1');
-    await nodes.ready('n1');
+    const directory = unpack(fixture);
+    await (await start(directory, machines)).stop();
+    const { ask } = await start(directory);
     expect([await ask('/kv/a'), await ask('/kv/a', { ...KEYED, body: '{"n":1}' })]).toEqual([
       { n: 1 },
       { index: 2 },
@@ -57,8 +66,7 @@ it.each([
 ])(
   'format %s keeps an actor with its child, its timer, its open promise, its outbox and its idempotency record',
   async (fixture, key) => {
-    await open(fixture);
-    await nodes.ready('n1');
+    const { ask } = await start(unpack(fixture), machines);
     expect(await ask('/actors/job?status=active&version=1')).toMatchObject({ items: [{ id: 'a' }] });
     expect(await ask('/actors/job/a', { ...KEYED, body: '{}' })).toMatchObject({
       index: 3,
@@ -78,12 +86,20 @@ it('format 3 with actors is refused, and stays as it is', async () => {
         .update(readFileSync(join(directory, file)))
         .digest('hex'),
     );
-  let before: string[] = [];
-  const directory = await open('3-actors', (path) => {
-    before = digestOf(path);
-  });
-  await expect(nodes.ready('n1')).rejects.toThrow(
-    /exited with 1.*has actors in format 3.*start the earlier version/s,
-  );
+  const directory = unpack('3-actors');
+  const before = digestOf(directory);
+  const node = new NodeProcess([
+    'serve',
+    '--data-dir',
+    directory,
+    '--http',
+    '127.0.0.1:0',
+    '--actors',
+    `${FOLDER}/machines.mjs`,
+  ]);
+  expect([await node.exit(), node.log]).toEqual([
+    1,
+    expect.stringMatching(/has actors in format 3.*start the earlier version/s),
+  ]);
   expect(digestOf(directory)).toEqual(before);
 });

@@ -10,7 +10,7 @@ import type { Step } from '../../../src/runtime/step.ts';
 import { driverOf, type ObservedStep, type Reference } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
 import { partOf } from './raft.parts.ts';
 import { raftReference, timersOf } from './raft.reference.ts';
@@ -196,8 +196,9 @@ describe('the actors of a cluster', () => {
         play(happenings, witness);
         for (const [state, count] of witness.visited) visited.set(state, (visited.get(state) ?? 0) + count);
       }),
-      { seed: 17, numRuns: 30 * MORE },
+      { seed: 17, numRuns: SOAK ? 30 * MORE : 8 },
     );
+    if (!SOAK) return;
     const steps = [...visited.values()].reduce((sum, count) => sum + count, 0);
     expect(steps).toBeGreaterThan(10_000);
     // The run visits all states except two. A node leaves `awaitingInit` with its first line, and `resigning`

@@ -182,7 +182,7 @@ describe('a node behind real pipes', () => {
     async () => {
       const all = longest(pathsOf(model).paths);
       // Runs four at a time, because a process spends most of its time on its start.
-      const some = all.filter((_, at) => SOAK || at % 4 === 0);
+      const some = all.filter((_, at) => SOAK || at % 9 === 0);
       for (let i = 0; i < some.length; i += 4) await Promise.all(some.slice(i, i + 4).map(drive));
       // The exact number shows when a change of the model removes paths.
       expect(all.length).toBe(35);

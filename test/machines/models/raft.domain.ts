@@ -261,22 +261,21 @@ function acknowledgements(snapshot: Snapshot, { speakers }: Bounds): Event[] {
   const answers = ['n9', ...speakers].flatMap((from): AppendResponse[] => {
     const known = progress[from];
     const told = Math.min(ownLog.writtenIndex, (known?.next ?? 1) - 1);
-    const answer = { type: 'append.response', from, term } as const;
-    const good = { ...answer, success: true, conflict: null } as const;
+    const answer = (index: number, round: number, conflict: AppendResponse['conflict']): AppendResponse => ({
+      type: 'append.response',
+      from,
+      term,
+      success: conflict === null,
+      conflict,
+      index,
+      round,
+    });
     return [
-      { ...good, index: Math.max(told, known?.match ?? 0), round: reads.round },
-      { ...good, index: known?.match ?? 0, round: 0 },
-      {
-        ...answer,
-        success: false,
-        index: told,
-        conflict: { term: 0, index: Math.min(told, lastIndex(log)) },
-        round: 0,
-      },
+      answer(Math.max(told, known?.match ?? 0), reads.round, null),
+      answer(known?.match ?? 0, 0, null),
+      answer(told, 0, { term: 0, index: Math.min(told, lastIndex(log)) }),
       // A follower with an empty log. The leader may have truncated the entries that it needs.
-      ...(log.base.index === 0
-        ? []
-        : [{ ...answer, success: false, index: told, conflict: { term: 0, index: 1 }, round: 0 } as const]),
+      ...(log.base.index === 0 ? [] : [answer(told, 0, { term: 0, index: 1 })]),
     ];
   });
   return [...votes, ...answers, ...['n9', ...speakers].flatMap((from) => answersToChunks(snapshot, from))];
@@ -289,14 +288,19 @@ function acknowledgements(snapshot: Snapshot, { speakers }: Bounds): Event[] {
 function answersToChunks({ context: { term, progress, reads } }: Snapshot, from: string): SnapshotResponse[] {
   const known = progress[from];
   const sent = known?.snapshot?.checkpoint ?? { index: known?.match ?? 0, term: 0 };
-  const answer = { type: 'snapshot.response', from, term } as const;
-  const ofThis = { ...answer, index: sent.index, snapshotTerm: sent.term };
+  const answer = (
+    index: number,
+    snapshotTerm: number,
+    next: string | null,
+    done: boolean,
+    round = 0,
+  ): SnapshotResponse => ({ type: 'snapshot.response', from, term, index, snapshotTerm, next, done, round });
   return [
-    { ...ofThis, next: null, done: false, round: reads.round },
-    { ...ofThis, next: 'a', done: false, round: 0 },
-    { ...ofThis, snapshotTerm: sent.term + 1, next: 'a', done: false, round: 0 },
-    { ...ofThis, next: null, done: true, round: 0 },
-    { ...answer, index: sent.index + 1, snapshotTerm: sent.term, next: 'a', done: false, round: 0 },
+    answer(sent.index, sent.term, null, false, reads.round),
+    answer(sent.index, sent.term, 'a', false),
+    answer(sent.index, sent.term + 1, 'a', false),
+    answer(sent.index, sent.term, null, true),
+    answer(sent.index + 1, sent.term, 'a', false),
   ];
 }
 

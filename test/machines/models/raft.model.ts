@@ -4,6 +4,7 @@ import type { AppendRequest, Entry, SnapshotRequest } from '../../../machines/ra
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { Model } from '../../../src/testing/paths/index.ts';
+import { SOAK } from '../../support/more.ts';
 import { restored } from '../../support/raft-chart.ts';
 import { changing, compacting, sending } from './raft.compacted.ts';
 import { type Bounds, raftDomain } from './raft.domain.ts';
@@ -171,6 +172,9 @@ const NO_CHANGE =
 const PASSES_THROUGH =
   'an established leader goes on to serving in the same step, and neither state has entry actions';
 
+/** The gate takes two fifths of these walks, which still cover the chart. */
+const some = (count: number) => (SOAK ? count : (2 * count) / 5);
+
 const subject: Subject<Machine> = {
   machine: raftMachine,
   worlds: [
@@ -180,19 +184,31 @@ const subject: Subject<Machine> = {
       states: 147,
     },
   ],
+  kindOf: ({ input, state, events }) =>
+    JSON.stringify([
+      input.voters,
+      state.value,
+      state.context.votedFor,
+      events.slice(-2).map(({ type }) => type),
+    ]),
   walks: [
-    { model: raftDomain(WIDE, [1, 2, 3, 5].map(cluster)), seed: 3, count: 60, steps: 150 },
+    { model: raftDomain(WIDE, [1, 2, 3, 5].map(cluster)), seed: 3, count: some(60), steps: 150 },
     {
       model: inOffice(WIDE, [{ ...cluster(3), restored: RESTORED }, cluster(1), cluster(5)]),
       seed: 6,
-      count: 30,
+      count: some(30),
       steps: 120,
     },
-    { model: raftDomain(MOVING, [cluster(3), JOINING, LEARNING]), seed: 3, count: 40, steps: 150 },
-    { model: inOffice(MOVING, [cluster(3), cluster(1), IN_CHANGE, LEAVING]), seed: 6, count: 60, steps: 200 },
-    { model: stalling(WIDE), seed: 8, count: 20, steps: 120 },
-    { model: sending(WIDE), seed: 4, count: 30, steps: 150 },
-    { model: compacting(WIDE), seed: 5, count: 30, steps: 100 },
+    { model: raftDomain(MOVING, [cluster(3), JOINING, LEARNING]), seed: 3, count: some(40), steps: 150 },
+    {
+      model: inOffice(MOVING, [cluster(3), cluster(1), IN_CHANGE, LEAVING]),
+      seed: 6,
+      count: some(60),
+      steps: 200,
+    },
+    { model: stalling(WIDE), seed: 8, count: some(20), steps: 120 },
+    { model: sending(WIDE), seed: 4, count: some(30), steps: 150 },
+    { model: compacting(WIDE), seed: 5, count: some(30), steps: 100 },
     {
       model: changing({ ...MOVING, changes: CHANGES.slice(0, 2) }, [IN_CHANGE, LEAVING, SHRINKING]),
       seed: 7,

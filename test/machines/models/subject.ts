@@ -5,6 +5,7 @@ import {
   Coverage,
   coverageFaults,
   driverOf,
+  type FoundPath,
   type Model,
   type MutantKind,
   mutantsOf,
@@ -17,6 +18,7 @@ import {
   takePath,
   takeWalk,
 } from '../../../src/testing/paths/index.ts';
+import { SOAK } from '../../support/more.ts';
 
 type Walks<M extends AnyStateMachine> = {
   readonly model: Model<M>;
@@ -33,6 +35,8 @@ export type Subject<M extends AnyStateMachine> = {
    * Small models, which are tested on every path. The exact number of states shows when a model loses some.
    */
   readonly worlds: readonly { readonly model: Model<M>; readonly states: number }[];
+  /** For a chart with too many paths. The gate takes the first path of each kind, and the soak takes all. */
+  readonly kindOf?: (path: FoundPath<M>) => string;
   /** Large models, which are tested on random walks. */
   readonly walks: readonly Walks<M>[];
   readonly reference: Reference<M>;
@@ -72,7 +76,7 @@ export type ChartTests = {
 
 export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): ChartTests {
   const { machine, worlds, walks, reference, alarms = [], uncoverable = {} } = subject;
-  const { equivalent = {}, harmless = {} } = subject;
+  const { equivalent = {}, harmless = {}, kindOf } = subject;
   const chart = machine.id;
   const explored = once(() => worlds.map(({ model }) => pathsOf(model)));
   const paths = once(() => explored().flatMap((world) => world.paths));
@@ -86,7 +90,8 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
     }),
     cover: () => {
       const coverage = new Coverage(machine);
-      for (const path of paths()) takePath(path, coverage, reference);
+      const taken = SOAK || kindOf === undefined ? paths() : firstOfEach(paths(), kindOf);
+      for (const path of taken) takePath(path, coverage, reference);
       for (const { model, steps, seed, count } of walks) {
         const property = fc.property(choices(steps), (numbers) => {
           takeWalk(model, numbers, coverage, reference);
@@ -97,7 +102,7 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
       const report = coverage.report();
       const faults = coverageFaults(report, uncoverable);
       const walked = walks.reduce((sum, { count }) => sum + count, 0);
-      return { report, paths: paths().length, walks: walked, reasons: uncoverable, faults };
+      return { report, paths: taken.length, walks: walked, reasons: uncoverable, faults };
     },
     mutants: () => {
       // Random walks detect most mutants soonest, so they run first.
@@ -162,6 +167,11 @@ function sampleWalks<M extends AnyStateMachine>({ walks, machine, reference }: S
  */
 function choices(steps: number): fc.Arbitrary<number[]> {
   return fc.array(fc.nat(), { minLength: 1, maxLength: steps + 1, size: 'max' });
+}
+
+function firstOfEach<T>(all: readonly T[], kindOf: (one: T) => string): T[] {
+  const kinds = new Set<string>();
+  return all.filter((one) => kinds.size < kinds.add(kindOf(one)).size);
 }
 
 function once<T>(make: () => T): () => T {

@@ -8,6 +8,7 @@ import {
   serialize,
   type World,
 } from '../../support/causal-cluster.ts';
+import { SOAK } from '../../support/more.ts';
 
 /** A state of the cluster, and the events that led to it. */
 type Branch = { readonly world: World; readonly story: readonly string[] };
@@ -70,7 +71,7 @@ function explore(nodes: number, depth: number): number[] {
 }
 
 describe('the versions of a key, in every schedule of a few events', () => {
-  it('are exactly the ones that no write has replaced: two nodes, four events', () => {
+  it.runIf(SOAK)('are exactly the ones that no write has replaced: two nodes, four events', () => {
     expect(explore(2, 4)).toEqual([4, 40, 540, 9656]);
   });
 

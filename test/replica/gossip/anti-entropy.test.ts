@@ -3,6 +3,7 @@ import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
 import { answer, MESSAGE_BYTES, opening } from '../../../src/replica/gossip/anti-entropy.ts';
 import { Items, idOf, serializeItem } from '../../../src/replica/gossip/items.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
+import { SOAK } from '../../support/more.ts';
 
 /**
  * A store with this number of keys. The keys in `changed` have a later entry, and those in `missing` have
@@ -90,7 +91,7 @@ describe('a comparison of two stores', () => {
     }
   });
 
-  it('needs little more for many keys than for few', () => {
+  it.runIf(SOAK)('needs little more for many keys than for few', () => {
     const cost = (keys: number) => repair(store(keys, new Set([7])), store(keys)).bytes;
     expect(cost(32_000)).toBeLessThan(cost(500) * 4);
   });

@@ -8,7 +8,6 @@ import { check, type Model } from '../../../src/testing/model-check/index.ts';
 import { ownershipModel } from '../../../src/testing/model-check/protocols/ownership.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
-import { SOAK } from '../../support/more.ts';
 import { simulateActors } from '../../testing/scenario/simulate.ts';
 
 /**
@@ -36,7 +35,7 @@ const SEEDS = [
   ['txn-read-committed', [3]],
 ] as const;
 /** The number of snapshots, and of events, that are combined for each chart. */
-const COMBINED = SOAK ? 60 : 25;
+const COMBINED = 60;
 
 vi.mock('../../../src/runtime/step.ts', async (original) => {
   const module = await original<typeof import('../../../src/runtime/step.ts')>();

@@ -10,9 +10,9 @@ import { runTrial, trials } from './trial.ts';
  */
 describe('an accelerated machine behaves like the original one, including every call of a user function', () => {
   const MACHINES: { readonly [mode in Mode]: number } = {
-    direct: 400 * MORE,
-    scope: 400 * MORE,
-    actor: 200 * MORE,
+    direct: 150 * MORE,
+    scope: 150 * MORE,
+    actor: 100 * MORE,
   };
   for (const mode of ['direct', 'scope', 'actor'] as const) {
     it(

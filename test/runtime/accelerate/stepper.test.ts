@@ -7,6 +7,7 @@ import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts
 import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
+import { soakOnly } from '../../support/more.ts';
 
 afterEach(() => {
   stepWithStockXState(false);
@@ -16,7 +17,7 @@ afterEach(() => {
 describe('a simulation has the same trace whether its charts are accelerated or not', () => {
   for (const workload of ['lin-kv', 'ryw-kv', 'lww-kv'] as const) {
     const run = workload === 'lww-kv' ? simulateConflictStore : simulate;
-    for (const seed of [3, 58]) {
+    for (const seed of [3, ...soakOnly(58)]) {
       it(`seed ${seed} of ${workload}`, () => {
         const options = { ...drawOptions(seed, workload), seconds: 3 };
         stepWithStockXState(true);

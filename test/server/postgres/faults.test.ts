@@ -9,7 +9,7 @@ import {
   PRECONDITION_FAILED,
 } from '../../../src/testing/histories/index.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { hasPostgres, PostgresServer } from '../../support/postgres.ts';
 import { freePorts } from '../../support/served-cluster.ts';
 import { DatabaseProxy } from './proxy.ts';
@@ -205,7 +205,7 @@ class Load {
   }
 }
 
-it.skipIf(!hasPostgres)(
+it.runIf(SOAK && hasPostgres)(
   'loses and doubles nothing, whatever happens to workers, connections and the database',
   async () => {
     const primary = await PostgresServer.start();
@@ -275,7 +275,7 @@ it.skipIf(!hasPostgres)(
             .then(() => setTimeout(20));
       }),
     );
-    for (const place of range(MORE > 1 ? 3 : 1)) {
+    for (const place of range(3)) {
       expect(await workers.stop(place, 'SIGTERM')).toBe(0);
       workers.run(place);
       await workers.share(0, 1, 2);

@@ -7,6 +7,7 @@ import {
   checkSessions,
   linearizableEvents,
 } from '../../../src/testing/histories/index.ts';
+import { MORE } from '../../support/more.ts';
 import type { Fault, LogOptions } from './simulated-log.ts';
 import { FAULTS, simulateLog } from './simulated-log.ts';
 
@@ -35,7 +36,7 @@ test('a correct log has no violations', () => {
       expect(checkIndices(events).violations.map(({ text }) => text)).toEqual([]);
       expect(checkLinearizability(linearizableEvents(events)).verdict).not.toBe('illegal');
     }),
-    { seed: SEED, numRuns: 1500 },
+    { seed: SEED, numRuns: 300 * MORE },
   );
 });
 

@@ -6,7 +6,7 @@ import { raftModel } from '../../../src/testing/model-check/protocols/raft.ts';
 import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
 import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
-import { soakOnly } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { NONE } from './planted.ts';
 
 // A reduction may leave out steps and messages, but no state of the actors. So each search must see the same states as the search
@@ -48,20 +48,23 @@ function textOf(value: unknown, names: ReadonlyMap<string, string>): string {
   return `{${fields.map(([name, field]) => `${names.get(name) ?? name}: ${textOf(field, names)}`).sort()}}`;
 }
 
-describe.each(MODELS)('%s', (_name, model) => {
-  const all = statesSeen({ ...model(), remainder: undefined, isDead: undefined } as never, {
-    symmetry: false,
-    partialOrder: false,
-  });
+describe.each(MODELS.filter(([name]) => SOAK || ['an election', 'requests', 'gossip'].includes(name)))(
+  '%s',
+  (_name, model) => {
+    const all = statesSeen({ ...model(), remainder: undefined, isDead: undefined } as never, {
+      symmetry: false,
+      partialOrder: false,
+    });
 
-  it.each<[string, SearchOptions]>([
-    ['with all reductions', {}],
-    ...soakOnly<[string, SearchOptions][]>(
-      ['without symmetry', { symmetry: false }],
-      ['without partial order', { partialOrder: false }],
-    ),
-  ])('reaches the same states %s', (_which, options) => {
-    expect(all.length).toBeGreaterThan(10);
-    expect(statesSeen(model(), options)).toEqual(all);
-  });
-});
+    it.each<[string, SearchOptions]>([
+      ['with all reductions', {}],
+      ...soakOnly<[string, SearchOptions][]>(
+        ['without symmetry', { symmetry: false }],
+        ['without partial order', { partialOrder: false }],
+      ),
+    ])('reaches the same states %s', (_which, options) => {
+      expect(all.length).toBeGreaterThan(10);
+      expect(statesSeen(model(), options)).toEqual(all);
+    });
+  },
+);

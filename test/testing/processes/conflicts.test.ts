@@ -2,6 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { checkSurvival, parseHistory, type SurvivalResult } from '../../../src/testing/histories/index.ts';
 import type { Results } from '../../../src/testing/processes/results.ts';
+import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults } from './faults-in.ts';
 import { type Ran, ran } from './ran.ts';
 
@@ -37,14 +38,17 @@ describe.concurrent('a conflict store that keeps its word', () => {
     expect(results.faults.every(({ fromMs, toMs }) => toMs !== null && toMs > fromMs)).toBe(true);
   });
 
-  test('loses nothing in vv when messages are lost, come twice and late, and nodes stand still', async () => {
-    const faults = ['--nemesis', 'loss:0.5,duplicate,reorder,pause@3', '--time-limit', '1.2'];
-    const { code, results, history } = await tested(null, [...faults, '--mode', 'vv']);
-    expect(code).toBe(0);
-    expect(results.messages.lost).toBeGreaterThan(0);
-    expect(injectedFaults(history).size).toBe(4);
-    expect(faultsIn(history).at(-1)).toBe('heal');
-  });
+  test.runIf(SOAK)(
+    'loses nothing in vv when messages are lost, come twice and late, and nodes stand still',
+    async () => {
+      const faults = ['--nemesis', 'loss:0.5,duplicate,reorder,pause@3', '--time-limit', '1.2'];
+      const { code, results, history } = await tested(null, [...faults, '--mode', 'vv']);
+      expect(code).toBe(0);
+      expect(results.messages.lost).toBeGreaterThan(0);
+      expect(injectedFaults(history).size).toBe(4);
+      expect(faultsIn(history).at(-1)).toBe('heal');
+    },
+  );
 
   test('is shown in both modes, with what lww lost, and leaves its histories', async () => {
     const faults = ['--nemesis', 'partition', '--nemesis-interval', '0.2'];
@@ -114,7 +118,7 @@ describe.concurrent('a conflict store that does not', () => {
   });
 });
 
-test('real nodes lose nothing in vv, cut apart and with clocks that are off', async () => {
+test.runIf(SOAK)('real nodes lose nothing in vv, cut apart and with clocks that are off', async () => {
   const load = ['-w', 'lww-kv', '--rate', '300', '--time-limit', '1.5', '--key-count', '3'];
   const faults = ['--nemesis', 'partition', '--nemesis-interval', '0.4'];
   const { code, runs } = await ran([...load, ...faults, '--clock-offset-ms', 'n1=300,n3=-300']);
@@ -127,12 +131,15 @@ test('real nodes lose nothing in vv, cut apart and with clocks that are off', as
   expect(code).toBe(0);
 });
 
-test('real nodes lose nothing in vv when they are killed, one by one and all at once', async () => {
-  const load = ['-w', 'lww-kv', '--rate', '300', '--time-limit', '2', '--key-count', '3', '--mode', 'vv'];
-  const { code, results, history } = await ran([...load, '--nemesis', 'kill@1,kill-all@1']);
-  expect(results.anomalies).toEqual([]);
-  expect(survivalOf(results)).toMatchObject({ lost: 0, forgotten: 0, converged: true });
-  expect(survivalOf(results).acknowledged).toBeGreaterThan(0);
-  expect(injectedFaults(history).size).toBeGreaterThan(0);
-  expect(code).toBe(0);
-});
+test.runIf(SOAK)(
+  'real nodes lose nothing in vv when they are killed, one by one and all at once',
+  async () => {
+    const load = ['-w', 'lww-kv', '--rate', '300', '--time-limit', '2', '--key-count', '3', '--mode', 'vv'];
+    const { code, results, history } = await ran([...load, '--nemesis', 'kill@1,kill-all@1']);
+    expect(results.anomalies).toEqual([]);
+    expect(survivalOf(results)).toMatchObject({ lost: 0, forgotten: 0, converged: true });
+    expect(survivalOf(results).acknowledged).toBeGreaterThan(0);
+    expect(injectedFaults(history).size).toBeGreaterThan(0);
+    expect(code).toBe(0);
+  },
+);

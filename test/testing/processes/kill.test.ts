@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
+import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults, unpaired } from './faults-in.ts';
 import { type Ran, ran } from './ran.ts';
 
@@ -74,7 +75,7 @@ describe.concurrent('nodes that are killed', () => {
     expect(faultsIn(history)).toContain('kill-all-end n1 n2 n3');
   });
 
-  test('while others are cut off and stand still: everything is undone in the end', async () => {
+  test.runIf(SOAK)('while others are cut off and stand still: everything is undone in the end', async () => {
     const together = ['--nemesis', 'kill@2,partition,pause@2,partition:one-way'];
     const { code, history, results } = await tested(null, together);
     expect(results.anomalies).toEqual([]);

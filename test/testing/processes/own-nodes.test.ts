@@ -33,25 +33,34 @@ test('nodes that are killed and cut off at once stay linearizable', async () => 
   expect(results.messages.lost).toBeGreaterThan(0);
 });
 
-test('acknowledged writes survive when the power goes everywhere, in the midst of snapshots', async () => {
-  const { history } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill-all', ...SHORT_LOGS]);
-  expect(faultsIn(history)).toContain('kill-all n1 n2 n3');
-});
+test.runIf(SOAK)(
+  'acknowledged writes survive when the power goes everywhere, in the midst of snapshots',
+  async () => {
+    const { history } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill-all', ...SHORT_LOGS]);
+    expect(faultsIn(history)).toContain('kill-all n1 n2 n3');
+  },
+);
 
-test('members come and go while nodes are killed, and a node that was removed says nothing wrong', async () => {
-  // Of the changes that are drawn, only one in seven is possible with three members.
-  const faults = ['--nemesis', 'membership@10,kill', '--time-limit', '6'];
-  const { results } = await runTest([...faults, ...SHORT_LOGS]);
-  expect(results.faults.map(({ fault }) => fault)).toContain('membership');
-});
+test.runIf(SOAK)(
+  'members come and go while nodes are killed, and a node that was removed says nothing wrong',
+  async () => {
+    // Of the changes that are drawn, only one in seven is possible with three members.
+    const faults = ['--nemesis', 'membership@10,kill', '--time-limit', '6'];
+    const { results } = await runTest([...faults, ...SHORT_LOGS]);
+    expect(results.faults.map(({ fault }) => fault)).toContain('membership');
+  },
+);
 
-test('a paused leader, slow disks and clocks that jump change nothing in what is said', async () => {
-  const faults = ['--nemesis', 'pause:leader,slow-disk,clock-skew@2', '--time-limit', '2'];
-  const { results } = await runTest(['-w', 'ryw-kv', ...faults]);
-  expect(new Set(results.faults.map(({ fault }) => fault))).toEqual(
-    new Set(['pause', 'slow-disk', 'clock-skew']),
-  );
-});
+test.runIf(SOAK)(
+  'a paused leader, slow disks and clocks that jump change nothing in what is said',
+  async () => {
+    const faults = ['--nemesis', 'pause:leader,slow-disk,clock-skew@2', '--time-limit', '2'];
+    const { results } = await runTest(['-w', 'ryw-kv', ...faults]);
+    expect(new Set(results.faults.map(({ fault }) => fault))).toEqual(
+      new Set(['pause', 'slow-disk', 'clock-skew']),
+    );
+  },
+);
 
 // The test ended with an error at the first answer of a leader, because this reply was unknown.
 test('leaders hand over when they are asked to', async () => {

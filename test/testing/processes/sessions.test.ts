@@ -1,6 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { GUARANTEES, operations, type SessionsResult } from '../../../src/testing/histories/index.ts';
+import { SOAK } from '../../support/more.ts';
 import { type Ran, ran } from './ran.ts';
 
 // Whole runs of ryw-kv: against small nodes of known character, and against the real ones.
@@ -66,7 +67,7 @@ describe.concurrent('sessions', () => {
   });
 });
 
-test('the real nodes keep every guarantee through partitions and a bad link', async () => {
+test.runIf(SOAK)('the real nodes keep every guarantee through partitions and a bad link', async () => {
   const faults = ['--nemesis', 'partition,bad-link', '--nemesis-interval', '1'];
   const run = await ran(['-w', 'ryw-kv', '--time-limit', '3', '--rate', '200', ...faults]);
   expect(run.text).toContain('SESSIONS KEPT');

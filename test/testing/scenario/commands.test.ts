@@ -4,7 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
+import { simCommand } from '../../../src/cli/sim.ts';
+import { testCommand } from '../../../src/cli/test.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
+import { runCommand } from '../../support/command.ts';
+import { SOAK } from '../../support/more.ts';
 
 /** The commands that take a module of machines, as users run them. */
 
@@ -23,7 +27,7 @@ writeFileSync(
   seats.replace("guard: 'isOwner',", '').replace('actorum/check', join(ROOT, 'dist/check.js')),
 );
 
-it('check shows the fewest events that book a seat twice', () => {
+it.runIf(SOAK)('check shows the fewest events that book a seat twice', () => {
   const { status, stdout } = actorum('check', '--actors', 'seats.ts', '--json', '--jobs', '1');
   const { property, trace } = JSON.parse(stdout) as {
     property: string;
@@ -51,19 +55,20 @@ it('sim finds the same bug in its worker processes, and prints a command that re
     '--test-count',
     '50',
     '--seed',
-    '1',
+    SOAK ? '1' : '7',
     '--jobs',
     '2',
   );
   const [story = 'no story'] =
     /^The .*events that led there:[\s\S]*"no seat is booked twice" does not hold/m.exec(stdout) ?? [];
   const [, command = ''] = /^replay: npx actorum (.*)/m.exec(stdout) ?? [];
-  expect(status).toBe(1);
-  expect(actorum(...command.split(' ')).stdout).toContain(story);
+  expect([status, stdout]).toEqual([1, expect.stringContaining(story)]);
+  if (SOAK) expect(actorum(...command.split(' ')).stdout).toContain(story);
 });
 
 it('test checks orders on real processes', () => {
-  const options = '--node-count 3 --time-limit 2 --rate 40 --settle-time 8 --no-report --json'.split(' ');
+  const options =
+    `--node-count ${SOAK ? 3 : 1} --time-limit 2 --rate 40 --settle-time 8 --no-report --json`.split(' ');
   const { stdout } = actorum('test', '--actors', ORDER, ...options);
   expect(JSON.parse(stdout)).toMatchObject({ valid: true, workload: 'actors' });
 });
@@ -84,6 +89,9 @@ it.each([
   [['sim', '--actors', 'nothing.ts'], 'there is no file "nothing.ts"'],
   [['sim', '--actors', ORDER, '--workload', 'lin-kv'], '--actors does not work with --workload'],
   [['test', '--actors', ORDER, '--bin', 'x'], '--actors does not work with --bin'],
-])('wrong usage exits with 2 (%#)', (args, text) => {
-  expect(actorum(...args)).toMatchObject({ status: 2, stderr: expect.stringContaining(text) });
+])('wrong usage exits with 2 (%#)', async ([name, ...args], text) => {
+  expect(await runCommand(name === 'sim' ? simCommand : testCommand, args, cwd)).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining(text),
+  });
 });

@@ -4,6 +4,7 @@ import { order } from '../../../examples/order/order.ts';
 import { always, check, eventually, replay, scenario } from '../../../src/testing/model-check/index.ts';
 import { modelOf } from '../../../src/testing/model-check/scenario.ts';
 import { guessScenario } from '../../../src/testing/scenario/guess.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { CALM, simulateActors } from './simulate.ts';
 
 /** An order whose timer is not cancelled when it is paid. */
@@ -53,7 +54,7 @@ describe.each([
   ],
 ])('one scenario shows %s', (_, message, model) => {
   it('in a check', () => expect(check(model).property).toMatch(message));
-  it.each(['1', '3'])('in a simulation of %s nodes', (nodes) => {
+  it.each([...soakOnly('1'), '3'])('in a simulation of %s nodes', (nodes) => {
     expect(simulateActors(model, 1, { ...CALM, nodes }).failure).toMatch(message);
   });
 });
@@ -141,14 +142,17 @@ it('properties see an actor with a fixed id, and the events that are under way t
   expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, verdict: { valid: true } });
 });
 
-it('without a scenario, the fields of events and outputs are guessed, and lead to every state', () => {
-  const guessed = guessScenario([{ name: 'order', machine: order }]);
-  expect(guessed.copy(null).events.map(({ event }) => event)).toContainEqual({ type: 'PAY', amount: 2 });
-  expect(simulateActors(guessed, 1, { ...CALM, 'time-limit': '20' })).toMatchObject({
-    failure: null,
-    verdict: { details: { unseen: [] } },
-  });
-});
+it.runIf(SOAK)(
+  'without a scenario, the fields of events and outputs are guessed, and lead to every state',
+  () => {
+    const guessed = guessScenario([{ name: 'order', machine: order }]);
+    expect(guessed.copy(null).events.map(({ event }) => event)).toContainEqual({ type: 'PAY', amount: 2 });
+    expect(simulateActors(guessed, 1, { ...CALM, 'time-limit': '20' })).toMatchObject({
+      failure: null,
+      verdict: { details: { unseen: [] } },
+    });
+  },
+);
 
 it('guessed events pass a guard that compares with a string, and show a function in the context', () => {
   const PAY = {

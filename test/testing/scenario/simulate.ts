@@ -1,9 +1,16 @@
 import { Scenario, type ScenarioOptions } from '../../../src/testing/scenario/scenario.ts';
 import { ActorRun } from '../../../src/testing/simulator/actor-run.ts';
 import { optionsFor, RUN_OPTIONS, readFixed } from '../../../src/testing/simulator/read-options.ts';
+import { SOAK } from '../../support/more.ts';
 
 /** A short run of three nodes without faults. */
-export const CALM = { nodes: '3', 'time-limit': '3', rate: '60', nemesis: 'none', 'max-delay-ms': '3' };
+export const CALM = {
+  nodes: '3',
+  'time-limit': SOAK ? '3' : '1.5',
+  rate: '60',
+  nemesis: 'none',
+  'max-delay-ms': '3',
+};
 
 /** Simulates a scenario, as `actorum sim --actors` does with these options. */
 export function simulateActors(

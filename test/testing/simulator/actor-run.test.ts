@@ -36,7 +36,8 @@ it.each(seeds(1))(
 it.each(Object.entries({ order, seats, lease, limiter, todo }))(
   '%s keeps its properties under every fault',
   (_, model) => {
-    for (const seed of seeds(2)) expect(simulateActors(model, seed).failure, `seed ${seed}`).toBeNull();
+    for (const seed of seeds(SOAK ? 2 : 1))
+      expect(simulateActors(model, seed).failure, `seed ${seed}`).toBeNull();
   },
 );
 
@@ -57,7 +58,7 @@ it.each(Object.entries({ order, seats }))(
       'sync-ms': '20',
       nemesis,
     };
-    const histories = seeds(3).map((seed) => {
+    const histories = seeds(SOAK || model === order ? 3 : 1).map((seed) => {
       const { failure, history } = simulateActors(model, seed, options);
       expect(failure, `seed ${seed}`).toBeNull();
       return history;

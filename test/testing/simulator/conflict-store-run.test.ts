@@ -9,6 +9,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
+import { SOAK } from '../../support/more.ts';
 
 // `npx tsx src/cli/main.ts sim --workload lww-kv --test-count 2000` does the same with any number of seeds.
 const FIRST_SEED = 24;
@@ -31,38 +32,47 @@ describe('the conflict store under every fault', () => {
     expect(last).toMatchObject({ kind: 'verdict', verdict: 'ok', lostWrites: lost });
   });
 
-  it(`keeps its promises for ${SEEDS} seeds, and meets what makes them hard`, () => {
-    const met = new Set<string>();
-    const lost = { lww: 0, vv: 0 };
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
-      const { failure, options, stats, verdict } = simulateConflictStore(drawn(seed));
-      expect(failure, replayCommand(options)).toBeNull();
-      const { mode } = options;
-      const survival = verdict.details.survival as SurvivalResult;
-      lost[mode] += survival.lost;
-      for (const fault of Object.keys(stats.faults)) met.add(fault);
-      if (stats.mostSiblings > 2) met.add('conflicts');
-      if (survival.covered > 0) met.add('replaced writes');
-      if (stats.info > 0) met.add('unknown outcomes');
-      if (stats.tombstones[0] > 0) met.add('tombstones');
-      if (stats.tombstones[1] < stats.tombstones[0]) met.add('forgotten tombstones');
-    }
-    expect(lost.vv).toBe(0);
-    expect(lost.lww).toBeGreaterThan(50);
-    expect([...met].filter((name) => !/-end$|^refused$/.test(name)).sort()).toEqual(
-      [
-        'conflicts',
-        'forgotten tombstones',
-        'heal',
-        'replaced writes',
-        'tombstones',
-        'unknown outcomes',
-        ...faultsFor('lww-kv')
-          .filter(({ drawn }) => drawn.share > 0)
-          .map(({ name }) => name),
-      ].sort(),
-    );
-  }, 120_000);
+  it('keeps its promises for six seeds', () => {
+    for (const options of [1, 2, 3, 4, 5, 6].map((seed) => drawn(seed)))
+      expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
+  });
+
+  it.runIf(SOAK)(
+    `keeps its promises for ${SEEDS} seeds, and meets what makes them hard`,
+    () => {
+      const met = new Set<string>();
+      const lost = { lww: 0, vv: 0 };
+      for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
+        const { failure, options, stats, verdict } = simulateConflictStore(drawn(seed));
+        expect(failure, replayCommand(options)).toBeNull();
+        const { mode } = options;
+        const survival = verdict.details.survival as SurvivalResult;
+        lost[mode] += survival.lost;
+        for (const fault of Object.keys(stats.faults)) met.add(fault);
+        if (stats.mostSiblings > 2) met.add('conflicts');
+        if (survival.covered > 0) met.add('replaced writes');
+        if (stats.info > 0) met.add('unknown outcomes');
+        if (stats.tombstones[0] > 0) met.add('tombstones');
+        if (stats.tombstones[1] < stats.tombstones[0]) met.add('forgotten tombstones');
+      }
+      expect(lost.vv).toBe(0);
+      expect(lost.lww).toBeGreaterThan(50);
+      expect([...met].filter((name) => !/-end$|^refused$/.test(name)).sort()).toEqual(
+        [
+          'conflicts',
+          'forgotten tombstones',
+          'heal',
+          'replaced writes',
+          'tombstones',
+          'unknown outcomes',
+          ...faultsFor('lww-kv')
+            .filter(({ drawn }) => drawn.share > 0)
+            .map(({ name }) => name),
+        ].sort(),
+      );
+    },
+    120_000,
+  );
 
   it('runs the same run again, to the last message', () => {
     const [first, again, other] = [7, 7, 8].map((seed) =>

@@ -14,7 +14,7 @@ import {
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 const SEEDS = Array.from({ length: 2 * MORE }, (_, i) => i + 1);
 
@@ -81,7 +81,7 @@ describe('broadcast on 25 nodes with a latency of 100 ms', () => {
     expect(stableLatencyMs.max).toBeLessThan(600);
   });
 
-  it('repairs partitions within the 10 s that Maelstrom waits', () => {
+  it.runIf(SOAK)('repairs partitions within the 10 s that Maelstrom waits', () => {
     const { failure, stats } = run('broadcast', 1, { ...setting, nemesis: readNemesis('partition@2') });
     expect(failure).toBeNull();
     expect(stats.lost).toBeGreaterThan(0);

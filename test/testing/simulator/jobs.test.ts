@@ -87,7 +87,7 @@ describe('actorum sim --jobs', () => {
       expect(alone.printed).toContain(args.includes('--json') ? '"valid":false' : 'replay: npx actorum sim');
       expect(alone.printed).toContain(args.includes('--json') ? '"seed":28' : '--seed 28 ');
       expect(alone.printed).not.toMatch(/seed"?[: ]29/);
-      expect(await run([...all, '--jobs', '2'])).toEqual(alone);
+      expect(await run([...all, '--jobs', '2'], answering(replyTo))).toEqual(alone);
       if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
     },
   );
@@ -95,10 +95,10 @@ describe('actorum sim --jobs', () => {
   it('writes trace and report of the run that failed', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'sim-jobs-'));
     const [trace, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
-    const { code, printed } = await run([
-      ...FAILING,
-      ...['--test-count', '6', '--jobs', '2', '--trace', trace, '--report', page],
-    ]);
+    const { code, printed } = await run(
+      [...FAILING, ...['--test-count', '6', '--jobs', '2', '--trace', trace, '--report', page]],
+      SOAK ? built : answering(replyTo),
+    );
     expect(code).toBe(1);
     expect(printed).toMatch(
       new RegExp(`^replay: .*\\nreport: ${page}\\nwatch: file:.*#.*seed=28.*\\n$`, 'm'),
@@ -227,25 +227,28 @@ describe('actorum sim --jobs', () => {
     expect(openPool).not.toHaveBeenCalled();
   });
 
-  it.each([2, 1])('tells a terminal how far it is, and cleans up after itself: --jobs %i', async (jobs) => {
-    const before = process.stdout.isTTY;
-    process.stdout.isTTY = true;
-    try {
-      const { printed } = await run([
-        '--seed',
-        '1',
-        '--test-count',
-        '3',
-        '--time-limit',
-        '1',
-        '--jobs',
-        `${jobs}`,
-      ]);
-      const shown = printed.split('\r');
-      expect(shown.slice(0, 4)).toEqual(['', '1 of 3 seeds', '2 of 3 seeds', '3 of 3 seeds']);
-      expect(shown.at(-1)?.startsWith('\u001b[KOK: every property held in 3 runs')).toBe(true);
-    } finally {
-      process.stdout.isTTY = before;
-    }
-  });
+  it.each([...soakOnly(2), 1])(
+    'tells a terminal how far it is, and cleans up after itself: --jobs %i',
+    async (jobs) => {
+      const before = process.stdout.isTTY;
+      process.stdout.isTTY = true;
+      try {
+        const { printed } = await run([
+          '--seed',
+          '1',
+          '--test-count',
+          '3',
+          '--time-limit',
+          '1',
+          '--jobs',
+          `${jobs}`,
+        ]);
+        const shown = printed.split('\r');
+        expect(shown.slice(0, 4)).toEqual(['', '1 of 3 seeds', '2 of 3 seeds', '3 of 3 seeds']);
+        expect(shown.at(-1)?.startsWith('\u001b[KOK: every property held in 3 runs')).toBe(true);
+      } finally {
+        process.stdout.isTTY = before;
+      }
+    },
+  );
 });

@@ -3,13 +3,13 @@ import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { FAULTS } from '../../../src/testing/faults/index.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 /**
  * What `actorum sim --seed N` runs. Every property of the paper is checked after every step, recovery and linearizability
  * at the end. It has to notice the bugs that scripts/mutants.list.ts plants.
  */
-const SEEDS = 40 * MORE;
+const SEEDS = 20 * (SOAK ? 2 * MORE : 1);
 const GROUP = 20;
 /**
  * The first seeds that find the two planted bugs which the first 40 miss. A change of the simulator can move them:
@@ -72,7 +72,7 @@ describe('a simulated cluster keeps every property', () => {
   });
 });
 
-describe('what the seeds choose, together', () => {
+describe.runIf(SOAK)('what the seeds choose, together', () => {
   it('meets every fault, every size of cluster, elections, commits and doubt', () => {
     const met = new Set<string>();
     for (let seed = 1; seed <= 60; seed += 1) {

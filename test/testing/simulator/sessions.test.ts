@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { IndicesResult, SessionsResult } from '../../../src/testing/histories/index.ts';
 import { type SimulationResult, simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK, soakOnly } from '../../support/more.ts';
 
 /** Short lives of a cluster whose clients move between nodes and read from followers by token. */
 const SEEDS = 40 * MORE;
@@ -22,7 +22,7 @@ function note({ history }: SimulationResult): void {
 }
 
 describe('sessions keep their four guarantees', () => {
-  for (let first = 1; first <= SEEDS; first += GROUP) {
+  for (let first = SOAK ? 1 : 21; first <= SEEDS; first += GROUP) {
     it(`under the faults of seeds ${first} to ${first + GROUP - 1}`, () => {
       for (let seed = first; seed < first + GROUP; seed += 1) {
         const options = { ...drawOptions(seed, 'ryw-kv'), seconds: SECONDS };
@@ -62,7 +62,7 @@ describe('sessions keep their four guarantees', () => {
 });
 
 describe('a seed means one run, with sessions too', () => {
-  for (const seed of [2, 3, 58]) {
+  for (const seed of [2, ...soakOnly(3, 58)]) {
     it(`seed ${seed} gives the same trace and history twice`, () => {
       const options = { ...drawOptions(seed, 'ryw-kv'), seconds: 2 };
       const [first, second] = [simulate(options), simulate(options)];

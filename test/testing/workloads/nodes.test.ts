@@ -102,7 +102,7 @@ function runTest(
   const [file = '', variant = ''] = program.split(' ');
   if (MISSING.has(extname(file))) skip(`${MISSING.get(extname(file))} is not installed`);
   const bin = fileURLToPath(new URL(`nodes/${file}`, import.meta.url));
-  const args = `-w ${workload} --rate 300 --time-limit ${seconds} --settle-time 0.2 ${options}`;
+  const args = `-w ${workload} --rate 300 --time-limit ${seconds} --settle-time 0.2 ${SOAK ? '' : '--nodes n1,n2 '}${options}`;
   return ran([...args.trim().split(' '), '--bin', bin, '--', variant]);
 }
 
@@ -112,7 +112,8 @@ describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
       .filter(([, expected]) => (expected === 'valid') === isValid)
       .map((one) => [one.join(', '), one] as const);
 
-  test.for(named(true))('%s', async ([, one], context) => {
+  // The gate runs every wrong program, and the first right one.
+  test.for(named(true).slice(0, SOAK ? undefined : 1))('%s', async ([, one], context) => {
     const { code, text } = await runTest(workload, one, SOAK ? 2 : 0.5, context);
     expect(code, text).toBe(0);
   });

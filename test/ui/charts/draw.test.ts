@@ -8,7 +8,7 @@ import { layout, type Scene } from '../../../src/ui/charts/draw/layout.ts';
 import { svgOf } from '../../../src/ui/charts/draw/svg.ts';
 import { overviewOf } from '../../../src/ui/charts/overview.ts';
 import { escaped } from '../../../src/util/html/markup.ts';
-import { SOAK } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { player } from './player.ts';
 
 /**
@@ -192,7 +192,7 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
 
 describe('a drawing', () => {
   it('is identical each time, independent of earlier drawings', async () => {
-    const again = [odd, sessionMachine, rywReadMachine];
+    const again = [odd, sessionMachine, ...soakOnly(rywReadMachine)];
     const drawings = await Promise.all(again.map((machine) => drawChart(machine)));
     for (const machine of again.toReversed()) expect(drawings.pop()).toBe(await drawChart(machine));
   });

@@ -7,6 +7,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openLiveView } from '../../../src/ui/inspect/index.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
+import { SOAK } from '../../support/more.ts';
 import { HEADER, RECORDS } from './run.ts';
 
 const ACTORUM = fileURLToPath(new URL('../../../dist/actorum.js', import.meta.url));
@@ -125,69 +126,75 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
 
   const shownMs = async (page: Page) => Number(await page.getByRole('slider').getAttribute('aria-valuenow'));
 
-  it('shows one leader, the next one after a partition, and the earlier one after scrolling back, without requests to other machines', async () => {
-    const url = await show(
-      ...[
-        'test',
-        '--node-count',
-        '3',
-        '--time-limit',
-        '7',
-        '--rate',
-        '30',
-        '--latency',
-        '3',
-        '--seed',
-        '7',
-        '--quiet',
-      ],
-      ...['--nemesis', 'partition:leader', '--nemesis-interval', '2'],
-      ...['--store', join(folder, 'store'), '--inspect'],
-    );
-    const page = await browser.newPage({ viewport: WHOLE_PAGE });
-    const seen = watch(page);
-    const headline = page.locator('.headline h2');
-    await page.goto(url);
-    await showDetails(page);
-    await litLeader(page);
-    await page.waitForSelector('[data-status="ended"]', { timeout: 60_000 });
-    // The page may have opened late, so the leaders are collected afterwards.
-    await page.keyboard.press('Home');
-    await expect.poll(() => shownMs(page), SOON).toBeLessThan(1000);
-    const leaders = new Map<string, number>();
-    for (let event = 0; event < 40 && leaders.size < 2; event += 1) {
-      const beforeMs = await shownMs(page);
-      await page.keyboard.press('Shift+ArrowRight');
-      await expect.poll(() => shownMs(page), SOON).toBeGreaterThan(beforeMs);
-      const [, leader] = /^(n\d) leads/.exec((await headline.textContent()) ?? '') ?? [];
-      if (leader !== undefined && !leaders.has(leader)) leaders.set(leader, await shownMs(page));
-    }
-    const [[first, firstMs], [second]] = [...leaders] as [[string, number], [string]];
-    await expect.poll(() => litLeaders(page), SOON).toContain(second);
-    const facts = page.locator(`[data-node="${second}"] [data-fact="term"] b`);
-    expect(Number(await facts.textContent())).toBeGreaterThan(1);
+  it.runIf(SOAK)(
+    'shows one leader, the next one after a partition, and the earlier one after scrolling back, without requests to other machines',
+    async () => {
+      const url = await show(
+        ...[
+          'test',
+          '--node-count',
+          '3',
+          '--time-limit',
+          '7',
+          '--rate',
+          '30',
+          '--latency',
+          '3',
+          '--seed',
+          '7',
+          '--quiet',
+        ],
+        ...['--nemesis', 'partition:leader', '--nemesis-interval', '2'],
+        ...['--store', join(folder, 'store'), '--inspect'],
+      );
+      const page = await browser.newPage({ viewport: WHOLE_PAGE });
+      const seen = watch(page);
+      const headline = page.locator('.headline h2');
+      await page.goto(url);
+      await showDetails(page);
+      await litLeader(page);
+      await page.waitForSelector('[data-status="ended"]', { timeout: 60_000 });
+      // The page may have opened late, so the leaders are collected afterwards.
+      await page.keyboard.press('Home');
+      await expect.poll(() => shownMs(page), SOON).toBeLessThan(1000);
+      const leaders = new Map<string, number>();
+      for (let event = 0; event < 40 && leaders.size < 2; event += 1) {
+        const beforeMs = await shownMs(page);
+        await page.keyboard.press('Shift+ArrowRight');
+        await expect.poll(() => shownMs(page), SOON).toBeGreaterThan(beforeMs);
+        const [, leader] = /^(n\d) leads/.exec((await headline.textContent()) ?? '') ?? [];
+        if (leader !== undefined && !leaders.has(leader)) leaders.set(leader, await shownMs(page));
+      }
+      const [[first, firstMs], [second]] = [...leaders] as [[string, number], [string]];
+      await expect.poll(() => litLeaders(page), SOON).toContain(second);
+      const facts = page.locator(`[data-node="${second}"] [data-fact="term"] b`);
+      expect(Number(await facts.textContent())).toBeGreaterThan(1);
 
-    await scrubTo(page, firstMs + 1);
-    await expect.poll(() => litLeaders(page), SOON).toEqual([first]);
-    expect(await headline.textContent()).toContain(`${first} leads term `);
-    // The chart below shows the state of that time, too.
-    await page.locator(`[data-member="${first}"]`).click();
-    await expect.poll(() => page.locator('.drawing [data-state="raft.leader"].active').count(), SOON).toBe(1);
+      await scrubTo(page, firstMs + 1);
+      await expect.poll(() => litLeaders(page), SOON).toEqual([first]);
+      expect(await headline.textContent()).toContain(`${first} leads term `);
+      // The chart below shows the state of that time, too.
+      await page.locator(`[data-member="${first}"]`).click();
+      await expect
+        .poll(() => page.locator('.drawing [data-state="raft.leader"].active').count(), SOON)
+        .toBe(1);
 
-    await page.keyboard.press('End');
-    await page.getByRole('searchbox').fill('partition');
-    await page.locator('.events-panel li.fault button').last().click();
-    // This is the partitioned leader. On a busy machine, the page may have opened later and never shown it as
-    // the leader.
-    await expect.poll(async () => (await litLeaders(page)).length, SOON).toBe(1);
-    await expect.poll(() => page.locator('.badge.cut-off').count(), SOON).toBe(1);
-    expect(await page.locator('.verdict.ok').textContent()).toMatch(/^LINEARIZABLE/);
+      await page.keyboard.press('End');
+      await page.getByRole('searchbox').fill('partition');
+      await page.locator('.events-panel li.fault button').last().click();
+      // This is the partitioned leader. On a busy machine, the page may have opened later and never shown it as
+      // the leader.
+      await expect.poll(async () => (await litLeaders(page)).length, SOON).toBe(1);
+      await expect.poll(() => page.locator('.badge.cut-off').count(), SOON).toBe(1);
+      expect(await page.locator('.verdict.ok').textContent()).toMatch(/^LINEARIZABLE/);
 
-    expect(seen.errors).toEqual([]);
-    expect(seen.requests.length).toBeGreaterThan(1);
-    for (const request of seen.requests) expect(request).toMatch(/^(http:\/\/127\.0\.0\.1:\d+\/|data:)/);
-    await page.close();
-  }, 60_000);
+      expect(seen.errors).toEqual([]);
+      expect(seen.requests.length).toBeGreaterThan(1);
+      for (const request of seen.requests) expect(request).toMatch(/^(http:\/\/127\.0\.0\.1:\d+\/|data:)/);
+      await page.close();
+    },
+    60_000,
+  );
 
   it('follows a live run, can be paused, and continues', async () => {
     const view = await openLiveView(0, { ...HEADER, time: 'real' });
@@ -280,19 +287,22 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     }
   });
 
-  it('keeps the logs of all nodes in the picture when the details take half its room', async () => {
-    const page = await browser.newPage({ viewport: { width: 1100, height: 1000 } });
-    await page.goto(recorded().url);
-    await showDetails(page);
-    await page.keyboard.press('End');
-    await page.waitForSelector('.member .entry:nth-of-type(5)');
-    const frame = await page.locator('.cluster').boundingBox();
-    const logs = await Promise.all(
-      (await page.locator('.member .entry').all()).map((one) => one.boundingBox()),
-    );
-    expect(Math.min(...logs.map((box) => box?.x ?? 0))).toBeGreaterThanOrEqual(frame?.x ?? 0);
-    await page.close();
-  });
+  it.runIf(SOAK)(
+    'keeps the logs of all nodes in the picture when the details take half its room',
+    async () => {
+      const page = await browser.newPage({ viewport: { width: 1100, height: 1000 } });
+      await page.goto(recorded().url);
+      await showDetails(page);
+      await page.keyboard.press('End');
+      await page.waitForSelector('.member .entry:nth-of-type(5)');
+      const frame = await page.locator('.cluster').boundingBox();
+      const logs = await Promise.all(
+        (await page.locator('.member .entry').all()).map((one) => one.boundingBox()),
+      );
+      expect(Math.min(...logs.map((box) => box?.x ?? 0))).toBeGreaterThanOrEqual(frame?.x ?? 0);
+      await page.close();
+    },
+  );
 
   it('fits on a phone, and a touch on the timeline moves through the run', async () => {
     const page = await browser.newPage({ viewport: { width: 400, height: 850 }, hasTouch: true });
@@ -313,29 +323,32 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.close();
   });
 
-  it('shows the chart of a durable actor at once, hides routine, and follows a window that shrinks', async () => {
-    const order = fileURLToPath(new URL('../../../examples/order/order.ts', import.meta.url));
-    const page = await browser.newPage({ viewport: WHOLE_PAGE });
-    await page.addInitScript(`new MutationObserver(() => {
+  it.runIf(SOAK)(
+    'shows the chart of a durable actor at once, hides routine, and follows a window that shrinks',
+    async () => {
+      const order = fileURLToPath(new URL('../../../examples/order/order.ts', import.meta.url));
+      const page = await browser.newPage({ viewport: WHOLE_PAGE });
+      await page.addInitScript(`new MutationObserver(() => {
       window.deniedChart ||= document.querySelector('.drawing .empty')?.textContent.includes('no chart');
     }).observe(document, { subtree: true, childList: true, characterData: true })`);
-    await page.goto(
-      recorded(['--actors', order, '--seed', '3', '--node-count', '3', '--nemesis', 'none']).url,
-    );
-    await page.waitForSelector('.stage .drawing [data-state^="order actor."].active', { timeout: 60_000 });
-    expect(await page.evaluate('window.deniedChart')).toBeFalsy();
-    await page.keyboard.press('End');
-    await page.getByRole('searchbox').fill('quorum.timeout');
-    await page.getByLabel('routine').check();
-    await page.waitForSelector('.events-panel li button');
-    await page.getByLabel('routine').uncheck();
-    await page.waitForSelector('.events-panel .empty');
-    await page.setViewportSize({ width: 400, height: 850 });
-    await expect
-      .poll(async () => (await page.locator('.timeline svg').boundingBox())?.width, SOON)
-      .toBeLessThan(400);
-    await page.close();
-  });
+      await page.goto(
+        recorded(['--actors', order, '--seed', '3', '--node-count', '3', '--nemesis', 'none']).url,
+      );
+      await page.waitForSelector('.stage .drawing [data-state^="order actor."].active', { timeout: 60_000 });
+      expect(await page.evaluate('window.deniedChart')).toBeFalsy();
+      await page.keyboard.press('End');
+      await page.getByRole('searchbox').fill('quorum.timeout');
+      await page.getByLabel('routine').check();
+      await page.waitForSelector('.events-panel li button');
+      await page.getByLabel('routine').uncheck();
+      await page.waitForSelector('.events-panel .empty');
+      await page.setViewportSize({ width: 400, height: 850 });
+      await expect
+        .poll(async () => (await page.locator('.timeline svg').boundingBox())?.width, SOON)
+        .toBeLessThan(400);
+      await page.close();
+    },
+  );
 
   it('opens a trace with the file picker, and steps from event to event', async () => {
     const { trace, url } = recorded();

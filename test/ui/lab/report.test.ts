@@ -11,11 +11,22 @@ import { page } from '../../../src/ui/lab/report/page.ts';
 import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
 import { LAYOUT, type Layout } from '../../support/layout.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 
 const DOCS = fileURLToPath(new URL('../../../docs', import.meta.url));
 const MENDED = 'npm run lab';
 
-const results = runLab({ strategies: STRATEGIES, skewMs: 500, nodes: 3, seed: 1 });
+/** The gate leaves out the slowest experiment, which metadata.test.ts covers. */
+const QUICK = [
+  'skew-loss',
+  'causal-skew',
+  'backward-step',
+  'tombstone',
+  'siblings',
+  'commit-wait',
+  'amnesia',
+];
+const results = runLab({ strategies: STRATEGIES, skewMs: 500, nodes: 3, seed: 1 }, SOAK ? undefined : QUICK);
 const html = page(results);
 
 describe('the report of the lab', () => {
@@ -23,7 +34,7 @@ describe('the report of the lab', () => {
     expect(surprises(results)).toEqual([]);
   });
 
-  it('has the same data as before', () => {
+  it.runIf(SOAK)('has the same data as before', () => {
     const hashes = dataOf(results).experiments.map((data) => {
       const hash = createHash('sha256').update(JSON.stringify(data)).digest('hex').slice(0, 16);
       return `${data.name} ${hash}`;
@@ -42,7 +53,7 @@ describe('the report of the lab', () => {
     `);
   });
 
-  it('has the same figures and tables as docs/clocks.md', () => {
+  it.runIf(SOAK)('has the same figures and tables as docs/clocks.md', () => {
     const figures = figuresOf(results);
     const there = readdirSync(join(DOCS, 'clocks')).sort();
     expect(there, MENDED).toEqual([...figures.map(({ file }) => file), 'tables.md'].sort());
@@ -105,9 +116,7 @@ describe.skipIf(executable === null)(
 
     it.each([
       [400, 'light'],
-      [400, 'dark'],
-      [1600, 'light'],
-      [1600, 'dark'],
+      ...soakOnly([400, 'dark'] as const, [1600, 'light'] as const, [1600, 'dark'] as const),
     ] as const)('sends no requests, and fits into %i px, %s', async (width, colorScheme) => {
       const tab = await browser.newPage({ viewport: { width, height: 900 }, colorScheme });
       const { requests, errors } = watch(tab);
@@ -117,7 +126,7 @@ describe.skipIf(executable === null)(
       expect(requests).toEqual([address]);
       expect(errors).toEqual([]);
       expect(found.dangling).toEqual([]);
-      expect(found.links).toBeGreaterThan(60);
+      expect(found.links).toBeGreaterThan(7.5 * results.found.length);
       expect(found.width).toBeLessThanOrEqual(width);
       expect(found.overlaps).toEqual([]);
       expect(found.outside).toEqual([]);

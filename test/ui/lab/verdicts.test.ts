@@ -3,6 +3,7 @@ import type { LabOptions, Outcome } from '../../../src/ui/lab/experiments/experi
 import { gapOf } from '../../../src/ui/lab/experiments/schedules.ts';
 import { runLab, surprises } from '../../../src/ui/lab/lab.ts';
 import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
+import { MORE } from '../../support/more.ts';
 
 /** All experiments except the two slow ones, which `commit-wait.test.ts` and `metadata.test.ts` cover. */
 const QUICK = ['skew-loss', 'causal-skew', 'backward-step', 'tombstone', 'siblings', 'amnesia'];
@@ -21,7 +22,7 @@ function outcome(experiment: string, strategy: string, some: Partial<LabOptions>
 }
 
 describe('the verdicts', () => {
-  it.each(Array.from({ length: 12 }, (_, i) => i + 1))('match the theory, seed %i', (seed) => {
+  it.each(Array.from({ length: 2 * MORE }, (_, i) => i + 1))('match the theory, seed %i', (seed) => {
     for (const nodes of [2, 3, 5, 9]) {
       for (const skewMs of [0, 1, 40, 500, 20_000]) {
         // Two of the experiments do not use skewed clocks.

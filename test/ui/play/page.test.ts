@@ -9,7 +9,7 @@ import { createRun } from '../../../src/testing/simulator/task.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
 import { STORIES } from '../../../src/ui/play/stories/index.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
-import { SOAK } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
 const ACTORUM = fileURLToPath(new URL('../../../dist/actorum.js', import.meta.url));
@@ -20,7 +20,9 @@ const SOON = { timeout: 60_000, interval: 30 };
 
 const LINKS = [
   ...Array.from({ length: SOAK ? 12 : 2 }, (_, at) => `seed=${at + 1}`),
-  ...WORKLOADS.map((workload) => `seed=13&workload=${workload}&nodes=3&time-limit=2&rate=20`),
+  ...WORKLOADS.slice(0, SOAK ? undefined : 3).map(
+    (workload) => `seed=13&workload=${workload}&nodes=3&time-limit=2&rate=20`,
+  ),
   ...PLANTED.map(({ link, bug }) => `${link}&bug=${bug}`),
   'seed=7&time-limit=2&crash-at=n1:5:none&moves=900:kill:n1,950:reseed:1',
 ];
@@ -120,7 +122,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('[role=alert]', 'nodes is "0"; it takes');
   });
 
-  it('tells each story to its end', async () => {
+  it.runIf(SOAK)('tells each story to its end', async () => {
     await open('#story=election');
     for (const { title, scenes, question } of STORIES) {
       await says('.scene h2', title);
@@ -137,19 +139,22 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('.guide', 'Try to break it');
   });
 
-  it('shows the answer to a reader on a phone, who has scrolled away from the question', async () => {
-    await open('#story=vote', { hasTouch: true, viewport: { width: 360, height: 480 } });
-    await page.getByLabel('speed').selectOption('1');
-    while (await button('Next').isVisible()) await button('Next').tap();
-    await page.locator('[data-member=n2] .name').tap();
-    await button('Kill').tap();
-    await button('Restart').tap();
-    await says('.answer', 'n2 has voted twice');
-    await says('.headline', 'n1 and n3 both lead term 1');
-    await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
-  });
+  it.runIf(SOAK)(
+    'shows the answer to a reader on a phone, who has scrolled away from the question',
+    async () => {
+      await open('#story=vote', { hasTouch: true, viewport: { width: 360, height: 480 } });
+      await page.getByLabel('speed').selectOption('1');
+      while (await button('Next').isVisible()) await button('Next').tap();
+      await page.locator('[data-member=n2] .name').tap();
+      await button('Kill').tap();
+      await button('Restart').tap();
+      await says('.answer', 'n2 has voted twice');
+      await says('.headline', 'n1 and n3 both lead term 1');
+      await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
+    },
+  );
 
-  it('leads a newcomer on a phone to the tour, into a node, and out again', async () => {
+  it.runIf(SOAK)('leads a newcomer on a phone to the tour, into a node, and out again', async () => {
     await open('#t=1500', { hasTouch: true, viewport: { width: 360, height: 640 } });
     expect((await placeOf('.pitch a')).y).toBeLessThan(200);
     await page.locator('[data-member=n2] .name').tap();
@@ -167,28 +172,28 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     }
   });
 
-  it.each([
-    ['mouse', false, 1900],
-    ['touch', true, 360],
-  ])('kills, cuts and rewinds by %s, and shares the result', async (_, hasTouch, width) => {
-    await open('#t=1500', { hasTouch, viewport: { width, height: 1000 } });
-    const press = hasTouch ? 'tap' : 'click';
-    await page.getByLabel('speed').selectOption('0');
-    await page.locator('[data-member=n1] .name')[press]();
-    await button('Kill')[press]();
-    await says('.headline', 'n1 is down');
-    await button('Share')[press]();
-    const shared = await page.getByLabel('This link').inputValue();
-    await button('Close')[press]();
-    const { x, y } = await placeOf('[aria-label="Cut the link between n3 and n4"] .reach');
-    await drag({ x, y: y + 30 }, { x, y: y - 15 }, hasTouch);
-    await says('.headline', 'n3 and n4 cannot reach each other');
-    await expect.poll(() => page.url(), SOON).toContain('1500:kill:n1,1500:cut:n3:n4');
-    await drag(await placeOf('.strip', 0.5), await placeOf('.strip', 0.3), hasTouch);
-    await says('.headline', /^n1 leads term 1\.$/);
-    await follow(new URL(shared).hash);
-    await says('.headline', /n1 is down\.$/);
-  });
+  it.each([['mouse', false, 1900], ...soakOnly<[[string, boolean, number]]>(['touch', true, 360])])(
+    'kills, cuts and rewinds by %s, and shares the result',
+    async (_, hasTouch, width) => {
+      await open('#t=1500', { hasTouch, viewport: { width, height: 1000 } });
+      const press = hasTouch ? 'tap' : 'click';
+      await page.getByLabel('speed').selectOption('0');
+      await page.locator('[data-member=n1] .name')[press]();
+      await button('Kill')[press]();
+      await says('.headline', 'n1 is down');
+      await button('Share')[press]();
+      const shared = await page.getByLabel('This link').inputValue();
+      await button('Close')[press]();
+      const { x, y } = await placeOf('[aria-label="Cut the link between n3 and n4"] .reach');
+      await drag({ x, y: y + 30 }, { x, y: y - 15 }, hasTouch);
+      await says('.headline', 'n3 and n4 cannot reach each other');
+      await expect.poll(() => page.url(), SOON).toContain('1500:kill:n1,1500:cut:n3:n4');
+      await drag(await placeOf('.strip', 0.5), await placeOf('.strip', 0.3), hasTouch);
+      await says('.headline', /^n1 leads term 1\.$/);
+      await follow(new URL(shared).hash);
+      await says('.headline', /n1 is down\.$/);
+    },
+  );
 
   it('works by keyboard, and every control has a name', async () => {
     await open('#t=710');
@@ -229,7 +234,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('.verdict', /failures jump.*n3 votes for n1.*Play the smallest run/);
   });
 
-  it('has no overflow at 360, 768 and 1440 px, light and dark', async () => {
+  it.runIf(SOAK)('has no overflow at 360, 768 and 1440 px, light and dark', async () => {
     await open('#t=0');
     for (const link of ['t=1746', 'story=stale-read', 'seed=129&bug=blind-vote&run=1']) {
       await follow(link);

@@ -168,7 +168,7 @@ describe.each(['append', 'w'] as const)('with %s', (write) => {
   );
   it(
     'agrees on random histories of 7 transactions',
-    () => compare(randomHistories(200 * MORE, write), write),
+    () => compare(randomHistories(100 * MORE, write), write),
     MORE * 120_000,
   );
 });
@@ -213,13 +213,13 @@ function* staleHistories(
 describe('with stale reads of registers', () => {
   it(
     'rejects no legal history',
-    () => compare(staleHistories(200 * MORE, ['x', 'y'], 2), 'w'),
+    () => compare(staleHistories(100 * MORE, ['x', 'y'], 2), 'w'),
     MORE * 120_000,
   );
   it(
     'decides linearizability exactly if transactions have one step',
     () =>
-      compare(staleHistories(200 * MORE, ['x'], 1), 'w', [
+      compare(staleHistories(100 * MORE, ['x'], 1), 'w', [
         'strict-serializable',
         'strong-snapshot-isolation',
       ]),

@@ -6,6 +6,7 @@ import {
   type HistoryEvent,
   type MicroOperation,
 } from '../../../../src/testing/histories/index.ts';
+import { SOAK } from '../../../support/more.ts';
 import { Recorder } from '../recorder.ts';
 import { simulateTransactions } from './database.ts';
 
@@ -198,7 +199,7 @@ it('refuses what it cannot check', () => {
 
 describe.each(['w', 'append'] as const)('large histories with %s', (write) => {
   it('of a serial database satisfy every model', () => {
-    const events = simulateTransactions({ seed: 1, count: 20_000, write, isolation: 'serial' });
+    const events = simulateTransactions({ seed: 1, count: SOAK ? 20_000 : 2000, write, isolation: 'serial' });
     expect(checkTransactions(events, { consistencyModels: CONSISTENCY_MODELS })).toMatchObject({
       verdict: 'ok',
       notes: [],
@@ -206,7 +207,12 @@ describe.each(['w', 'append'] as const)('large histories with %s', (write) => {
   });
 
   it('with snapshot isolation satisfy that, and have write skew', () => {
-    const events = simulateTransactions({ seed: 1, count: 10_000, write, isolation: 'snapshot' });
+    const events = simulateTransactions({
+      seed: 1,
+      count: 10_000,
+      write,
+      isolation: 'snapshot',
+    });
     expect(checkTransactions(events, { consistencyModels: ['strong-snapshot-isolation'] }).verdict).toBe(
       'ok',
     );

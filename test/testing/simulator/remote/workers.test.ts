@@ -5,7 +5,7 @@ import { connect, type NatsConnection } from '@nats-io/transport-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { HERE, WHO } from '../../../../src/testing/simulator/remote/subjects.ts';
 import { BUNDLE } from '../../../end-to-end/node-process.ts';
-import { soakOnly } from '../../../support/more.ts';
+import { SOAK, soakOnly } from '../../../support/more.ts';
 import { hasNats, type NatsServer, startNats } from '../../../support/nats-server.ts';
 
 /** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 fails. */
@@ -69,7 +69,7 @@ describe.skipIf(!hasNats)('actorum worker', () => {
     for await (const _ of answers) return;
   }
 
-  it('gives the same results as the processes of this machine', async () => {
+  it.runIf(SOAK)('gives the same results as the processes of this machine', async () => {
     await startWorker();
     for (const args of [FAILING, ...soakOnly(PASSING)]) {
       const runs = [...args, '--test-count', '6'];
@@ -94,7 +94,7 @@ describe.skipIf(!hasNats)('actorum worker', () => {
     },
   );
 
-  it('a worker is free again when its run was killed', async () => {
+  it.runIf(SOAK)('a worker is free again when its run was killed', async () => {
     await startWorker(1);
     const hasBegun = begun();
     const endless = start('sim', '--test-count', '2', '--time-limit', '100000', '--workers', server.address);

@@ -1,0 +1,15 @@
+import { describe } from 'vitest';
+import { soakOnly } from '../../support/more.ts';
+import { hasPostgres } from '../../support/postgres.ts';
+
+/** The conformance suite of the stores. These files run a second time, on PostgreSQL: see ../own-nodes.ts. */
+const FILES = [
+  'server/repairs',
+  'server/history-and-lists',
+  ...soakOnly('cli/actors', 'server/authorization', 'client/ref'),
+];
+
+describe.runIf(hasPostgres).each(FILES)('%s', async (file) => {
+  // The query makes Node evaluate the file again, if this process has imported it before.
+  await import(`../../${file}.test.ts?postgres`);
+});
