@@ -128,12 +128,13 @@ function runTest(copy: string, { test, title }: Mutant): Run {
   const pattern = title.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
   const vitest = ['node_modules/vitest/vitest.mjs', 'run', test, '--config', 'mutants.config.ts'];
   const options = ['--reporter=json', `--outputFile=${report}`, ...(title === '' ? [] : ['-t', pattern])];
-  const { error } = spawnSync(process.execPath, [...vitest, ...options], {
-    cwd: copy,
-    stdio: 'ignore',
-    timeout: TIMEOUT_MS,
-  });
-  if (error !== undefined) return { passed: 0, failed: 0, timedOut: true, text: '' };
+  // In a process group of its own, because a worker in an endless loop would outlive vitest.
+  const how = { cwd: copy, stdio: 'ignore', timeout: TIMEOUT_MS, detached: true } as const;
+  const { error, pid } = spawnSync(process.execPath, [...vitest, ...options], how);
+  if (error !== undefined) {
+    if (pid > 0) spawnSync('kill', ['-KILL', '--', `-${pid}`]);
+    return { passed: 0, failed: 0, timedOut: true, text: '' };
+  }
   return readReport(report);
 }
 
