@@ -9,13 +9,13 @@ import { MORE, SOAK } from '../../support/more.ts';
  * What `actorum sim --seed N` runs. Every property of the paper is checked after every step, recovery and linearizability
  * at the end. It has to notice the bugs that scripts/mutants.list.ts plants.
  */
-const SEEDS = 20 * (SOAK ? 2 * MORE : 1);
+const SEEDS = SOAK ? 40 * MORE : 20;
 const GROUP = 20;
 /**
- * The first seeds that find the two planted bugs which the first 40 miss. A change of the simulator can move them:
+ * The first seeds that find the four planted bugs which the first 20 miss. A change of the simulator can move them:
  * `npm run mutants -- --only "sim by default"` tells, and `actorum sim` with the bug finds new ones.
  */
-const RARE = [189, 341];
+const RARE = [29, 32, 189, 341];
 
 describe('a simulated cluster keeps every property', () => {
   const groups = Array.from({ length: SEEDS / GROUP }, (_, group) =>
