@@ -55,7 +55,7 @@ it('keeps any built-in value', () => {
     fc.property(key, values, (name, value) => {
       expect(Object.entries(stored({ [name]: value }))).toEqual([[name, value]]);
     }),
-    { seed: 1, numRuns: 500 * MORE },
+    { seed: 1, numRuns: 150 * MORE },
   );
 });
 

@@ -101,9 +101,14 @@ it('reloads when an import changes, keeps actors and timers, and outlasts a synt
   }
   expect(total).toBe(1_000_000 + sent + 1);
 
-  const [, pid] = await vi.waitUntil(() => /Reloaded[\s\S]*Reloaded.* process (\d+)/.exec(output()), PATIENT);
-  process.kill(Number(pid), 'SIGKILL');
-  await expect.poll(() => output().match(/Reloaded/g), PATIENT).toHaveLength(3);
+  if (SOAK) {
+    const [, pid] = await vi.waitUntil(
+      () => /Reloaded[\s\S]*Reloaded.* process (\d+)/.exec(output()),
+      PATIENT,
+    );
+    process.kill(Number(pid), 'SIGKILL');
+    await expect.poll(() => output().match(/Reloaded/g), PATIENT).toHaveLength(3);
+  }
   expect((await post('a/fire', {})).value).toBe('closed');
   dev.child.kill('SIGINT');
   expect(await dev.exit()).toBe(0);

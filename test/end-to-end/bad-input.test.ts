@@ -112,9 +112,9 @@ describe('lin-kv as its specification describes it', () => {
     expect(node.output).toHaveLength(2);
   });
 
-  it('answers thousands of requests in one burst exactly once each', async () => {
+  it.runIf(SOAK)('answers thousands of requests in one burst exactly once each', async () => {
     node.init();
-    const count = SOAK ? 5000 : 2000;
+    const count = 5000;
     node.send(
       ...Array.from({ length: count }, (_, i) =>
         i % 2 === 0

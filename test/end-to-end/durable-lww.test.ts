@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { Prng } from '../../src/util/prng.ts';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import type { Body } from './node-process.ts';
 
@@ -103,7 +103,7 @@ it.each([1, ...soakOnly(3)])(
   TIMEOUT_MS,
 );
 
-it(
+it.runIf(SOAK)(
   'a restarted node has all its data, also deletions, and receives only what it missed',
   async () => {
     await start(2);

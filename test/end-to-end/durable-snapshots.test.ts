@@ -55,7 +55,7 @@ async function baseOf(node: string): Promise<number> {
   return found.superblock.base.index;
 }
 
-it(
+it.runIf(SOAK)(
   'a node that needs truncated entries gets a snapshot, although the sender and the receiver get kill -9',
   async () => {
     await start();

@@ -140,13 +140,13 @@ it(
   TIMEOUT_MS,
 );
 
-it(
+it.runIf(SOAK)(
   'a cluster of one node has all acknowledged writes after kill -9, and its commit index continues',
   async () => {
     await start(1, '--workload', 'ryw-kv');
-    const rounds = SOAK ? 4 : 2;
+
     let index = 0;
-    for (let round = 1; round <= rounds; round += 1) {
+    for (let round = 1; round <= 4; round += 1) {
       const asked = Array.from({ length: 20 }, (_, i) =>
         cluster.ask('n1', { type: 'write', key: i, value: round }),
       );
@@ -166,7 +166,7 @@ it(
     expect(await cluster.end('n1')).toBe(0);
     // The node has released its directory, and a new process has all data.
     await cluster.start('n1');
-    expect((await cluster.until({ type: 'read', key: 0 })).value).toBe(rounds);
+    expect((await cluster.until({ type: 'read', key: 0 })).value).toBe(4);
   },
   TIMEOUT_MS,
 );

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { identityOf } from '../../src/replica/cluster-identity.ts';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { NodeProcess } from './node-process.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-solutions-'));
@@ -145,7 +145,7 @@ it('a poll returns large messages one at a time', async () => {
   await talk(as('kafka'), ...sends, ok('poll', { offsets: { k: 0 } }, { msgs: { k: [[0, msg]] } }));
 });
 
-it('a data directory belongs to one workload', async () => {
+it.runIf(SOAK)('a data directory belongs to one workload', async () => {
   const directory = ['--data-dir', join(folder, 'one')];
   await talk([...as('txn-rw-register'), ...directory], txn('[["w",1,6]]'));
   for (const workload of ['txn-list-append', 'lin-kv']) {

@@ -16,7 +16,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, type TestCon
 import { findBrowser, NO_BROWSER, startBrowser } from '../support/browser.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { hasPostgres } from '../support/postgres.ts';
-import { develop, loseNothing } from './new-app.ts';
+import { develop, loseNothing, share } from './new-app.ts';
 
 const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be installed';
 const TSC = resolve('node_modules/@typescript/native/bin/tsc');
@@ -226,9 +226,9 @@ describe('the package, installed into an empty project,', () => {
       expect([args, status, stderr]).toEqual([args, 0, '']);
       return stdout;
     };
-    expect(actorum('sim', '--seed', '7', '--trace', 'run.jsonl', '--report', 'report.html')).toContain(
-      'LINEARIZABLE',
-    );
+    expect(
+      actorum('sim', '--seed', '7', '--time-limit', '1', '--trace', 'run.jsonl', '--report', 'report.html'),
+    ).toContain('LINEARIZABLE');
     actorum('inspect', 'run.jsonl', '--out', 'run.html');
     for (const page of ['report.html', 'run.html'])
       expect(readFileSync(join(folder, page), 'utf8')).toMatch(/^<!doctype html>/i);
@@ -263,12 +263,15 @@ describe('the package, installed into an empty project,', () => {
       rmSync(join(app, 'vite.config.ts'));
     }, 600_000);
 
-    it.for(['raft', ...soakOnly('postgres' as const)] as const)(
+    it.skipIf(SOAK)('shares a list between two windows', async (context) =>
+      share(app, await browserFor(context)),
+    );
+
+    it.runIf(SOAK).for(['raft', 'postgres'] as const)(
       'loses nothing in a failover and a deploy on %s, and is repaired in the console',
       async (store, context) => {
         context.skip(store === 'postgres' && !hasPostgres);
         await loseNothing(app, await browserFor(context), store);
-        if (!SOAK) return;
         expect(inApp('test', 'failed')).toMatchObject({ status: 0 });
         rmSync(join(app, 'archive.json'));
         expect(inApp('test', 'failed')).toMatchObject({

@@ -66,11 +66,11 @@ async function add(page: Page, text: string): Promise<void> {
 
 const itemsOf = (page: Page) => page.locator('li span').allTextContents();
 
-/** Three nodes or workers of the installed package, and Vite's server for the page. */
-async function startCluster(app: string, store: 'raft' | 'postgres') {
+/** Nodes or workers of the installed package, and Vite's server for the page. */
+async function startCluster(app: string, store: 'raft' | 'postgres', count = 3) {
   const [web, ...ports] = await freePorts(7);
   const origin = `http://127.0.0.1:${web}`;
-  const urls = ports.slice(0, 3).map((port) => `http://127.0.0.1:${port}`);
+  const urls = ports.slice(0, count).map((port) => `http://127.0.0.1:${port}`);
   const members = urls.map((_, place) => `n${place}=127.0.0.1:${ports[3 + place]}`);
   const database = store === 'postgres' ? await newSchema() : null;
   const nodes: ReturnType<typeof start>[] = [];
@@ -97,6 +97,14 @@ async function startCluster(app: string, store: 'raft' | 'postgres') {
     launch,
     stop: (place: number, signal: NodeJS.Signals) => stop(nodes[place] as ChildProcess, signal),
   };
+}
+
+/** An item from one window appears in another one. */
+export async function share(app: string, browser: Browser): Promise<void> {
+  const { origin } = await startCluster(app, 'raft', 1);
+  const [ann, ben] = [await windowOf(browser, origin), await windowOf(browser, origin)];
+  await add(ann, '<b>milk');
+  await expect.poll(() => itemsOf(ben), PATIENT).toEqual(['<b>milk']);
 }
 
 /**

@@ -49,7 +49,7 @@ function changeMachine(from: string, to: string): void {
   writeFileSync(file, text.replace(from, to));
 }
 
-it('the test of every path passes, and names the path on which a changed machine fails', () => {
+it.runIf(SOAK)('the test of every path passes, and names the path on which a changed machine fails', () => {
   const [recipe] = recipesIn('test-your-machines.md');
   writeFileSync(join(project, 'src/paths.test.ts'), String(recipe));
   expect(runVitest()).toMatchObject({ status: 0, output: expect.stringMatching(/1[0-9] passed/) });

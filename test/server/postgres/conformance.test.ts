@@ -4,9 +4,8 @@ import { hasPostgres } from '../../support/postgres.ts';
 
 /** The conformance suite of the stores. These files run a second time, on PostgreSQL: see ../own-nodes.ts. */
 const FILES = [
-  'server/repairs',
   'server/history-and-lists',
-  ...soakOnly('cli/actors', 'server/authorization', 'client/ref'),
+  ...soakOnly('server/repairs', 'cli/actors', 'server/authorization', 'client/ref'),
 ];
 
 describe.runIf(hasPostgres).each(FILES)('%s', async (file) => {

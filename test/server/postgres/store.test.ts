@@ -20,6 +20,7 @@ import { Router } from '../../../src/server/postgres/router.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
 import type { WorkerEvent } from '../../../src/server/postgres/worker.ts';
 import { createAuthority } from '../../support/certificates.ts';
+import { SOAK } from '../../support/more.ts';
 import {
   hasPgBouncer,
   hasPostgres,
@@ -294,57 +295,60 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     proxy.end();
   });
 
-  it('takes over large actors and their large events in parts, so no statement outlasts its lease', async () => {
-    const big = createMachine({
-      context: { text: 'x'.repeat(1_500_000) },
-      on: {
-        TELL: {
-          actions: sendTo(
-            ({ system }) => system.get('register/a'),
-            ({ context }) => write(context.text),
-          ),
+  it.runIf(SOAK)(
+    'takes over large actors and their large events in parts, so no statement outlasts its lease',
+    async () => {
+      const big = createMachine({
+        context: { text: 'x'.repeat(1_500_000) },
+        on: {
+          TELL: {
+            actions: sendTo(
+              ({ system }) => system.get('register/a'),
+              ({ context }) => write(context.text),
+            ),
+          },
         },
-      },
-    });
-    const { client, sql, restart, ask, store, storeSchema } = await workers(1, { big, register });
-    const ids = range(4).map(String);
-    await client.actor('register', 'a').create();
-    await client.actor('register', 'a').pause();
-    for (const id of ids) await client.actor('big', id).send({ type: 'TELL' });
-    expect([
-      (
-        await sql(
-          'select from $schema.load_actors(array(select name from $schema.actor_rows where name like $$big/%$$))',
-        )
-      ).length,
-      (
-        await sql(
-          `select from $schema.fetch_messages('{${partitionOf('register/a')}}', '{9}', '{}', '{}', 9)`,
-        )
-      ).length,
-    ]).toEqual([3, 3]);
-    const names = "'{big/0,big/1,big/2,big/3}', '{0,0,0,0}'";
-    for (const name of ['next_steps', 'read_actors'])
-      expect(await sql(`select from $schema.${name}(${names})`)).toHaveLength(3);
-    const streamed = ids.map((id) => firstValueFrom(from(client.actor('big', id, { since: 0 }))));
-    const read = ids.map((id) => client.actor('big', id).getSnapshot());
-    for (const snapshot of await Promise.all([...streamed, ...read]))
-      expect(snapshot?.context.text).toHaveLength(1_500_000);
-    const database = connected(store, storeSchema);
-    const lengths: number[] = [];
-    await backupStore(database, '').backup(async (_header, pages) => {
-      for await (const page of pages) lengths.push(page.join().length);
-    });
-    expect([lengths.reduce((a, b) => a + b) > 12 * 1_500_000, Math.max(...lengths) < 4_000_000]).toEqual([
-      true,
-      true,
-    ]);
-    await restart();
-    const created = await Promise.allSettled(ids.map((id) => client.actor('big', id).create()));
-    expect(created).toMatchObject(ids.map(() => ({ reason: { status: 409 } })));
-    await ask('POST', '/actors/register/a/resume', {});
-    await expect.poll(() => sql('select from $schema.outbox'), PATIENT).toEqual([]);
-  });
+      });
+      const { client, sql, restart, ask, store, storeSchema } = await workers(1, { big, register });
+      const ids = range(4).map(String);
+      await client.actor('register', 'a').create();
+      await client.actor('register', 'a').pause();
+      for (const id of ids) await client.actor('big', id).send({ type: 'TELL' });
+      expect([
+        (
+          await sql(
+            'select from $schema.load_actors(array(select name from $schema.actor_rows where name like $$big/%$$))',
+          )
+        ).length,
+        (
+          await sql(
+            `select from $schema.fetch_messages('{${partitionOf('register/a')}}', '{9}', '{}', '{}', 9)`,
+          )
+        ).length,
+      ]).toEqual([3, 3]);
+      const names = "'{big/0,big/1,big/2,big/3}', '{0,0,0,0}'";
+      for (const name of ['next_steps', 'read_actors'])
+        expect(await sql(`select from $schema.${name}(${names})`)).toHaveLength(3);
+      const streamed = ids.map((id) => firstValueFrom(from(client.actor('big', id, { since: 0 }))));
+      const read = ids.map((id) => client.actor('big', id).getSnapshot());
+      for (const snapshot of await Promise.all([...streamed, ...read]))
+        expect(snapshot?.context.text).toHaveLength(1_500_000);
+      const database = connected(store, storeSchema);
+      const lengths: number[] = [];
+      await backupStore(database, '').backup(async (_header, pages) => {
+        for await (const page of pages) lengths.push(page.join().length);
+      });
+      expect([lengths.reduce((a, b) => a + b) > 12 * 1_500_000, Math.max(...lengths) < 4_000_000]).toEqual([
+        true,
+        true,
+      ]);
+      await restart();
+      const created = await Promise.allSettled(ids.map((id) => client.actor('big', id).create()));
+      expect(created).toMatchObject(ids.map(() => ({ reason: { status: 409 } })));
+      await ask('POST', '/actors/register/a/resume', {});
+      await expect.poll(() => sql('select from $schema.outbox'), PATIENT).toEqual([]);
+    },
+  );
 
   it('reads the exact times of timers from a server that rounds its numbers', async () => {
     const { client, store, storeSchema } = await workers();

@@ -4,7 +4,7 @@ import { check } from '../../../src/testing/model-check/check.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
 import { always, system } from '../../../src/testing/model-check/system.ts';
 import { Prng } from '../../../src/util/prng.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 // Random machines that send each other events. The reductions may not hide any combination of their states.
 
@@ -52,7 +52,7 @@ function statesSeen(seed: number, search: SearchOptions): readonly string[] | nu
   return check(model, { ...search, maxStates: MAX_STATES }).complete ? [...seen].sort() : null;
 }
 
-it(`finds the same states with and without reductions in ${SEEDS} random systems`, () => {
+it.runIf(SOAK)(`finds the same states with and without reductions in ${SEEDS} random systems`, () => {
   let compared = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const all = statesSeen(seed, { symmetry: false, partialOrder: false });

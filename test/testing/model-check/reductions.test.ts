@@ -48,7 +48,7 @@ function textOf(value: unknown, names: ReadonlyMap<string, string>): string {
   return `{${fields.map(([name, field]) => `${names.get(name) ?? name}: ${textOf(field, names)}`).sort()}}`;
 }
 
-describe.each(MODELS.filter(([name]) => SOAK || ['an election', 'requests', 'gossip'].includes(name)))(
+describe.each(MODELS.filter(([name]) => SOAK || ['an election', 'gossip'].includes(name)))(
   '%s',
   (_name, model) => {
     const all = statesSeen({ ...model(), remainder: undefined, isDead: undefined } as never, {

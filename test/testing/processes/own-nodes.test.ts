@@ -27,7 +27,7 @@ async function runTest(args: readonly string[]): Promise<Ran> {
 /** The log is compacted all the time, so that a node that returns or joins is sent a snapshot. */
 const SHORT_LOGS = ['--', '--checkpoint-entries', '20', '--trailing-entries', '2'];
 
-test('nodes that are killed and cut off at once stay linearizable', async () => {
+test.runIf(SOAK)('nodes that are killed and cut off at once stay linearizable', async () => {
   const { history, results } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill,partition']);
   expect(injectedFaults(history)).toEqual(new Set(['kill', 'partition']));
   expect(results.messages.lost).toBeGreaterThan(0);

@@ -47,7 +47,15 @@ it('what a guard prints does not mix with the result of --json', () => {
   expect([JSON.parse(stdout).complete, stderr]).toEqual([true, expect.stringContaining('asked')]);
 });
 
-it('sim finds the same bug in its worker processes, and prints a command that repeats it', () => {
+it('sim finds the bug, and shows the events that led there', async () => {
+  const args = '--actors seats.ts --seed 7 --test-count 50 --jobs 1'.split(' ');
+  expect(await runCommand(simCommand, args, cwd)).toMatchObject({
+    status: 1,
+    stdout: expect.stringMatching(/events that led there:.*"no seat is booked twice" does not hold/s),
+  });
+});
+
+it.runIf(SOAK)('sim finds the same bug in its worker processes, and prints a command that repeats it', () => {
   const { status, stdout } = actorum(
     'sim',
     '--actors',
@@ -55,15 +63,15 @@ it('sim finds the same bug in its worker processes, and prints a command that re
     '--test-count',
     '50',
     '--seed',
-    SOAK ? '1' : '7',
+    '1',
     '--jobs',
     '2',
   );
   const [story = 'no story'] =
     /^The .*events that led there:[\s\S]*"no seat is booked twice" does not hold/m.exec(stdout) ?? [];
   const [, command = ''] = /^replay: npx actorum (.*)/m.exec(stdout) ?? [];
-  expect([status, stdout]).toEqual([1, expect.stringContaining(story)]);
-  if (SOAK) expect(actorum(...command.split(' ')).stdout).toContain(story);
+  expect(status).toBe(1);
+  expect(actorum(...command.split(' ')).stdout).toContain(story);
 });
 
 it('test checks orders on real processes', () => {

@@ -118,7 +118,7 @@ describe('a cluster whose clients are not served', () => {
 });
 
 describe('a simulated cluster serves its clients', () => {
-  it('when its leader no longer hears the others', () => {
+  it.runIf(SOAK)('when its leader no longer hears the others', () => {
     // Links to the leader are cut in one direction from 34 s on, for longer than the limit.
     const nemesis = readNemesis('partition:one-way@0.1');
     const { failure, leaderships } = simulate({ ...drawOptions(2), ...CALM, nodes: 3, seconds: 41, nemesis });
@@ -192,7 +192,7 @@ describe('a node without a leader that does not serve a request', () => {
   });
 });
 
-it('a cluster serves its clients while messages arrive minutes late', () => {
+it.runIf(SOAK)('a cluster serves its clients while messages arrive minutes late', () => {
   const nemesis = readNemesis('very-late:0.05,kill@0.1');
   const options = { ...drawOptions(1, 'lin-kv'), nodes: 3, seconds: 150, opsPerSecond: 2, nemesis };
   const run = new LogRun(options, () => {}, null);

@@ -70,7 +70,7 @@ describe('broadcast on 25 nodes with a latency of 100 ms', () => {
   const load = { nodes: 25, concurrency: 25, opsPerSecond: 100, seconds: 8, gossipIntervalMs: 500 };
   const setting = { ...CALM, ...load, minDelayMs: 100, maxDelayMs: 100, clientDelayMs: 0 };
 
-  it('meets both targets of Gossip Glomers at once', () => {
+  it.runIf(SOAK)('meets both targets of Gossip Glomers at once', () => {
     const { verdict } = run('broadcast', 1, setting);
     const { stableLatencyMs } = verdict.details.checker as {
       stableLatencyMs: { p50: number; max: number };

@@ -87,6 +87,9 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
   'txn-rw-register': [...TRANSACTIONS, ['txn.py no-cas', 'lost-update', RACES]],
 };
 
+/** These workloads share their checker with another one. */
+const VARIANTS = ['broadcast', 'pn-counter', 'txn-rw-register'];
+
 const MISSING = new Map(
   Object.entries({ '.py': 'python3', '.rb': 'ruby' }).filter(
     ([, name]) => spawnSync(name, ['--version']).status !== 0,
@@ -112,11 +115,14 @@ describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
       .filter(([, expected]) => (expected === 'valid') === isValid)
       .map((one) => [one.join(', '), one] as const);
 
-  // The gate runs every wrong program, and the first right one.
-  test.for(named(true).slice(0, SOAK ? undefined : 1))('%s', async ([, one], context) => {
-    const { code, text } = await runTest(workload, one, SOAK ? 2 : 0.5, context);
-    expect(code, text).toBe(0);
-  });
+  // The gate runs every wrong program, and a right one for most checkers.
+  test.for(named(true).slice(0, SOAK ? undefined : Number(!VARIANTS.includes(workload))))(
+    '%s',
+    async ([, one], context) => {
+      const { code, text } = await runTest(workload, one, SOAK ? 2 : 0.5, context);
+      expect(code, text).toBe(0);
+    },
+  );
 
   test.for(named(false))('%s', async ([, one], context) => {
     const [, expected] = one;
