@@ -181,8 +181,8 @@ export type Snapshots = {
   readonly checkpointing: Checkpoint | null;
   /** The bytes of the entries that were applied since the latest checkpoint was started. */
   readonly appliedBytes: number;
-  /** The snapshot that this node is receiving, and the leader's term at its last chunk; null for none. */
-  readonly incoming: (Incoming & { readonly leaderTerm: number }) | null;
+  /** The snapshot that this node is receiving; null for none. */
+  readonly incoming: Incoming | null;
   /** The incarnation of this node that lacks entries which an earlier one had acknowledged; 0 if it has them all. */
   readonly recovering: number;
 };
@@ -274,7 +274,6 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
   const settings = { id, incarnation, ...DEFAULT_LIMITS, ...input.settings };
   const log = restored === undefined ? emptyLog() : logOf(restored.entries, restored.base);
   const { index, membership } = restored?.checkpoint ?? { index: 0, membership: membershipOf(input.voters) };
-  const incoming = restored?.incoming ?? null;
   const term = restored?.term ?? 0;
   invariant(
     log.base.index <= index && index <= lastIndex(log),
@@ -305,7 +304,7 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
       checkpoint: restored?.checkpoint ?? null,
       checkpointing: null,
       appliedBytes: 0,
-      incoming: incoming === null ? null : { ...incoming, leaderTerm: restored?.term ?? 0 },
+      incoming: restored?.incoming ?? null,
       recovering: mayLackEntries(input) ? Math.max(1, incarnation) : 0,
     },
     decided: NOTHING_DECIDED,

@@ -8,8 +8,8 @@ import type { Checkpoint, Incoming } from './types.ts';
 
 /**
  * How a follower receives a snapshot (paper figure 13). Chunks are addressed by key, not by offset, and are durable
- * before the follower acknowledges them. So it can continue after a restart, and with another leader. The steps of
- * the figure:
+ * before the follower acknowledges them. So it can continue after a restart. A new leader starts again: after a rolling
+ * upgrade, two nodes may hold the same state in different items. The steps of the figure:
  *
  * - 1: `terms.ts` rejects messages of earlier terms.
  * - 2 to 5: a first chunk starts a new snapshot and replaces an earlier one; the others follow it.
@@ -48,12 +48,12 @@ export function extendsSnapshot(context: RaftContext, event: SnapshotRequest): b
 function isExpected({ snapshots, term }: RaftContext, { checkpoint, after }: SnapshotRequest): boolean {
   const { incoming } = snapshots;
   if (incoming === null) return after === null;
-  if (isOf(incoming, checkpoint)) return after === incoming.after;
+  if (isOf(incoming, checkpoint, term)) return after === incoming.after;
   return after === null && (checkpoint.index > incoming.index || term > incoming.leaderTerm);
 }
 
-function isOf(incoming: Incoming, { index, term }: Checkpoint): boolean {
-  return incoming.index === index && incoming.term === term;
+function isOf(incoming: Incoming, { index, term }: Checkpoint, leaderTerm: number): boolean {
+  return incoming.index === index && incoming.term === term && incoming.leaderTerm === leaderTerm;
 }
 
 /** The snapshot is not needed, but all entries up to its index are committed. */
@@ -128,7 +128,7 @@ export function acknowledgeSnapshot(context: RaftContext, event: SnapshotRequest
 /** Tells the leader the last key that this node has. */
 export function askForChunk(context: RaftContext, event: SnapshotRequest): readonly RaftEffect[] {
   const { incoming } = context.snapshots;
-  const isKnown = incoming !== null && isOf(incoming, event.checkpoint);
+  const isKnown = incoming !== null && isOf(incoming, event.checkpoint, context.term);
   return [answer(context, event, isKnown ? incoming.after : null, false)];
 }
 

@@ -34,10 +34,15 @@ export type Checkpoint = {
 export type StateItem = readonly [key: string, value: Json];
 
 /**
- * A snapshot that a follower is receiving: the index and term of its checkpoint, and the last key received; null for
- * none.
+ * A snapshot that a follower is receiving: the index and term of its checkpoint, the last key received (null for none),
+ * and the term of the leader that sends it.
  */
-export type Incoming = { readonly index: number; readonly term: number; readonly after: string | null };
+export type Incoming = {
+  readonly index: number;
+  readonly term: number;
+  readonly after: string | null;
+  readonly leaderTerm: number;
+};
 
 /** The node that has sent an operator's request to the leader of `term`. */
 export type Requester = {

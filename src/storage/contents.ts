@@ -161,7 +161,8 @@ export class Contents<V> {
       () => ({ checkpoint, after, incoming }),
     );
     for (const [name, value] of items) draft.put(table.add(name, value, draft.batch));
-    incoming = { ...incoming, after: next ?? items.at(-1)?.[0] ?? after, ...table.tally };
+    const leaderTerm = this.#head.term;
+    incoming = { ...incoming, after: next ?? items.at(-1)?.[0] ?? after, leaderTerm, ...table.tally };
     this.#head = { ...this.#head, incoming, nextGeneration };
   }
 

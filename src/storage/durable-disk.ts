@@ -353,7 +353,12 @@ function restoredOf<V>(
     incoming:
       incoming === null
         ? null
-        : { index: incoming.checkpoint.index, term: incoming.checkpoint.term, after: incoming.after },
+        : {
+            index: incoming.checkpoint.index,
+            term: incoming.checkpoint.term,
+            after: incoming.after,
+            leaderTerm: incoming.leaderTerm ?? 0,
+          },
     ...(recovering ? { recovering } : {}),
     ...(cluster === undefined ? {} : { cluster }),
   };

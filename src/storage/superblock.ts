@@ -74,6 +74,8 @@ export type Superblock = {
         readonly checkpoint: Checkpoint;
         readonly after: string | null;
         readonly generation: number;
+        /** The node's term at the latest chunk. Format 5 lacks it. */
+        readonly leaderTerm?: number;
       })
     | null;
   /** Higher than all generations of the state that were ever used. */

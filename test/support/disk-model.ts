@@ -14,7 +14,7 @@ export type DiskModel = {
   base: { index: number; term: number };
   entries: Entry[];
   checkpoint: { at: Checkpoint; items: Map<string, Json> } | null;
-  incoming: { at: Checkpoint; after: string | null; items: Map<string, Json> } | null;
+  incoming: { at: Checkpoint; after: string | null; leaderTerm: number; items: Map<string, Json> } | null;
   items: Map<string, string>;
   counters: { [name: string]: Json };
 };
@@ -55,6 +55,7 @@ export function applyWrite(model: DiskModel, write: DiskWrite): void {
       model.incoming = {
         at: write.checkpoint,
         after: write.next ?? write.items.at(-1)?.[0] ?? write.after,
+        leaderTerm: model.term,
         items,
       };
       return;
@@ -88,7 +89,14 @@ export function told(model: DiskModel): unknown {
     entries: model.entries,
     checkpoint: checkpoint === null ? null : { at: checkpoint.at, items: sorted(checkpoint.items) },
     incoming:
-      incoming === null ? null : { index: incoming.at.index, term: incoming.at.term, after: incoming.after },
+      incoming === null
+        ? null
+        : {
+            index: incoming.at.index,
+            term: incoming.at.term,
+            after: incoming.after,
+            leaderTerm: incoming.leaderTerm,
+          },
     items: sorted(model.items),
     counters: model.counters,
   });

@@ -134,7 +134,12 @@ export class RaftChart {
         const { checkpoint, next } = effect;
         this.disk = {
           ...this.disk,
-          incoming: { index: checkpoint.index, term: checkpoint.term, after: next },
+          incoming: {
+            index: checkpoint.index,
+            term: checkpoint.term,
+            after: next,
+            leaderTerm: this.disk.term,
+          },
         };
         return;
       }

@@ -243,7 +243,7 @@ function after(held: Held, write: Exclude<DiskWrite, { type: 'store' }>): Held {
       return { ...held, log: compact(held.log, write.through) };
     case 'snapshot.stage': {
       const { index, term } = write.checkpoint;
-      return { ...held, incoming: { index, term, after: write.next } };
+      return { ...held, incoming: { index, term, after: write.next, leaderTerm: held.term } };
     }
     case 'snapshot.install': {
       const { index, term } = write.checkpoint;

@@ -35,7 +35,7 @@ function compacted(voters: readonly string[]): RaftInput {
       ...restored(1, [old(4), old(5), old(6)]),
       base: { index: 3, term: 1 },
       checkpoint: { index: 5, term: 1, membership: membershipOf(voters) },
-      incoming: { index: 9, term: 1, after: 'a' },
+      incoming: { index: 9, term: 1, after: 'a', leaderTerm: 1 },
     },
   };
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { Entry, RaftEffect } from '../../../machines/raft/events.ts';
+import type { Incoming } from '../../../machines/raft/types.ts';
 
 /** The data that a raft chart has written to disk, if every write were durable at once. */
 export class ReferenceDisk {
@@ -11,7 +12,7 @@ export class ReferenceDisk {
   /**
    * The snapshot that is being received, and the last key of its stored chunks. Null after the last chunk.
    */
-  staged: { readonly index: number; readonly term: number; readonly after: string | null } | null;
+  staged: Incoming | null;
   /** The index of the latest checkpoint that was received from another node. */
   installed: number | null = null;
 
@@ -47,13 +48,18 @@ export class ReferenceDisk {
       }
       case 'snapshot.stage': {
         const { index, term } = effect.checkpoint;
-        if (effect.after !== null) assert.deepEqual(this.staged, { index, term, after: effect.after });
-        this.staged = { index, term, after: effect.next };
+        const source = { index, term, leaderTerm: this.term };
+        if (effect.after !== null) assert.deepEqual(this.staged, { ...source, after: effect.after });
+        this.staged = { ...source, after: effect.next };
         return;
       }
       case 'snapshot.install': {
         const { index, term } = effect.checkpoint;
-        assert.deepEqual(this.staged, { index, term, after: null }, 'an installed snapshot is complete');
+        assert.deepEqual(
+          this.staged,
+          { index, term, after: null, leaderTerm: this.term },
+          'an installed snapshot is complete',
+        );
         this.base = { index, term };
         this.entries = [];
         this.staged = null;

@@ -32,7 +32,11 @@ export function receiptOf(context: RaftContext, event: SnapshotRequest): Receipt
   const { commitIndex, snapshots } = context;
   const { incoming } = snapshots;
   if (index <= commitIndex || termOf(context, index) === term) return { kept: false, done: true, next: null };
-  const isSame = incoming !== null && incoming.index === index && incoming.term === term;
+  const isSame =
+    incoming !== null &&
+    incoming.index === index &&
+    incoming.term === term &&
+    incoming.leaderTerm === context.term;
   const here = isSame ? incoming.after : null;
   const isOutdated =
     incoming !== null && !isSame && index <= incoming.index && context.term <= incoming.leaderTerm;

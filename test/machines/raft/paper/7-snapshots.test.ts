@@ -397,21 +397,35 @@ describe('Paper figure 13: receiving a snapshot', () => {
       { index: 12, next: 'k', done: false },
     ]);
     expect(effectsOf(chart.hear(first), 'snapshot.stage')).toEqual([]);
-    expect(chart.disk.incoming).toEqual({ index: 12, term: 3, after: 'k' });
+    expect(chart.disk.incoming).toEqual({ index: 12, term: 3, after: 'k', leaderTerm: 3 });
   });
 
   it('a new leader with an earlier snapshot starts again with that one', () => {
     const chart = follower('b', { term: 3 });
     chart.hear({ ...first, checkpoint: checkpoint(12, 3) });
     chart.hear({ ...first, from: 'c', term: 4 });
-    expect(chart.disk.incoming).toEqual({ index: 9, term: 2, after: 'k' });
+    expect(chart.disk.incoming).toEqual({ index: 9, term: 2, after: 'k', leaderTerm: 4 });
   });
 
-  it('a new leader with the same snapshot continues after the last stored chunk', () => {
-    const chart = follower('b', { term: 3 });
+  it.each([false, true])('never mixes the chunks of two leaders (with a restart: %s)', (restarts) => {
+    let chart = follower('b', { term: 3 });
     chart.hear(first);
-    const effects = chart.hear({ ...second, from: 'c', term: 4 });
-    expect(answers(effects)).toEqual([{ index: 9, next: null, done: true }]);
+    const other = { from: 'c', term: 4 };
+    const again = [{ index: 9, next: null, done: false }];
+    expect(answers(chart.hear({ ...second, ...other }))).toEqual(again);
+    if (restarts) chart = chart.restarted();
+    expect(answers(chart.hear({ ...second, ...other }))).toEqual(again);
+    expect(effectsOf(chart.hear({ ...first, ...other }), 'snapshot.stage')).toHaveLength(1);
+    if (restarts) chart = chart.restarted();
+    expect(answers(chart.hear({ ...second, ...other }))).toEqual([{ index: 9, next: null, done: true }]);
+  });
+
+  it('stores a new term before the chunk that brings it', () => {
+    const effects = follower('b', { term: 3 }).hear({ ...first, from: 'c', term: 4 });
+    expect(types(effects).filter((type) => /persist|stage/.test(type))).toEqual([
+      'persist',
+      'snapshot.stage',
+    ]);
   });
 
   it('continues after a restart, because the chunks are on disk', () => {
