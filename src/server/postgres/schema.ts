@@ -202,19 +202,24 @@ create function join_cluster(
 declare
   state store;
   has_lost boolean;
+  used bigint;
+  clock bigint;
   first_index bigint;
 begin
   select * into state from store where is_one for update;
+  -- Microseconds, up to the year 2112: a wrong clock must not lift the indexes above 2^53.
+  clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
   if state.restore_time > clock_timestamp() - interval '10 seconds' then return null; end if;
   if state.restore_time is not null then perform abort_restore(); end if;
   perform end_sessions(array(select session from sessions where ended_at is null and process = own_process));
   has_lost := known_index <@ any(state.skipped) or known_index > case when known_session is null then highest_index()
     else coalesce((select last_index from sessions where session = known_session), 0) end;
   if state.server <> present_server() or (has_lost and state.floor <= known_index) then
-    -- Clients may have seen lost indexes, so no later step gets one of them. The clock keeps two restores of a backup apart.
+    -- Clients may have seen lost indexes, so no later step gets one of them. Indexes grow more slowly than the clock, so the
+    -- clock is above all lost ones, unless it was set back. It also keeps two restores of a backup apart.
     perform end_sessions(array(select session from sessions where ended_at is null));
-    first_index := greatest(
-      greatest(highest_index(), known_index) + 4294967296, (extract(epoch from clock_timestamp()) * 1000000)::bigint);
+    used := greatest(highest_index(), known_index);
+    first_index := case when clock > used then clock else used + 4294967296 + clock % 4294967296 end;
     update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
       floor = case when has_lost then first_index else floor end where is_one;
   end if;

@@ -3,7 +3,9 @@ import { parse, toClientConfig } from 'pg-connection-string';
 import { UsageError } from '../../util/usage.ts';
 
 const TLS_VARIABLES = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'];
-const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
+/** These modes may connect without TLS. */
+const PLAIN_MODES = ['disable', 'allow', 'prefer'];
+const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
 
 /**
  * Reads a URL as libpq does. The driver itself ignores three of the variables for TLS, reads `sslmode` in its own way, and
@@ -16,8 +18,11 @@ export function configsOf(store: string, option: string): readonly [ClientConfig
   const [, base = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(store) ?? [];
   const parameters = new URLSearchParams(query);
   parameters.set('uselibpqcompat', 'true');
+  // `ssl=true` asks for TLS, as in JDBC. No variable turns that off.
+  const needsTls = ['true', '1'].includes(parameters.get('ssl') ?? '');
   for (const name of TLS_VARIABLES) {
     const value = process.env[`PG${name.toUpperCase()}`];
+    if (needsTls && name === 'sslmode' && PLAIN_MODES.includes(value ?? '')) continue;
     if (value && !parameters.has(name)) parameters.set(name, value);
   }
   const mode = modeIn(parameters, option);

@@ -746,8 +746,15 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       /needs sslmode=verify-full/,
     );
     await (await worker({ store: `${server.url}?sslmode=require` })).stop();
-    vi.stubEnv('PGSSLROOTCERT', server.write('ca.crt', ca));
     onTestFinished(() => void vi.unstubAllEnvs());
+    // The URL asks for TLS in the way of JDBC, and the environment must not weaken that.
+    for (const mode of ['disable', 'allow', 'prefer']) {
+      vi.stubEnv('PGSSLMODE', mode);
+      await expect(worker({ store: `${server.urlOf('plain')}?ssl=true` })).rejects.toThrow(
+        /unable to verify/,
+      );
+    }
+    vi.stubEnv('PGSSLROOTCERT', server.write('ca.crt', ca));
     await (await worker({ store: `${server.url}?sslmode=verify-full` })).send('register', 'a', write(1));
   });
 
@@ -804,6 +811,35 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     expect(await sql('select cardinality(skipped), floor from $schema.store')).toEqual([
       { cardinality: 1, floor: '0' },
     ]);
+  });
+
+  it('uses no index twice when the same copy is restored twice, soon after a restart', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    await (await worker({ store, storeSchema })).stop();
+    /** Starts from the sessions up to an index, as on another server. */
+    const writeAfter = async (kept: number) => {
+      await server.sql(`set search_path = ${storeSchema};
+        delete from sessions where last_index > ${kept}; update store set server = 'earlier', skipped = '{}'`);
+      const node = await worker({ store, storeSchema });
+      const { index } = await node.send('register', String(Math.random()), write(1));
+      await node.stop();
+      return index;
+    };
+    const copied = await writeAfter(0);
+    const lost = await writeAfter(copied);
+    expect(await writeAfter(copied)).toBeGreaterThan(lost);
+  });
+
+  it('keeps the indexes exact when a server starts with its clock centuries ahead', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    await (await worker({ store, storeSchema })).stop();
+    await server.sql(`set search_path = ${storeSchema};
+      create function clock_timestamp() returns timestamptz language sql as 'select now() + 300 * interval ''1 year''';
+      alter function join_cluster set search_path = ${storeSchema}, pg_catalog;
+      update store set server = 'earlier'`);
+    const { index } = await (await worker({ store, storeSchema })).send('register', 'a', write(1));
+    expect(index).toBeGreaterThan(2 ** 32);
+    expect(index).toBeLessThan(2 ** 53);
   });
 
   it('is noticed after all workers have restarted: a new timeline, and an index of a lost commit', async () => {
