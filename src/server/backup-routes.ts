@@ -19,10 +19,6 @@ const MAX_BACKUPS = 4;
 const IDLE_MS = 60_000;
 /** A part of a restore must fit into one message between nodes. It may hold the largest actor, with escapes. */
 const MAX_PART_BYTES = 15 * 1024 * 1024;
-/**
- * Indexes jump at a restore, so that none of the old cluster names a write of the new one. They go on this far above the
- * backup's, and at least at the microseconds since 1970. That passes all that earlier restores of it have reached.
- */
 const INDEX_GAP = 2 ** 32;
 
 export type BackupStore = {
@@ -103,10 +99,20 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
   );
 }
 
+/**
+ * Indexes jump at a restore, so that none of the old cluster names a write of the new one. They go on at the microseconds
+ * since 1970, which also passes all that earlier restores have reached. If the clock is behind the backup, they go on far
+ * above that. `join_cluster` of postgres/schema.ts has the same rule.
+ */
+function indexAfter(used: number): number {
+  const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);
+  return clock > used ? clock : used + INDEX_GAP + (clock % INDEX_GAP);
+}
+
 function restoreIn(text: string): RestoreOperation {
   const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
   const { id, action, part, records, parts, index } = isFields(body) ? body : {};
-  const floor = isCount(index) ? Math.max(index + INDEX_GAP, Math.floor(wallMs()) * 1000) : null;
+  const floor = isCount(index) ? indexAfter(index) : null;
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
   const op = { type: 'restore', id, action, ...fields };
   if (isRestoreOperation(op)) return op;

@@ -142,6 +142,22 @@ it('no index of the old cluster names a write of a restored one, also after a re
   expect((await put(again, 'b', 1)).index).toBeGreaterThan(second.index);
 });
 
+it('two restores use different indexes, also if those of the backup have just jumped to the clock', async () => {
+  const index = Date.now() * 1000;
+  const firstWrite = async () => {
+    const target = await start();
+    for (const part of [
+      { action: 'load', part: 0, records: [] },
+      { action: 'end', parts: 1, index },
+    ])
+      await ask(target, '/restore', { method: 'POST', body: JSON.stringify({ id: 'x', ...part }) });
+    return (await put(target, 'a', 1)).index;
+  };
+  const first = await firstWrite();
+  expect(first).toBeGreaterThan(index);
+  expect(await firstWrite()).toBeGreaterThan(first);
+});
+
 it('refuses a cluster that has a key or an actor', async () => {
   const target = await start();
   await put(target, 'own', 1);
