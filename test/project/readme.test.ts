@@ -54,9 +54,10 @@ describe.concurrent('the README', () => {
   let clone = '';
   beforeAll(async () => {
     clone = mkdtempSync(join(tmpdir(), 'readme-'));
-    for (const name of ['package.json', 'scripts', 'dist', 'node_modules', 'examples', 'docs']) {
+    for (const name of ['package.json', 'scripts', 'dist', 'node_modules', 'docs']) {
       symlinkSync(join(ROOT, name), join(clone, name));
     }
+    writeFileSync(join(clone, 'order.ts'), blocks('ts')[0] ?? '');
     // The first npx adds the package to npm's cache, which must not happen several times at once.
     expect((await type('npx actorum version', clone)).code).toBe(0);
   });
@@ -76,7 +77,6 @@ describe.concurrent('the README', () => {
   it('contains a machine of 15 lines that survives a kill', async ({ onTestFinished }) => {
     const [machine = ''] = blocks('ts');
     expect(machine.trim().split('\n')).toHaveLength(15);
-    writeFileSync(join(clone, 'order.ts'), machine);
     const [port] = await freePorts(1);
     const start = async () => {
       const options = [

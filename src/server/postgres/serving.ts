@@ -1,5 +1,5 @@
 import { networkInterfaces } from 'node:os';
-import { Subject } from 'rxjs';
+import { firstValueFrom, Subject } from 'rxjs';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { nameOf } from '../../actors/record.ts';
@@ -56,6 +56,7 @@ export async function serveOnPostgres(
   const closeAll = async () => {
     for (const close of opened.splice(0).reverse()) await close();
   };
+  const listening = new Subject<boolean>();
   try {
     const { cluster, secret } = await database.prepare();
     const process = `${id}.${randomId()}`;
@@ -94,6 +95,7 @@ export async function serveOnPostgres(
       maxPromises,
       monitor,
       notify,
+      isListening: firstValueFrom(listening),
     });
     router = new Router(process, worker, database, transport);
     const leave = async () => {
@@ -119,6 +121,7 @@ export async function serveOnPostgres(
       measurements: monitor.measurements,
     };
     const server = await openInterface(options, backendOf(parts), log);
+    listening.next(true);
     // First the partitions, so that their next owners serve what still arrives here.
     opened.push(server.close, leave);
     let isClosed = false;
@@ -139,6 +142,7 @@ export async function serveOnPostgres(
       },
     };
   } catch (error) {
+    listening.next(false);
     await closeAll();
     throw error;
   }

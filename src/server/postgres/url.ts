@@ -1,3 +1,4 @@
+import { userInfo } from 'node:os';
 import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
 import { UsageError } from '../../util/usage.ts';
@@ -40,6 +41,7 @@ export function configsOf(store: string, option: string): readonly [ClientConfig
       keepAlive: true,
       ...config,
       ...(database && { database }),
+      user: config.user || process.env.PGUSER || systemUser(),
     };
   } catch (error) {
     const reason =
@@ -58,6 +60,16 @@ export function configsOf(store: string, option: string): readonly [ClientConfig
   const plain = { ...config, ssl: false };
   const encrypted = { ...config, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
   return mode === 'prefer' ? [encrypted, plain] : [plain, encrypted];
+}
+
+/** The driver reads only the variable USER, which containers do not set. */
+function systemUser(): string | undefined {
+  try {
+    return userInfo().username;
+  } catch {
+    // The user id has no name.
+    return undefined;
+  }
 }
 
 /** Checks `sslmode`. It replaces `sslrootcert=system`, which the driver would take for a file, with the CAs of Node. */

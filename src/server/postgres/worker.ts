@@ -47,6 +47,8 @@ export type Topology = {
 };
 
 export type WorkerOptions = Pick<OwnerHost, 'types' | 'sandbox' | 'maxPromises' | 'monitor' | 'notify'> & {
+  /** Whether the process has got its HTTP port. Until then the worker takes no partitions from others. */
+  readonly isListening: Promise<boolean>;
   readonly id: string;
   readonly process: string;
   readonly address: string;
@@ -204,7 +206,8 @@ export class Worker {
   }
 
   async #join(): Promise<void> {
-    const { id, process, address, database, leaseMs, log } = this.#options;
+    const { id, process, address, database, leaseMs, log, isListening } = this.#options;
+    if (!(await isListening)) return this.#tell({ type: 'join.failed' });
     const [own, sentMs] = [randomId(), monotonicMs()];
     const values = [own, process, id, address, JSON.stringify([...this.#code]), leaseMs, ...this.#known];
     const joined = await database

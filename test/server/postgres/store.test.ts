@@ -1,6 +1,6 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect as connectTcp } from 'node:net';
-import { tmpdir } from 'node:os';
+import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import pg from 'pg';
@@ -18,6 +18,7 @@ import { backupStore } from '../../../src/server/postgres/backup.ts';
 import { Database } from '../../../src/server/postgres/database.ts';
 import { Router } from '../../../src/server/postgres/router.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
+import { configsOf } from '../../../src/server/postgres/url.ts';
 import type { WorkerEvent } from '../../../src/server/postgres/worker.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { SOAK } from '../../support/more.ts';
@@ -708,6 +709,19 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       vi.stubEnv(name, value);
     onTestFinished(() => void vi.unstubAllEnvs());
     await worker({ store: 'postgres:///postgres', storeSchema: `${storeSchema}_own` });
+  });
+
+  it('does not come from a URL without a user: that of the system connects', () => {
+    onTestFinished(() => void vi.unstubAllEnvs());
+    vi.stubEnv('PGUSER', undefined);
+    expect(configsOf('postgres://localhost/shop', 'store')[0].user).toBe(userInfo().username);
+  });
+
+  it('with the HTTP port ends a worker before it takes partitions', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    const { url } = await worker({ store, storeSchema });
+    await expect(worker({ store, storeSchema, http: new URL(url).host })).rejects.toThrow('EADDRINUSE');
+    expect(await server.sql(`select 1 from ${storeSchema}.sessions`)).toHaveLength(1);
   });
 
   it('with TLS is explained, and the PG variables name the CA', async () => {
