@@ -788,8 +788,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'disk: obsolete records deleted in the batch that replaces them',
     file: 'src/storage/durable-disk.ts',
-    search: 'const removals = Array.from(',
-    replace: 'this.#garbage.add(draft.settledGarbage);\n    const removals = Array.from(',
+    search: 'const taken = this.#garbage.take(',
+    replace: 'this.#garbage.add(draft.settledGarbage);\n    const taken = this.#garbage.take(',
     test: 'test/storage/crash-points.test.ts',
     title: 'leaves the state before the current batch or after it, and never any other',
   },
