@@ -52,8 +52,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/replication.ts',
     search: 'node === settings.id ? ownLog.durableIndex :',
     replace: 'node === settings.id ? ownLog.writtenIndex :',
-    test: 'test/regressions/learner-applies-a-commit-before-it-is-durable.test.ts',
-    title: 'a leader that is the only voter announces a commit only after its own write is durable',
+    test: 'test/machines/models/models.test.ts',
+    title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
   {
     name: 'a client repeats a write without its name',
@@ -949,8 +949,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'chunks of two snapshots mixed',
     file: 'machines/raft/snapshot-receiver.ts',
-    search: 'return incoming.index === index && incoming.term === term;',
-    replace: 'return incoming.index > 0 && index > 0 && term > 0;',
+    search: 'return incoming.index === index && incoming.term === term &&',
+    replace: 'return incoming.index > 0 && index > 0 && term > 0 &&',
     test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: '5: chunks of a later snapshot replace those of an earlier one, and never the reverse',
   },
