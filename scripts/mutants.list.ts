@@ -52,8 +52,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'machines/raft/replication.ts',
     search: 'node === settings.id ? ownLog.durableIndex :',
     replace: 'node === settings.id ? ownLog.writtenIndex :',
-    test: 'test/machines/models/models.test.ts',
-    title: 'follows its reference on every path and on long random walks, which cover the whole chart',
+    test: 'test/regressions/learner-applies-a-commit-before-it-is-durable.test.ts',
+    title: 'a leader that is the only voter announces a commit only after its own write is durable',
   },
   {
     name: 'a client repeats a write without its name',

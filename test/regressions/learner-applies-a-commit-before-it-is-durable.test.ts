@@ -50,6 +50,7 @@ it('a leader that is the only voter announces a commit only after its own write 
     if (event.type === 'log.durable') durable = event.index;
     const step = stepper.step(snapshot, event);
     snapshot = step.snapshot;
+    expect(snapshot.context.commitIndex).toBeLessThanOrEqual(durable);
     for (const effect of step.effects as readonly RaftEffect[]) {
       if (effect.type !== 'send' || effect.message.type !== 'append.request') continue;
       told.push(effect.message.commitIndex);

@@ -122,6 +122,11 @@ export class PostgresServer {
     await answers(this.urlOf('admin'), this.#process);
   }
 
+  /** Makes a standby a primary. A statement that waits for that could be cancelled by the recovery. */
+  async promote(): Promise<void> {
+    await run('pg_ctl', 'promote', '--wait', '-D', this.folder);
+  }
+
   /** The immediate shutdown: no checkpoint, and the next start recovers from the log. */
   async crash(): Promise<void> {
     const child = this.#process as ChildProcess;

@@ -259,7 +259,7 @@ it.runIf(SOAK && hasPostgres)(
     }
     await load.progress();
     await primary.crash();
-    await standby.sql('select pg_promote()');
+    await standby.promote();
     proxy.target = standby.port;
     await load.progress();
     await workers.share(0, 1, 2);

@@ -865,7 +865,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     onTestFinished(() => {
       for (const part of [server, standby]) part.end();
     });
-    await standby.sql('select pg_promote()');
+    await standby.promote();
     const lost = await first.send('register', 'a', write('lost'));
     await first.stop();
     const next = await worker({ store: standby.url, logLevel: 'warn' });
