@@ -19,8 +19,6 @@ type Call = {
 /** While so many HTTP requests are open, further calls wait for the end of one, but at most for `LINGER_MS`. */
 const MAX_OPEN = 2;
 const LINGER_MS = 4;
-/** So many calls are spread over `MAX_OPEN` requests. The program then works on one while the cluster works on the other. */
-const SPLIT_CALLS = 32;
 /** The limits of one batch. Nodes take 256 calls and 1 MiB, and a character may need six bytes with its escape. */
 const MAX_CALLS = 256;
 const MAX_LENGTH = 160_000;
@@ -75,9 +73,7 @@ export class Batches {
   readonly #flush = (): void => {
     this.#stopLingering?.();
     [this.#stopLingering, this.#isDue] = [null, false];
-    const { length: count } = this.#waiting;
-    const share = this.#open === 0 && count >= SPLIT_CALLS ? Math.ceil(count / MAX_OPEN) : count;
-    const most = nowMs() < this.#refusedUntilMs ? 1 : Math.min(MAX_CALLS, share);
+    const most = nowMs() < this.#refusedUntilMs ? 1 : MAX_CALLS;
     let [batch, length] = [[] as Call[], 0];
     for (const call of this.#waiting.splice(0)) {
       if (call.done === null) continue;

@@ -327,8 +327,7 @@ describe('batches', () => {
       { value: undefined },
       { index: (await calls[3]?.[2])?.index },
     ]);
-    // The 64 changes make two batches, and the reads make one.
-    expect(asked).toEqual(Array(3).fill(`${node.url}/batch`));
+    expect(asked).toEqual([`${node.url}/batch`, `${node.url}/batch`]);
   });
 
   it('apply each call once when their answer is lost', async () => {
