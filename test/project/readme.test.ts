@@ -41,10 +41,12 @@ function type(command: string, cwd: string): Promise<{ code: number | null; outp
   });
 }
 
-/** The command with a shorter time and fewer runs, and without the half second that npx needs. */
+/**
+ * The command with fewer runs, and without the half second that npx needs. Its time limit stays: in two seconds with a
+ * killed leader, too few operations may succeed for a verdict.
+ */
 function shortened(command: string): string {
   return command
-    .replace(/--time-limit \d\d+/, '--time-limit 2')
     .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
     .replace(/^npx actorum/, 'dist/actorum.js');
 }
