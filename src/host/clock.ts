@@ -28,6 +28,19 @@ export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   await timers.setTimeout(ms, undefined, signal === undefined ? {} : { signal }).catch(() => {});
 }
 
+/** `sleepActive` sleeps in steps of this length. A step counts for at most twice as much. */
+const STEP_MS = 20;
+
+/** As `sleep`, but time in which this process is stalled does not count: it was blocked, stopped or had no CPU. */
+export async function sleepActive(ms: number, signal?: AbortSignal): Promise<void> {
+  let leftMs = ms;
+  do {
+    const fromMs = monotonicMs();
+    await sleep(Math.min(leftMs, STEP_MS), signal);
+    leftMs -= Math.min(monotonicMs() - fromMs, 2 * STEP_MS);
+  } while (leftMs > 0 && !signal?.aborted);
+}
+
 /** Resolves after this many milliseconds. The process may end before, if it has nothing else to do. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => {

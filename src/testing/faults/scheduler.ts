@@ -168,15 +168,16 @@ export class FaultScheduler {
   /** @param turn its times count from now */
   #takeTurn({ fromMs, toMs }: Turn, fault: Fault, inject: () => InjectedFault | null): void {
     const { clock } = this.#options;
-    const endMs = clock.nowMs + (toMs ?? Number.POSITIVE_INFINITY);
-    const attempt = (): void => {
+    const attempt = (leftMs: number): void => {
       if (this.#isOver) return;
       const before = this.bands.length;
-      this.#begin(fault, inject, toMs === null ? null : () => Math.max(0, endMs - clock.nowMs));
-      if (this.bands.length === before && clock.nowMs + RETRY_MS < endMs) clock.after(RETRY_MS, attempt);
+      this.#begin(fault, inject, toMs === null ? null : () => leftMs);
+      if (this.bands.length === before && leftMs > RETRY_MS)
+        clock.after(RETRY_MS, () => attempt(leftMs - RETRY_MS));
     };
-    if (fromMs === 0) attempt();
-    else clock.after(fromMs, attempt);
+    const lengthMs = (toMs ?? Number.POSITIVE_INFINITY) - fromMs;
+    if (fromMs === 0) attempt(lengthMs);
+    else clock.after(fromMs, () => attempt(lengthMs));
   }
 
   /** @param lasts returns the duration in milliseconds; null for a fault that lasts until `heal` */

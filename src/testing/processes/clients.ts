@@ -22,6 +22,9 @@ export type ClientOptions = {
 const NO_CODE =
   'sent an error without an integer "code"; the outcome is unknown, as in Maelstrom, whose Go library writes a timeout so';
 
+/** A timeout passes in steps, so that a stall of this process uses up only one of them. */
+const TIMEOUT_STEPS = 10;
+
 type Waiting = { readonly msgId: number; readonly type: string; readonly resolve: (reply: Reply) => void };
 
 /**
@@ -34,6 +37,7 @@ export class Client {
   readonly #options: ClientOptions;
   /** One timer for all requests, restarted for each: cheaper than a new timer for each. */
   #timer: NodeJS.Timeout | undefined;
+  #stepsLeft = 0;
   #waiting: Waiting | undefined;
   #sent = 0;
   /** Requests that the client gave up, and whose replies may still arrive. */
@@ -53,7 +57,9 @@ export class Client {
     const msgId = this.#sent;
     return new Promise((resolve) => {
       this.#waiting = { msgId, type: request.type, resolve };
-      if (this.#timer === undefined) this.#timer = setTimeout(() => this.giveUp(), this.#options.timeoutMs);
+      this.#stepsLeft = TIMEOUT_STEPS;
+      if (this.#timer === undefined)
+        this.#timer = setTimeout(() => this.#step(), this.#options.timeoutMs / TIMEOUT_STEPS);
       else this.#timer.refresh();
       // In V8 this is several times faster than a spread that is followed by another field.
       const body = Object.assign({}, request, { msg_id: msgId });
@@ -94,6 +100,12 @@ export class Client {
   close(): void {
     this.giveUp();
     clearTimeout(this.#timer);
+  }
+
+  #step(): void {
+    this.#stepsLeft -= 1;
+    if (this.#stepsLeft === 0) this.giveUp();
+    else if (this.#waiting !== undefined) this.#timer?.refresh();
   }
 
   #settle(waiting: Waiting, reply: Reply): void {

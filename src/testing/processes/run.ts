@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { ERROR } from '../../../machines/operations.ts';
-import { sleep } from '../../host/clock.ts';
+import { sleepActive } from '../../host/clock.ts';
 import type { Address } from '../../host/line-server.ts';
 import { Operators } from '../../maelstrom/admin/operators.ts';
 import { counted } from '../../util/format.ts';
@@ -36,7 +36,7 @@ const UNHOOKED =
 
 /**
  * One run: a cluster under load and faults, from its start to its end. Failures of nodes never throw here; they become
- * findings.
+ * findings. Load, faults and timeouts do not count time in which this process is stalled, because no message moves then.
  */
 export class Run {
   readonly options: RunOptions;
@@ -56,6 +56,8 @@ export class Run {
   /** Aborted when the run must end early: the user interrupts it, or a node has crashed, which decides the verdict. */
   readonly #abandon = new AbortController();
   readonly #abandoned = this.#abandon.signal;
+  /** Aborted when all faults have ended. It stops their timers. */
+  readonly #healed = new AbortController();
   /** Null if nothing is recorded. */
   readonly trace: RunTrace | null;
   readonly #cluster: Cluster;
@@ -73,8 +75,8 @@ export class Run {
     this.#prng = new Prng(options.seed);
     this.#timeoutMs = timeoutMsOf(options);
     interrupted.addEventListener('abort', () => this.#abandon.abort());
-    // Every wait in the run listens to this signal.
-    setMaxListeners(0, this.#abandoned);
+    // Every wait in the run listens to one of these signals.
+    setMaxListeners(0, this.#abandoned, this.#healed.signal);
     this.trace = trace ? new RunTrace(trace, this.#startMs, () => this.sinceStartMs()) : null;
     this.network = new Network({
       latency: options.latency,
@@ -208,7 +210,7 @@ export class Run {
     const fromMs = this.sinceStartMs();
     this.#startFaults();
     const working = runner.run(concurrency, pace);
-    await sleep(timeMs, this.#abandoned);
+    await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();
     await this.#heal();
@@ -237,8 +239,8 @@ export class Run {
         get nowMs() {
           return sinceStartMs();
         },
-        // After the end of all faults nothing waits for these timers, and they do nothing.
-        after: (delayMs, run) => setTimeout(run, delayMs).unref(),
+        // After the end of all faults, `run` does nothing.
+        after: (delayMs, run) => sleepActive(delayMs, this.#healed.signal).then(run),
       },
       prng: this.#prng.fork(),
       cluster: faulty.target,
@@ -256,6 +258,7 @@ export class Run {
   async #heal(): Promise<void> {
     const { nemesis, spares } = this.options;
     this.#faults?.heal();
+    this.#healed.abort();
     await this.#faulty?.settled();
     await this.#adminSocket?.close();
     if (spares.length > 0 || this.#adminSocket !== null) {
@@ -282,7 +285,7 @@ export class Run {
     };
     if (workload.settles && !this.#abandoned.aborted) {
       this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
-      await sleep(settleMs, this.#abandoned);
+      await sleepActive(settleMs, this.#abandoned);
     }
     if (workload.nodesMustAgree) {
       // These calls are not in the history.

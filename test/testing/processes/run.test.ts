@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sleep } from '../../../src/host/clock.ts';
+import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { programOf } from '../../../src/testing/processes/program.ts';
 import { Run } from '../../../src/testing/processes/run.ts';
 import type { RunOptions } from '../../../src/testing/processes/run-options.ts';
@@ -74,4 +75,21 @@ test('an interrupt while the cluster comes up ends the run at once, and blames n
   await over;
   expect(performance.now() - beganMs).toBeLessThan(5000);
   expect(run.findings.count).toBe(0);
+});
+
+test('a stall of the harness ends neither the load nor a fault, and no request times out', async () => {
+  const nemesis = readNemesis('duplicate');
+  let resumedMs = 0;
+  const stall = () => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+    resumedMs = run.sinceStartMs();
+  };
+  const tell = (_: number, text: string) => text.endsWith('answered init') && setImmediate(stall);
+  const run: Run = new Run(optionsFor('', { nemesis, timeMs: 500 }), { ...host(), tell });
+  await run.start();
+  const { events } = run.recorder;
+  const [first] = run.faults;
+  const begunLater = events.filter(({ type, timeMs }) => type === 'invoke' && timeMs > resumedMs);
+  expect(begunLater.filter(({ timeMs }) => timeMs < (first?.toMs ?? 0))).not.toEqual([]);
+  expect(events.filter(({ error }) => error === 'no answer')).toEqual([]);
 });
