@@ -4,7 +4,7 @@ import { checkSurvival, parseHistory, type SurvivalResult } from '../../../src/t
 import type { Results } from '../../../src/testing/processes/results.ts';
 import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults } from './faults-in.ts';
-import { type Ran, ran } from './ran.ts';
+import { caught, type Ran, ran } from './ran.ts';
 
 // Whole runs of lww-kv: against small nodes of known character, and against the real ones.
 
@@ -15,6 +15,9 @@ function tested(fault: string | null, args: readonly string[] = []): Promise<Ran
   const load = ['-w', 'lww-kv', '--bin', NODE, '--rate', '300', '--time-limit', '0.6', '--key-count', '2'];
   return ran([...load, '--recovery-timeout', '20', ...args, ...forNode]);
 }
+
+const refuted = (fault: string, args: readonly string[]) =>
+  caught((seconds) => tested(fault, [...args, '--time-limit', String(seconds)]));
 
 const survivalOf = (results: Results | undefined) => results?.survival as SurvivalResult;
 
@@ -97,14 +100,14 @@ describe.concurrent('a conflict store that does not', () => {
   });
 
   test('loses acknowledged writes when a write replaces what its client has not seen', async () => {
-    const { code, text, results } = await tested('overwrite', ['--mode', 'vv']);
+    const { code, text, results } = await refuted('overwrite', ['--mode', 'vv']);
     expect(code).toBe(1);
     expect(survivalOf(results).lost).toBeGreaterThan(0);
     expect(text).toMatch(/^FAILED: vv: the write of \d+ to key \d+ at n\d .* is lost: /m);
   });
 
   test('loses acknowledged writes when its nodes forget what they have said', async () => {
-    const { code, results } = await tested('forgets', [...KILLED, '--mode', 'vv']);
+    const { code, results } = await refuted('forgets', [...KILLED, '--mode', 'vv']);
     expect(code).toBe(1);
     expect(survivalOf(results).lost).toBeGreaterThan(0);
     expect(results.anomalies.every(({ type }) => type === 'lost-write')).toBe(true);
@@ -112,7 +115,7 @@ describe.concurrent('a conflict store that does not', () => {
 
   test('is wrong in lww when an earlier timestamp wins', async () => {
     // The earliest entry of a key may be a deletion, and then nothing is held: one of several keys shows it.
-    const { code, text } = await tested('oldest', ['--mode', 'lww', '--key-count', '8']);
+    const { code, text } = await refuted('oldest', ['--mode', 'lww', '--key-count', '8']);
     expect(code).toBe(1);
     expect(text).toMatch(/^FAILED: lww: \d+ is held with ts .* has ts /m);
   });

@@ -1,8 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
+import { operations } from '../../../src/testing/histories/index.ts';
 import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults, unpaired } from './faults-in.ts';
-import { type Ran, ran } from './ran.ts';
+import { caught, type Ran, ran } from './ran.ts';
 
 // Whole runs against small nodes of known character: what faults do to processes, and what the run makes of them.
 
@@ -42,21 +43,23 @@ describe.concurrent('nodes that are killed', () => {
   });
 
   test('are not linearizable when they forget', async () => {
-    const { code, results, text } = await tested('forgets', [
-      // A write after the restart hides the loss, so most operations are reads.
-      ...['--nemesis', 'kill:leader', '--time-limit', '8', '--mix', '5:1:0'],
-    ]);
+    // A write after the restart hides the loss, so most operations are reads.
+    const args = ['--nemesis', 'kill:leader', '--mix', '5:1:0'];
+    const { code, results, text } = await caught((seconds) =>
+      tested('forgets', [...args, '--time-limit', String(4 * seconds)]),
+    );
     expect(results.anomalies.every(({ type }) => type === 'not-linearizable')).toBe(true);
     expect(code).toBe(1);
     expect(text).toContain('NOT LINEARIZABLE');
   });
 
+  // The crash ends the run. Otherwise this test would time out.
   test('have crashed when they do not come back, with the end of their stderr', async () => {
     const { code, results, text } = await tested('stays-away', [
       '--nemesis',
       'kill:leader',
       '--time-limit',
-      '20',
+      '1000',
     ]);
     expect(code).toBe(1);
     expect(results.anomalies.map(({ type, node }) => [type, node])).toContainEqual(['crash', 'n1']);
@@ -64,7 +67,6 @@ describe.concurrent('nodes that are killed', () => {
       'n1 did not come back after kill -9: it exited with status 4; its stderr ends with:',
     );
     expect(text).toContain('cannot read my log');
-    expect(results.load?.toMs).toBeLessThan(10_000);
   });
 
   test('all at once, by a rate: all are down, all come back, and nothing is lost', async () => {
@@ -92,12 +94,12 @@ test('a node that is paused answers no client, and answers later', async () => {
   expect(results.anomalies).toEqual([]);
   expect(faultsIn(history).slice(0, 2)).toEqual(['pause n1', 'pause-end n1']);
   const [pause] = results.faults;
-  const served = history.filter(
-    ({ process, type, timeMs }) =>
-      process !== 'nemesis' &&
-      type === 'ok' &&
-      timeMs > (pause?.fromMs ?? 0) + 20 &&
-      timeMs < (pause?.toMs ?? 0),
+  // An answer from before the pause may be read during it.
+  const served = operations(history).filter(
+    ({ invocation, completion }) =>
+      completion?.type === 'ok' &&
+      invocation.timeMs > (pause?.fromMs ?? 0) + 20 &&
+      completion.timeMs < (pause?.toMs ?? 0),
   );
   expect(served).toEqual([]);
 });

@@ -66,3 +66,16 @@ export async function ran(args: readonly string[], interruptAfterMs?: number): P
     rmSync(store, { recursive: true, force: true });
   }
 }
+
+/**
+ * Runs a wrong node until the verdict shows its mistake. A race needs enough operations, and a slow machine needs more time
+ * for them. @param run makes a run with this time limit, in seconds
+ */
+export async function caught(
+  run: (seconds: number) => Promise<Ran>,
+  isCaught = ({ code }: Ran) => code === 1,
+): Promise<Ran> {
+  let latest = await run(0.5);
+  for (const seconds of [2, 8, 16]) if (!isCaught(latest)) latest = await run(seconds);
+  return latest;
+}

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { GUARANTEES, operations, type SessionsResult } from '../../../src/testing/histories/index.ts';
 import { SOAK } from '../../support/more.ts';
-import { type Ran, ran } from './ran.ts';
+import { caught, type Ran, ran } from './ran.ts';
 
 // Whole runs of ryw-kv: against small nodes of known character, and against the real ones.
 
@@ -41,7 +41,10 @@ describe.concurrent('sessions', () => {
   });
 
   test('are broken by a follower that ignores tokens, and the report explains it', async () => {
-    const run = await tested('stale');
+    const run = await caught(
+      (seconds) => tested('stale', ['--time-limit', String(seconds)]),
+      (latest) => sessionsOf(latest).guarantees['read-your-writes'].violations > 0,
+    );
     expect(run.code).toBe(1);
     expect(run.results.valid).toBe(false);
     expect(sessionsOf(run).guarantees['read-your-writes'].violations).toBeGreaterThan(0);
@@ -51,7 +54,9 @@ describe.concurrent('sessions', () => {
   });
 
   test('are not to be trusted when a follower claims more than it has applied', async () => {
-    const { code, text, results } = await tested('boasting');
+    const { code, text, results } = await caught((seconds) =>
+      tested('boasting', ['--time-limit', String(seconds)]),
+    );
     expect(code).toBe(1);
     expect(text).toContain('SESSIONS BROKEN: ');
     expect(results.anomalies.map((anomaly) => anomaly.text).join('\n')).toContain(

@@ -3,7 +3,7 @@ import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, type TestContext, test } from 'vitest';
 import { SOAK } from '../../support/more.ts';
-import { type Ran, ran } from '../processes/ran.ts';
+import { caught, type Ran, ran } from '../processes/ran.ts';
 
 /** Small programs, right and wrong, under `actorum test`. */
 
@@ -127,10 +127,10 @@ describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
   test.for(named(false))('%s', async ([, one], context) => {
     const [, expected] = one;
     const typesOf = ({ results }: Ran) => results.anomalies.map(({ type }) => type);
-    let run = await runTest(workload, one, 0.5, context);
-    // A race needs enough operations, and a slow machine needs more time for them.
-    for (const seconds of [2, 8, 16])
-      if (!typesOf(run).includes(expected)) run = await runTest(workload, one, seconds, context);
+    const run = await caught(
+      (seconds) => runTest(workload, one, seconds, context),
+      (latest) => typesOf(latest).includes(expected),
+    );
     expect(typesOf(run), run.text).toContain(expected);
     expect(run.code).toBe(1);
     expect(run.text).not.toMatch(/^VALID/m);
