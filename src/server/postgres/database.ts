@@ -6,6 +6,7 @@ import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { PostgresPool } from '../options.ts';
 import { MIGRATIONS } from './schema.ts';
+import { enforce } from './security.ts';
 import { configsOf } from './url.ts';
 
 /** A statement has failed. */
@@ -101,6 +102,7 @@ export class Database {
     class Client extends pg.Client {
       constructor() {
         super({ ...next(), connectionTimeoutMillis });
+        enforce(this, config);
       }
     }
     // The next statement meets the same fault as an idle connection, and reports it.
@@ -358,6 +360,8 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/^42/, 'the schema $schema has tables of another program; choose another schema'],
   [/^E(?!RR_)/, 'check the host and the port, and that the server runs'],
   [/does not support SSL/, 'turn TLS on in the server, or write sslmode=prefer'],
+  [/^UNMET_DEMAND/, 'check the host in the URL, and the method for this user in pg_hba.conf'],
+  [/CRL|REVOKED/, 'the server needs a certificate that is not revoked, and sslcrl a current list of each CA'],
   [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
 ];
 

@@ -2,33 +2,36 @@ import { userInfo } from 'node:os';
 import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
 import { UsageError } from '../../util/usage.ts';
+import { checkSecurity, type Demands, SECURITY_VARIABLES, tlsOptionsOf } from './security.ts';
 
-const TLS_VARIABLES = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'];
+type Config = ClientConfig & Demands;
+
 /** These modes may connect without TLS. */
 const PLAIN_MODES = ['disable', 'allow', 'prefer'];
 const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
 
 /**
- * Reads a URL as libpq does. The driver itself ignores three of the variables for TLS, reads `sslmode` in its own way, and
+ * Reads a URL as libpq does. The driver itself ignores most variables for TLS, reads `sslmode` in its own way, and
  * may connect to another database than the URL names (findings/pg-url-names-another-database.sh).
  * @param option what errors call the URL. It may have a password, so they do not repeat it
  * @returns the ways to connect, the preferred one first
  * @throws UsageError
  */
-export function configsOf(store: string, option: string): readonly [ClientConfig, ClientConfig?] {
+export function configsOf(store: string, option: string): readonly [Config, Config?] {
   const [, base = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(store) ?? [];
   const parameters = new URLSearchParams(query);
   parameters.set('uselibpqcompat', 'true');
   // `ssl=true` asks for TLS, as in JDBC. No variable turns that off.
   const needsTls = ['true', '1'].includes(parameters.get('ssl') ?? '');
-  for (const name of TLS_VARIABLES) {
-    const value = process.env[`PG${name.toUpperCase()}`];
+  const variables = new Map(SECURITY_VARIABLES.filter(([name]) => !parameters.has(name)));
+  for (const [name, variable] of variables) {
+    const value = process.env[variable];
     if (needsTls && name === 'sslmode' && PLAIN_MODES.includes(value ?? '')) continue;
-    if (value && !parameters.has(name)) parameters.set(name, value);
+    if (value) parameters.set(name, value);
   }
   const mode = modeIn(parameters, option);
   const [, hosts = '', path = ''] = /^[^/]*\/\/(?:[^/]*@)?([^/]*)\/?(.*)$/s.exec(base) ?? [];
-  let config: ClientConfig;
+  let config: Config;
   try {
     // With a bare / or # in the password, its parts would be the port and the database, which messages name.
     if (/^[^/]*\/\/[^/?#@]*:[^/?#@]*[/#][^?]*@/.test(store)) throw new TypeError();
@@ -56,10 +59,40 @@ export function configsOf(store: string, option: string): readonly [ClientConfig
       `${option} names several hosts`,
       'name one that leads to the primary, by DNS or a proxy',
     );
+  const given = Object.fromEntries(parameters);
+  checkSecurity(given, option, (name) => variables.get(name) ?? name);
+  config = secured(config, given, option);
   if (mode !== 'prefer' && mode !== 'allow') return [config];
   const plain = { ...config, ssl: false };
   const encrypted = { ...config, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
+  if (demandOfTls(given) !== null) return [encrypted];
   return mode === 'prefer' ? [encrypted, plain] : [plain, encrypted];
+}
+
+/** The parameter that rules out a plain connection; null if there is none. */
+function demandOfTls({ channel_binding: binding, sslnegotiation }: Record<string, string>): string | null {
+  if (binding === 'require') return 'channel_binding=require';
+  return sslnegotiation === 'direct' ? 'sslnegotiation=direct' : null;
+}
+
+/** Adds what the driver does not read. Without `sslmode`, an option of TLS turns it on, as `sslrootcert` does. */
+function secured(config: Config, given: Record<string, string>, option: string): Config {
+  const { sslmode, sslrootcert, sslcrl, channel_binding: binding } = given;
+  const demand = demandOfTls(given);
+  if (demand !== null && sslmode === 'disable')
+    throw new UsageError(`${option}: ${demand} needs TLS, and sslmode is disable`, 'write sslmode=require');
+  if (sslcrl && (PLAIN_MODES.includes(sslmode ?? '') || (sslmode === 'require' && !sslrootcert)))
+    throw new UsageError(
+      `${option}: sslcrl needs a check of the certificate, and sslmode is ${sslmode}`,
+      'write sslmode=verify-full',
+    );
+  const tls = tlsOptionsOf(given, option);
+  const addsTls = sslmode !== 'disable' && (demand !== null || Object.keys(tls).length > 0);
+  return {
+    ...config,
+    ...(addsTls && { ssl: { ...(config.ssl as object), ...tls } }),
+    enableChannelBinding: binding === 'prefer' || binding === 'require',
+  };
 }
 
 /** The driver reads only the variable USER, which containers do not set. */
