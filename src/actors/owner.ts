@@ -17,8 +17,8 @@ import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
 import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
-import { duringDeploy } from './reads.ts';
-import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
+import { duringDeploy, unknownEvent } from './reads.ts';
+import { DELETED_VIEW, detailsOf, nameOf, partsOf, restingStateOf, viewOf } from './record.ts';
 import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
 import { recordedCause } from './step-log.ts';
 import type { ActorStore, Loaded } from './store.ts';
@@ -448,7 +448,7 @@ export class Owner {
         this.reportUnreadable(actor.name, result.failure.text);
         if (result.refusal !== undefined && this.#host.awaitsCode?.(actor.name))
           result.refusal = duringDeploy(result.failure.text);
-      }
+      } else if (result.refusal !== undefined && cause.type === 'send') this.#deferUnknownEvent(done);
       const change = this.#changeOf(done);
       if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
       else {
@@ -466,6 +466,14 @@ export class Owner {
       pending.map(({ change }) => change),
       (index) => this.#committed(pending[next++] as Pending, index),
     );
+  }
+
+  /** A process with other code may get the actor soon, and take the event. So the refusal is not final. */
+  #deferUnknownEvent({ job, before, result }: Done): void {
+    if (result.event === undefined || result.failure !== undefined || restingStateOf(before) === 'done')
+      return;
+    const [[type], event] = [partsOf(job.actor.name), result.event.type];
+    if (this.#host.awaitsEvent?.(type, event)) result.refusal = unknownEvent(type, event);
   }
 
   /** What a step has to commit; null for nothing. */

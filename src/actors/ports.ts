@@ -16,6 +16,8 @@ export type OwnerHost = {
   readonly monitor?: Monitor;
   /** Whether another process has other code for the type of this actor, and may get the actor soon. */
   awaitsCode?(name: string): boolean;
+  /** Whether the machine of a type has no transition for an event in any state, and that of another process has one. */
+  awaitsEvent?(type: string, event: string): boolean;
   /** Milliseconds since 1970. This clock sets and fires all timers of the actors. */
   wallMs(): number;
   /** Asks for a call of `work` soon, from outside of any other call. */

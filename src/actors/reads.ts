@@ -14,6 +14,11 @@ export function duringDeploy(fault: string): Extract<Outcome, { type: 'error' }>
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
+/** The answer for an event that only the machine of another process has. */
+export function unknownEvent(type: string, event: string): Extract<Outcome, { type: 'error' }> {
+  return duringDeploy(`this version of the machine ${type} has no event ${event}`);
+}
+
 /** Shows an actor as the present code reads it. Migrations run under the deadline of a step, and store nothing. */
 export function present(
   { types, sandbox, wallMs }: Pick<OwnerHost, 'types' | 'sandbox' | 'wallMs'>,

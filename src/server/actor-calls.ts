@@ -2,6 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { AnyEventObject } from 'xstate';
 import { type ActorOperation, ERROR } from '../../machines/operations.ts';
 import type { ActorType } from '../actors/actor-types.ts';
+import { unknownEvent } from '../actors/reads.ts';
 import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts';
 import { type Schemas, type Validated, validated, validatedEvent } from '../actors/schemas.ts';
 import { revive } from '../client/values.ts';
@@ -54,7 +55,7 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   checkKey(given.id, 'id');
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
-  let call = type.schemas === null ? given : await fitted(type.schemas, given);
+  let call = type.schemas === null ? given : await fitted(actors, type.schemas, given);
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encoded(actors, call[field as keyof ActorCall], field) : null;
   let limited = ask === null ? null : (await ask(questionOf(call))).limited;
@@ -174,15 +175,19 @@ async function look(actors: ActorService, type: string, id: string, seen: number
   return { ...outcome, index: index ?? 0 };
 }
 
-/** The call with the event or the input that its schema returns. @throws HttpError 400 */
-async function fitted({ input, events }: Schemas, call: ActorCall): Promise<ActorCall> {
+/** The call with the event or the input that its schema returns. @throws HttpError 400; 503 during a deploy */
+async function fitted(actors: ActorService, { input, events }: Schemas, call: ActorCall): Promise<ActorCall> {
   if (call.type === 'create' && input !== undefined)
     return {
       ...call,
       input: accepted(await validated(input, 'input' in call ? call.input : { id: call.id }), 'input'),
     };
   if (call.type !== 'send' || events === undefined) return call;
-  const event = accepted(await validatedEvent(events, call.event as AnyEventObject), 'event');
+  const given = call.event as AnyEventObject;
+  const result = await validatedEvent(events, given);
+  if (result.issues !== undefined && actors.awaitsEvent?.(call.actor, given.type))
+    throw unavailable(unknownEvent(call.actor, given.type).text);
+  const event = accepted(result, 'event');
   checkEvent(event);
   return { ...call, event };
 }

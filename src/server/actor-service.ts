@@ -15,6 +15,8 @@ export type ActorService = {
   readonly types: ActorTypes;
   /** Whether another node runs a type that this one lacks. */
   hasElsewhere?(type: string): Promise<boolean>;
+  /** @see OwnerHost.awaitsEvent */
+  awaitsEvent?(type: string, event: string): boolean;
   /** Carries out a change at the owner of the actor. Resolves with its outcome or an error, and never rejects. */
   request(op: ActorOperation, bytes: number): Promise<Answer>;
   /** Resolves with `look_ok` or an error. A watch of this actor can begin at the index of the answer. */

@@ -52,7 +52,7 @@ create table sessions (
   process text not null,
   worker text not null,
   address text not null,
-  -- The JSON of a fingerprint for each of its types.
+  -- The JSON of a fingerprint and the events for each of its types.
   code text not null,
   joined_at timestamptz not null default clock_timestamp(),
   expires_at timestamptz not null,

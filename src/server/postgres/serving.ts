@@ -200,6 +200,7 @@ function backendOf(parts: Parts): OpenBackend {
       actors: {
         ...reads,
         types,
+        awaitsEvent: worker.awaitsEvent,
         request(op) {
           worker.witness(op.ifIndex);
           return router.request(op);

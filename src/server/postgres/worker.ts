@@ -6,7 +6,7 @@ import {
   type OwnershipEvent,
   ownershipMachine,
 } from '../../../machines/durable/ownership.machine.ts';
-import { statesOf } from '../../actors/actor-types.ts';
+import { eventsOf, statesOf } from '../../actors/actor-types.ts';
 import { Owner } from '../../actors/owner.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
 import { partsOf } from '../../actors/record.ts';
@@ -23,7 +23,7 @@ import { columnsOf, Session } from './session.ts';
 import { PostgresStore } from './store.ts';
 
 /** The types of a worker. Each has a fingerprint of its version and its states, which decide what it can read. */
-type Code = readonly (readonly [type: string, fingerprint: number])[];
+type Code = readonly (readonly [type: string, fingerprint: number, events?: readonly string[]])[];
 
 /** The sessions of all workers, oldest first, and the session of each partition. */
 export type Topology = {
@@ -105,7 +105,7 @@ export class Worker {
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
-  readonly #code: ReadonlyMap<string, number>;
+  readonly #code: Code;
   #codes: Topology['codes'] = [];
   #skipped: Topology['skipped'] = [];
   /** The end of the skipped indexes at the latest loss that this worker has reported. */
@@ -113,12 +113,11 @@ export class Worker {
 
   constructor(options: WorkerOptions) {
     this.#options = options;
-    this.#code = new Map(
-      options.types.all.map(({ name, version, machine }) => [
-        name,
-        hash(0, JSON.stringify([version, ...statesOf(machine.root).map(({ path }) => path)])),
-      ]),
-    );
+    this.#code = options.types.all.map(({ name, version, machine }) => [
+      name,
+      hash(0, JSON.stringify([version, ...statesOf(machine.root).map(({ path }) => path)])),
+      eventsOf(machine),
+    ]);
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start(undefined);
   }
@@ -148,12 +147,18 @@ export class Worker {
   /** @see OwnerHost.awaitsCode */
   readonly awaitsCode = (name: string): boolean => {
     const [type] = partsOf(name);
-    const own = this.#code.get(type);
+    const [, own] = this.#code.find(([one]) => one === type) ?? [];
     // Only a worker that has the type forwards a request for it, and it may have joined since the latest renewal.
     return (
       own === undefined ||
       this.#codes.some((code) => code.some(([one, other]) => one === type && other !== own))
     );
+  };
+
+  /** @see OwnerHost.awaitsEvent */
+  readonly awaitsEvent = (type: string, event: string): boolean => {
+    const has = (code: Code) => code.some(([one, , events]) => one === type && events?.includes(event));
+    return !has(this.#code) && this.#codes.some(has);
   };
 
   /** Takes an index that a client has seen. It may be one of a commit that the database has lost. */
@@ -209,7 +214,7 @@ export class Worker {
     const { id, process, address, database, leaseMs, log, isListening } = this.#options;
     if (!(await isListening)) return this.#tell({ type: 'join.failed' });
     const [own, sentMs] = [randomId(), monotonicMs()];
-    const values = [own, process, id, address, JSON.stringify([...this.#code]), leaseMs, ...this.#known];
+    const values = [own, process, id, address, JSON.stringify(this.#code), leaseMs, ...this.#known];
     const joined = await database
       .call<{ index: number; hasLost: boolean; hasNewTimeline: boolean } | null>('join_cluster', ...values)
       .then(
@@ -274,6 +279,7 @@ export class Worker {
       timers: session.timers,
       wallMs,
       awaitsCode: this.awaitsCode,
+      awaitsEvent: this.awaitsEvent,
       observer: () => null,
       wake: () => this.#wake(),
     };

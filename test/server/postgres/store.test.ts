@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import pg from 'pg';
 import { firstValueFrom, from, Subject, take, toArray } from 'rxjs';
+import * as v from 'valibot';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
 import { ERROR } from '../../../machines/operations.ts';
@@ -507,6 +508,41 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     await next.stop();
     const alone = await worker({ store, storeSchema, actors: { cart: cart('1') } });
     await expect(alone.send('cart', cartId, write(2))).rejects.toMatchObject({ status: 409 });
+  });
+
+  it('answer 503 for an event that only the machine of another one has, and apply it after the deploy', async () => {
+    const { store, storeSchema } = await newSchema();
+    const door = (on: object, more = {}) =>
+      createMachine({
+        initial: 'shut',
+        states: { shut: { on: { OPEN: 'open', END: 'gone', ...on } }, open: {}, gone: { type: 'final' } },
+        ...more,
+      });
+    const schemas = { events: { OPEN: v.object({}) } };
+    const actors = { door: door({}), checked: door({}, { schemas }) };
+    const old = await worker({ store, storeSchema, actors });
+    const newer = door({ KICK: 'open' });
+    const next = await worker({ store, storeSchema, actors: { door: newer, checked: newer } });
+    await expect
+      .poll(async () => (await fetch(`${old.url}/health`)).json(), PATIENT)
+      .toMatchObject({ partitions: 128 });
+    // The first worker keeps the lower half of the partitions.
+    const [a, b, c] = range(100)
+      .map((id) => `door/${id}`)
+      .filter((name) => partitionOf(name) < 128);
+    const post = async ({ url }: EmbeddedNode, name = '', type = 'KICK') => {
+      const headers = { 'idempotency-key': `${name} ${type}` };
+      const body = JSON.stringify({ type });
+      return (await fetch(`${url}/actors/${name}`, { method: 'POST', headers, body })).status;
+    };
+    expect([await post(old, a), await post(old, 'checked/a')]).toEqual([503, 503]);
+    // No machine takes these, so their refusals are final.
+    expect([await post(old, b, 'NONE'), await post(old, 'checked/a', 'NONE')]).toEqual([409, 400]);
+    expect([await post(old, c, 'END'), await post(old, c, 'OPEN'), await post(old, c)]).toEqual([
+      200, 409, 409,
+    ]);
+    await old.stop();
+    await expect.poll(() => post(next, a), PATIENT).toBe(200);
   });
 
   it('that wait for partitions do not keep each other renewing', async () => {
