@@ -39,6 +39,8 @@ create table store (
   -- The server that the sessions were made for, its timeline, and the indexes that were skipped at each change of the server.
   server text,
   timeline text,
+  -- The copy of the tables that the sessions were made for.
+  copy_id text,
   skipped int8range[] not null default '{}',
   restore_id text not null default '',
   -- The number of loaded parts; -1 after an abort.
@@ -46,6 +48,10 @@ create table store (
   -- When the latest part came; null unless a restore is under way.
   restore_time timestamptz
 );
+
+-- No statement changes this row. So its xmin changes only when a dump is restored, even into the same tables.
+create table marker (is_one boolean primary key default true check (is_one));
+insert into marker default values;
 
 create table sessions (
   session text primary key,
@@ -181,10 +187,14 @@ create function topology() returns json ${READS} as $$ begin
     'owners', (select json_agg(session order by partition) from partitions)) from store where is_one);
 end $$;
 
+create function present_copy() returns text ${READS} as $$ begin
+  return concat_ws(' ', (select xmin from marker where is_one), 'store'::regclass::oid,
+    (select oid from pg_database where datname = current_database()));
+end $$;
+
 -- This changes with each start of a server, and when the tables are copied. Commits can be lost in no other way.
 create function present_server() returns text ${READS} as $$ begin
-  return concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint, 'store'::regclass::oid,
-    (select oid from pg_database where datname = current_database()));
+  return concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint, present_copy());
 end $$;
 
 -- It changes with a promotion, and with a recovery to a point in time. Null on a server that does not show its WAL.
@@ -202,11 +212,15 @@ create function join_cluster(
 declare
   state store;
   has_lost boolean;
+  is_copy boolean;
   used bigint;
   clock bigint;
   first_index bigint;
 begin
   select * into state from store where is_one for update;
+  -- pg_restore has not loaded this table yet.
+  if not found then return null; end if;
+  is_copy := coalesce(state.copy_id <> present_copy(), false);
   -- Microseconds, up to the year 2112: a wrong clock must not lift the indexes above 2^53.
   clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
   if state.restore_time > clock_timestamp() - interval '10 seconds' then return null; end if;
@@ -221,14 +235,14 @@ begin
     used := greatest(highest_index(), known_index);
     first_index := case when clock > used then clock else used + 4294967296 + clock % 4294967296 end;
     update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
-      floor = case when has_lost then first_index else floor end where is_one;
+      floor = case when has_lost or is_copy then first_index else floor end where is_one;
   end if;
-  update store set server = present_server(), timeline = present_timeline() where is_one;
+  update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy() where is_one;
   insert into sessions (session, process, worker, address, code, expires_at, last_index) values (
     own, own_process, own_worker, own_address, own_code, clock_timestamp() + lease_ms * interval '1 ms',
     coalesce(first_index, highest_index()));
   return json_build_object('index', (select last_index from sessions where session = own), 'hasLost', has_lost,
-    'hasNewTimeline', coalesce(state.timeline <> present_timeline(), false));
+    'isCopy', is_copy, 'hasNewTimeline', coalesce(state.timeline <> present_timeline(), false));
 end $$;
 
 create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json ${WRITES} as $$

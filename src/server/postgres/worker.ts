@@ -69,6 +69,9 @@ export type WorkerEvent =
   /** Messages for these partitions of other workers are committed. */
   | { readonly type: 'sent'; readonly partitions: ReadonlySet<number> };
 
+/** The first index of a session, and the signs that the database has gone back in time. */
+type Joined = { index: number; hasLost: boolean; isCopy: boolean; hasNewTimeline: boolean };
+
 /** All that belongs to one session. */
 type Ownership = { readonly session: Session; readonly store: PostgresStore; readonly owner: Owner };
 
@@ -215,23 +218,26 @@ export class Worker {
     if (!(await isListening)) return this.#tell({ type: 'join.failed' });
     const [own, sentMs] = [randomId(), monotonicMs()];
     const values = [own, process, id, address, JSON.stringify(this.#code), leaseMs, ...this.#known];
-    const joined = await database
-      .call<{ index: number; hasLost: boolean; hasNewTimeline: boolean } | null>('join_cluster', ...values)
-      .then(
-        (answer) => {
-          this.#onStatement(null);
-          if (answer === null) this.trouble = 'the cluster is restoring a backup';
-          return answer;
-        },
-        (error) => {
-          if (!(error instanceof DatabaseFailure)) throw error;
-          this.#onStatement(error);
-          return null;
-        },
-      );
+    const joined = await database.call<Joined | null>('join_cluster', ...values).then(
+      (answer) => {
+        this.#onStatement(null);
+        if (answer === null) this.trouble = 'the cluster is restoring a backup';
+        return answer;
+      },
+      (error) => {
+        if (!(error instanceof DatabaseFailure)) throw error;
+        this.#onStatement(error);
+        return null;
+      },
+    );
     if (joined === null) return this.#tell({ type: 'join.failed' });
     this.#known = [null, joined.hasLost ? 0 : this.#known[1]];
     if (joined.hasLost) this.#reportLoss(joined.index, 'commits that it had confirmed to this worker');
+    else if (joined.isCopy)
+      log.warn(
+        `${database.title} has a copy of its tables, such as a restored dump. Actors have lost all steps that came ` +
+          'after the copy was made; see docs/postgres.md',
+      );
     else if (joined.hasNewTimeline)
       log.warn(
         `${database.title} has a new timeline: a standby was promoted, or a backup was restored. Unless that was a ` +

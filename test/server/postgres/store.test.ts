@@ -922,6 +922,59 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     ]);
   });
 
+  it.each([
+    ['--clean', ''],
+    ['--data-only', 'truncate'],
+    ['--data-only', 'delete from'],
+  ])('is noticed by a new worker after pg_restore %s %s', async (option, emptying) => {
+    const { server, store, storeSchema } = await newSchema();
+    const log = captured();
+    const start = () => worker({ store, storeSchema, logLevel: 'warn' });
+    const warnings = () => log.filter((line) => line.includes('has a copy of its tables')).length;
+    const first = await start();
+    const kept = await first.send('register', 'a', write('kept'));
+    const restore = await server.dump(storeSchema);
+    const lost = await first.send('register', 'a', write('lost'));
+    await first.stop();
+    const tables = await server.sql('select tablename from pg_tables where schemaname = $1', [storeSchema]);
+    const all = (command: string) => tables.map(({ tablename }) => `${command} ${storeSchema}.${tablename}`);
+    // Neither maintenance nor a restart of the workers is a restore.
+    for (const statement of all('vacuum (full, freeze)')) await server.sql(statement);
+    await (await start()).stop();
+    expect(warnings()).toBe(0);
+    if (emptying !== '') await server.sql(all(emptying).join(';'));
+    await restore(option);
+    const next = await start();
+    const later = await next.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });
+    expect([warnings(), later.index > lost.index]).toEqual([1, true]);
+    // The index of a stream does not tell whether its client has seen a lost step.
+    const headers = { accept: 'text/event-stream' };
+    const stream = await fetch(`${next.url}/actors/register/a?since=${kept.index}`, { headers });
+    await stream.body?.cancel();
+    expect(stream.status).toBe(410);
+  });
+
+  it('is noticed by a running worker that has no commit of its own, when a dump is restored', async () => {
+    const { server, store, storeSchema } = await newSchema();
+    const log = captured();
+    const first = await worker({ store, storeSchema });
+    const restore = await server.dump(storeSchema);
+    const lost = await first.send('register', 'a', write('lost'));
+    await first.stop();
+    const next = await worker({ store, storeSchema, logLevel: 'warn' });
+    // The worker must not join while only some tables are loaded.
+    const empty = (...tables: string[]) => tables.map((one) => `delete from ${storeSchema}.${one}`).join(';');
+    await server.sql(empty('store'));
+    await expect
+      .poll(async () => (await fetch(`${next.url}/ready`)).text(), PATIENT)
+      .toContain('restoring a backup');
+    const tables = await server.sql('select tablename from pg_tables where schemaname = $1', [storeSchema]);
+    await server.sql(empty(...tables.map(({ tablename }) => tablename)));
+    await restore('--data-only');
+    await expect.poll(() => log.join(), PATIENT).toContain('has a copy of its tables');
+    expect((await next.send('register', 'a', write('later'))).index).toBeGreaterThan(lost.index);
+  });
+
   it('is survived: an outage gives 503, and a database that went back in time is noticed', async () => {
     const server = await PostgresServer.start('synchronous_commit=off');
     const proxy = await DatabaseProxy.start(server.port);
