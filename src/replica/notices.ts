@@ -11,6 +11,7 @@ export type Notice = {
     | 'log restored'
     | 'impossible message'
     | 'foreign message'
+    | 'unreadable message'
     | 'failed actor'
     | 'actor log'
     | 'clock skew';

@@ -10,8 +10,9 @@ import { freshSeed, randomId } from '../host/entropy.ts';
 import type { Line } from '../host/lines.ts';
 import { decode, encodeForPipe, LIN_KV } from '../protocol/codec.ts';
 import { type OpenedDisk, Streams } from '../replica/replica.ts';
-import { listen } from '../runtime/chart-actor.ts';
+import { emit, listen } from '../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
+import { FORMAT } from '../storage/superblock.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
 import { ActorMonitor } from './actor-monitor.ts';
@@ -50,6 +51,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #streams: Streams;
   readonly #tracers: Set<Tracer>;
   readonly #timers: NamedTimers;
+  readonly #reported = new Set<string>();
   /** Calls that wait until an index is applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
@@ -125,7 +127,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const messages: NodeMessage[] = [];
     for (const { text, bytes, strings } of lines) {
       const decoded = decode(text, bytes, LIN_KV, strings);
-      if (decoded.type !== 'peer' || decoded.message === null || decoded.src !== from) continue;
+      if (decoded.type !== 'peer' || decoded.src !== from) continue;
+      if (decoded.message === null) {
+        this.#reportUnreadable(decoded.messageType, from);
+        continue;
+      }
       for (const tracer of this.#tracers) {
         const { from: _, ...body } = decoded.message;
         tracer.heard(from, this.id, body);
@@ -133,6 +139,17 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       messages.push(decoded.message);
     }
     this.deliver(messages);
+  }
+
+  /** The sender repeats such a message without end, so each sender and type is logged once. */
+  #reportUnreadable(type: string, from: string): void {
+    const [what, sender] = [type === 'snapshot.request' ? 'a snapshot' : type, JSON.stringify(from)];
+    const text =
+      `ignored ${what} from ${sender}, because this node cannot read it. This node reads up to storage format ${FORMAT}. ` +
+      `If ${sender} runs a later version of actorum, upgrade this node`;
+    if (this.#reported.has(text)) return;
+    this.#reported.add(text);
+    emit(this.#streams.notices, { kind: 'unreadable message', text });
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
