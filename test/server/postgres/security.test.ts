@@ -140,18 +140,27 @@ describe.skipIf(!hasPostgres)('a server with TLS', () => {
 
   it('must bind the channel if PGCHANNELBINDING says so, also when it offers SCRAM', async () => {
     vi.stubEnv('PGCHANNELBINDING', 'require');
-    // A proxy that ends TLS passes on this offer.
+    let [offer, choice] = ['SCRAM-SHA-256', ''];
     const proxy = createServer((socket) => {
       socket.once('data', () => {
         socket.write('S');
         const inner = new TLSSocket(socket, { isServer: true, ...own }).on('error', () => {});
-        inner.once('data', () => inner.end(request(10, 'SCRAM-SHA-256\0\0')));
+        inner.once('data', () => {
+          inner.write(request(10, `${offer}\0\0`));
+          inner.once('data', (data) => {
+            choice = String(data);
+            inner.end();
+          });
+        });
       });
     }).listen(0, '127.0.0.1');
     onTestFinished(() => void proxy.close());
     await once(proxy, 'listening');
     const url = NOWHERE.replace(':1/', `:${(proxy.address() as AddressInfo).port}/`);
     expect(await outcomeOf(`${url}?sslmode=require`)).toMatch(/scram-sha-256 without channel binding/);
+    offer = 'SCRAM-SHA-256\0SCRAM-SHA-256-PLUS';
+    await outcomeOf(`${url}?sslmode=require`);
+    expect(choice).toContain('p=tls-server-end-point');
   });
 
   it('takes a client key that sslpassword decrypts', async () => {
