@@ -60,6 +60,7 @@ describe.concurrent('the README', () => {
       symlinkSync(join(ROOT, name), join(clone, name));
     }
     writeFileSync(join(clone, 'order.ts'), blocks('ts')[0] ?? '');
+    writeFileSync(join(clone, 'scenario.ts'), blocks('ts')[1] ?? '');
     // The first npx adds the package to npm's cache, which must not happen several times at once.
     expect((await type('npx actorum version', clone)).code).toBe(0);
   });
@@ -70,7 +71,7 @@ describe.concurrent('the README', () => {
     async (block) => {
       for (const line of block.trim().split('\n')) {
         const { code, output } = await type(SOAK ? line : shortened(line), clone);
-        expect([code, output], line).toEqual([0, expect.any(String)]);
+        expect([code, output], line).toEqual([0, expect.not.stringContaining('no properties')]);
       }
     },
     600_000,
