@@ -8,7 +8,7 @@ import { type CheckResult, check } from '../testing/model-check/check.ts';
 import { formatTrace, inParts, recordTrace, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
 import { PROTOCOLS } from '../testing/model-check/protocols/index.ts';
-import type { Progress } from '../testing/model-check/result.ts';
+import type { Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { modelOf } from '../testing/model-check/scenario.ts';
 import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
 import { guessNote, loadUnderTest, scenarioIn } from '../testing/scenario/load.ts';
@@ -17,7 +17,7 @@ import { formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { command, helpList, integer, parse } from './command.ts';
 import { inspectOption, openObservers, readObservers, traceOption } from './observers.ts';
-import { showStatus, warnAs } from './terminal.ts';
+import { Progress, warnAs } from './terminal.ts';
 
 const warn = warnAs('check');
 
@@ -35,7 +35,7 @@ The file is a module that exports a system of XState machines with their propert
   .option('--max-states <n>', 'stop after so many states', integer(0, Number.MAX_SAFE_INTEGER))
   .option('--seconds <n>', 'stop after so many seconds', integer(0, Number.MAX_SAFE_INTEGER))
   .option('--jobs <n>', 'threads that search (default: one for each core)', integer(1, 1024))
-  .option('--test <file>', 'write a test for vitest that fails until the system is mended')
+  .option('--test <file>', 'write a test for vitest that fails until the system is fixed')
   .addOption(traceOption())
   .addOption(inspectOption())
   .option('--json', 'print the result as JSON only');
@@ -104,13 +104,14 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     const passed = () => (monotonicMs() - began) / 1000;
     const jobs = given.jobs ?? Math.min(availableParallelism(), MOST_JOBS);
     const threads = threadsFor(subject.recipe, jobs, maxStates);
+    const progress = new Progress();
     let result: CheckResult;
     try {
       result = check(subject.model, {
         barrier: threads.barrier,
         maxStates,
-        onProgress: (progress) => {
-          if (!given.json) showStatus(`${subject.name}: ${progressText(progress, passed())}`);
+        onProgress: (soFar) => {
+          if (!given.json) progress.show(() => `${subject.name}: ${progressText(soFar, passed())}`);
           return passed() >= seconds;
         },
       });
@@ -118,7 +119,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       // Otherwise, they would wait for this one after an error.
       threads.end();
     }
-    showStatus('');
+    progress.end();
     const [model, shown] = inParts(subject.model, result);
     process.stdout.write(
       given.json ? `${jsonText(toJson(shown))}\n` : tell({ ...subject, model }, shown, passed()),
@@ -229,7 +230,7 @@ function isModel(value: unknown): value is Model {
 }
 
 /** How far the search is, in one line. */
-function progressText({ states, depth, open, bytes }: Progress, seconds: number): string {
+function progressText({ states, depth, open, bytes }: SearchProgress, seconds: number): string {
   const rate = formatNumber(Math.round(states / seconds));
   return `${formatNumber(states)} states, ${rate} a second, ${depth} steps deep, ${formatNumber(open)} open, ${Math.round(bytes / 1e6)} MB`;
 }

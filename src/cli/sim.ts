@@ -25,10 +25,10 @@ import {
 } from '../testing/simulator/task.ts';
 import { explain } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
-import { counted, ERASE_LINE, formatNumber } from '../util/format.ts';
+import { counted, formatNumber } from '../util/format.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
-import { print, showStatus, warnAs } from './terminal.ts';
+import { Progress, print, showStatus, warnAs } from './terminal.ts';
 import { inOrder, mostAhead, processPool, type WorkerPool } from './worker-pool.ts';
 
 const warn = warnAs('sim');
@@ -88,8 +88,9 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   const { runs, json, verbose, tail } = given;
   const seeds = new Seeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
   const optionsOf = (index: number) => seeds.optionsOf(index);
-  const progress = progressOf(runs, !json && !verbose && !tail);
-  const start = (index: number) => pool.run(taskOf(given, optionsOf(index))).finally(progress.count);
+  const progress = new Progress();
+  const showsProgress = !json && !verbose && !tail;
+  const start = (index: number) => pool.run(taskOf(given, optionsOf(index)));
   let last = { index: 0, result: null as Reply | null };
   let virtualSeconds = 0;
   let unseen: Outcome['unseen'];
@@ -101,12 +102,13 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     for await (last of inOrder(runs, pool === THIS_PROCESS ? 1 : mostAhead(runs), start)) {
       const outcome = last.result?.outcome;
       if (!outcome) break;
-      if (outcome.lines.length > 0) progress.clear();
+      if (outcome.lines.length > 0) progress.end();
       for (const line of outcome.lines) print(line);
       seeds.learn(last.index, outcome.reached);
       virtualSeconds += outcome.virtualSeconds;
       unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
       if (outcome.failure !== null) break;
+      if (showsProgress) progress.show(() => `${last.index + 1} of ${runs} seeds`);
       if (outcome.writes === null) continue;
       const { mode } = optionsOf(last.index);
       const { acknowledged = 0, lost = 0 } = writes.get(mode) ?? {};
@@ -238,24 +240,6 @@ async function watch({ watched }: SimArguments, options: SimulationOptions): Pro
     time: 'virtual',
   } as const;
   return openObservers(watched, run, warn);
-}
-
-/** Shows the number of finished runs, if stdout is a terminal and nothing else is printed there. */
-function progressOf(runs: number, isWanted: boolean) {
-  let isLive = isWanted && process.stdout.isTTY === true;
-  let finished = 0;
-  const clear = () => isLive && process.stdout.write(ERASE_LINE);
-  return {
-    count(): void {
-      finished += 1;
-      if (isLive) process.stdout.write(`\r${finished} of ${runs} seeds`);
-    },
-    clear,
-    end(): void {
-      clear();
-      isLive = false;
-    },
-  };
 }
 
 /** An error of the simulator, with the stack of the process in which it happened. */

@@ -31,7 +31,8 @@ async function run(args: readonly string[], openPool = built) {
   });
   const code = await simCommand(args, openPool);
   vi.restoreAllMocks();
-  return { code, printed, warned };
+  // Progress in a log depends on the speed of the machine.
+  return { code, printed, warned: warned.replace(/^\d+ of \d+ seeds\n/gm, '') };
 }
 
 /** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 and 29 fail. */
@@ -227,28 +228,16 @@ describe('actorum sim --jobs', () => {
     expect(openPool).not.toHaveBeenCalled();
   });
 
-  it.each([...soakOnly(2), 1])(
-    'tells a terminal how far it is, and cleans up after itself: --jobs %i',
-    async (jobs) => {
-      const before = process.stdout.isTTY;
-      process.stdout.isTTY = true;
-      try {
-        const { printed } = await run([
-          '--seed',
-          '1',
-          '--test-count',
-          '3',
-          '--time-limit',
-          '1',
-          '--jobs',
-          `${jobs}`,
-        ]);
-        const shown = printed.split('\r');
-        expect(shown.slice(0, 4)).toEqual(['', '1 of 3 seeds', '2 of 3 seeds', '3 of 3 seeds']);
-        expect(shown.at(-1)?.startsWith('\u001b[KOK: every property held in 3 runs')).toBe(true);
-      } finally {
-        process.stdout.isTTY = before;
-      }
-    },
-  );
+  it.each([...soakOnly(2), 1])('shows its progress in a terminal, and erases it: --jobs %i', async (jobs) => {
+    const before = process.stderr.isTTY;
+    process.stderr.isTTY = true;
+    let nowMs = 0;
+    vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 1000));
+    try {
+      const { warned } = await run([...PASSING, '--jobs', `${jobs}`]);
+      expect(warned.split('\r\u001b[K')).toEqual(['', '1 of 2 seeds', '2 of 2 seeds', '']);
+    } finally {
+      process.stderr.isTTY = before;
+    }
+  });
 });

@@ -59,7 +59,8 @@ describe.skipIf(!hasNats)('actorum worker', () => {
     const child = start('sim', ...args);
     const [out, err] = [text(child.stdout as never), text(child.stderr as never)];
     const [code] = await once(child, 'exit');
-    return { code, out: await out, err: await err };
+    // Progress depends on the speed of the machine.
+    return { code, out: await out, err: (await err).replace(/^\d+ of \d+ seeds\n/gm, '') };
   }
 
   /** Resolves when a worker has begun with a seed. */
