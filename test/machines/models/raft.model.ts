@@ -256,4 +256,3 @@ const subject: Subject<Machine> = {
 };
 
 export const raftTests = chartTests<Machine>(subject);
-export const raftSubject = subject;
