@@ -86,11 +86,11 @@ const NOTHING: Inspection = {
   torn: 0,
   replaced: 0,
   damage: [],
-  mended: [],
+  repairable: [],
 };
 
 function textOf(directory: string, inspection: Inspection): string {
-  const { superblock, records, torn, replaced, damage, mended } = inspection;
+  const { superblock, records, torn, replaced, damage, repairable } = inspection;
   const lines: string[] = [directory];
   const line = (name: string, text: string) => lines.push(`  ${`${name}:`.padEnd(14)}${text}`);
   if (superblock !== null) describeState(inspection, superblock, line);
@@ -99,7 +99,7 @@ function textOf(directory: string, inspection: Inspection): string {
     'records',
     `${countOf(records)}${torn > 0 ? `, ${torn} left incomplete by a crash` : ''}${replaced > 0 ? `, ${replaced} obsolete` : ''}`,
   );
-  for (const one of mended)
+  for (const one of repairable)
     line(
       'repairable',
       `${one} is damaged; its other copy is intact, and the node repairs it at its next start`,

@@ -161,7 +161,7 @@ async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise
   } catch (error) {
     const { message } = error as Error;
     if (isStorageError(error)) throw new UsageError(`${directory}: ${error.fault}`, error.advice);
-    throw new UsageError(`${directory} cannot be written: ${message}`, 'mend that, and repeat the command');
+    throw new UsageError(`${directory} cannot be written: ${message}`, 'fix that, and repeat the command');
   }
 }
 

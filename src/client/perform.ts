@@ -88,32 +88,32 @@ export async function perform(
   const deadlineMs = checkDeadline(call.deadlineMs ?? options.deadlineMs);
   let named: ReturnType<Connection['named']> | undefined;
   let request = given;
-  const life = new Lifetime(connection, deadlineMs, call.signal);
+  const lifetime = new Lifetime(connection, deadlineMs, call.signal);
   let { timeoutMs } = options;
   let [attempts, mayBeApplied] = [0, false];
   let last: { readonly node: string; readonly failure: Failure } | undefined;
   let why = 'the one before it has no answer yet';
   try {
-    if (turn !== null) await life.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
+    if (turn !== null) await lifetime.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
     // The cluster remembers a limited range of numbers, which other writes would use up while this one waits.
     named = given.method === 'GET' ? undefined : connection.named(given);
     request = named?.request ?? given;
-    while (!life.isOver && last?.failure.isTransient !== false) {
+    while (!lifetime.isOver && last?.failure.isTransient !== false) {
       why = 'all nodes have failed recently';
       const startedAtMs = nowMs();
       const node = nodes.choose(startedAtMs);
       if (node.readyAtMs > startedAtMs) {
-        await life.wait(Math.ceil(node.readyAtMs - startedAtMs));
+        await lifetime.wait(Math.ceil(node.readyAtMs - startedAtMs));
         continue;
       }
       attempts += 1;
       const seen = connection.index;
       // A repetition goes alone, in case that another call of its batch was the slow one.
       const mayShare = attempts === 1 && options.batch && !request.isPage;
-      const answer = await life.wait<Exchanged>(timeoutMs, (done) =>
+      const answer = await lifetime.wait<Exchanged>(timeoutMs, (done) =>
         batches.exchange(node, request, mayShare, done),
       );
-      if (answer === undefined && life.isOver) {
+      if (answer === undefined && lifetime.isOver) {
         mayBeApplied ||= request.method !== 'GET';
         // The reason of an earlier failure says more than that the last attempt was aborted.
         last ??= { node: node.url, failure: silence(request, 'no answer') };
@@ -139,7 +139,7 @@ export async function perform(
       if (answer === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
     }
   } finally {
-    life.close();
+    lifetime.close();
     named?.end();
   }
   const expired = `no success within ${deadlineMs} ms: ${last?.failure.reason ?? why}`;

@@ -8,7 +8,7 @@ const MODULE = /(?<!\.xstate)\.[cm]?[jt]sx?$/;
 
 /**
  * Runs a command of this program now, and again after every change of a module in the folders of these files, until
- * somebody interrupts it. Each run is a new process, because Node loads a module only once.
+ * the user interrupts it. Each run is a new process, because Node loads a module only once.
  * @param command the name of the command and its arguments
  */
 export async function runAfterChanges(files: readonly string[], command: readonly string[]): Promise<never> {

@@ -38,7 +38,7 @@ export type Inspection = {
   /** The damage that prevents a node from starting or continuing: each damaged or missing record. */
   readonly damage: readonly string[];
   /** The damage that the node repairs when it starts. */
-  readonly mended: readonly string[];
+  readonly repairable: readonly string[];
 };
 
 type Part = { readonly items: number; readonly bytes: number };
@@ -89,7 +89,7 @@ export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
     torn: found?.torn.length ?? 0,
     replaced: (found?.garbage ?? []).reduce((sum, one) => sum + ('keys' in one ? one.keys.length : 0), 0),
     damage: [...damage],
-    mended: found?.repaired ?? [],
+    repairable: found?.repaired ?? [],
   };
 }
 

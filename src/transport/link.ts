@@ -42,7 +42,7 @@ export class Link {
   readonly #lane: Lane;
   readonly #host: LinkHost;
   #connection: Connection | null = null;
-  #state: 'idle' | 'waiting' | 'opening' | 'greeting' | 'open' | 'closed' = 'idle';
+  #state: 'idle' | 'waiting' | 'opening' | 'handshake' | 'open' | 'closed' = 'idle';
   #queue: Message[] = [];
   #queueLength = 0;
   #failures = 0;
@@ -91,7 +91,7 @@ export class Link {
   /** Connects now, unless there is a connection or a fresh attempt. */
   connect(): void {
     const isBusy = this.#state === 'open' || this.#state === 'closed';
-    const isFresh = (this.#state === 'opening' || this.#state === 'greeting') && this.#ticks < 2;
+    const isFresh = (this.#state === 'opening' || this.#state === 'handshake') && this.#ticks < 2;
     if (isBusy || isFresh) return;
     this.#host.timers.clear(this.#timer);
     this.#connection?.drop('another attempt');
@@ -106,7 +106,7 @@ export class Link {
     this.#ticks = 0;
     this.#reason = null;
     const socket = openSocket(place, this.#host.tls, this.#failures, () => {
-      this.#state = 'greeting';
+      this.#state = 'handshake';
       this.#host.sendHandshake(connection, this.#to, this.#lane);
     });
     const connection: Connection = new Connection(socket, {
@@ -130,7 +130,7 @@ export class Link {
     if (this.#state === 'idle' && this.#lane === 'main') this.#connectIfNeeded();
     if (this.#state === 'open') this.#connection?.tick();
     const limit = this.#state === 'opening' ? OPENING_TICKS : HANDSHAKE_TICKS;
-    const isConnecting = this.#state === 'opening' || this.#state === 'greeting';
+    const isConnecting = this.#state === 'opening' || this.#state === 'handshake';
     if (isConnecting && this.#ticks > limit) this.#connection?.drop('no answer');
   }
 
@@ -164,7 +164,7 @@ export class Link {
     if (connection !== this.#connection) return;
     if (word === 'refused') {
       this.#reason = `it refused: ${typeof value === 'string' ? value : 'it gave no reason'}`;
-    } else if (this.#state !== 'greeting') {
+    } else if (this.#state !== 'handshake') {
       this.#host.onWord(word, value);
     } else {
       this.#reason = word === 'greeting' ? this.#host.accept(value, this.#to) : `it answered with ${word}`;

@@ -569,7 +569,7 @@ describe('a bug', () => {
       config,
     );
 
-  it('after a promise suspends the actor. A retry under mended code calls the service with the same key', async () => {
+  it('after a promise suspends the actor. A retry under fixed code calls the service with the same key', async () => {
     const owner = new MemoryOwner([parcel(({ label }) => label.code)]);
     await owner.send('t/a', GO);
     await owner.failover(parcel(({ label }) => label?.code ?? 'none'));
@@ -592,7 +592,7 @@ describe('a bug', () => {
     expect((await owner.ask('t/a', { type: 'retry' })).text).toContain('is not suspended');
   });
 
-  it('is mended by a later version', async () => {
+  it('is repaired by a later version', async () => {
     const owner = new MemoryOwner([parcel(({ label }) => label.code, { version: '1' })]);
     await owner.send('t/a', GO);
     await owner.failover(

@@ -89,7 +89,7 @@ describe('actorum check', () => {
     expect(readFileSync(file('lights.html'), 'utf8')).toContain('YOUR_TURN');
   });
 
-  it.runIf(SOAK)('writes tests that fail until the system is mended', async () => {
+  it.runIf(SOAK)('writes tests that fail until the system is fixed', async () => {
     // A check of single states, one of whole runs, and one that holds in no state.
     const withClaim = (kind: string) =>
       LIGHTS.replace('always,', `${kind},`).replace(

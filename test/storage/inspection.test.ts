@@ -71,7 +71,7 @@ describe('an inspection', () => {
       records: { items: engine.records.size },
       torn: 0,
       damage: [],
-      mended: [],
+      repairable: [],
     });
   });
 
@@ -112,9 +112,9 @@ describe('an inspection', () => {
     const engine = filled();
     const newest = [...engine.range('B', 'C')].findLast(([key]) => key.endsWith('1'));
     for (const copy of ['B01', 'B11']) engine.records.set(copy, newest?.[1].slice(1) ?? null);
-    const { damage, mended } = inspect(engine, new CheckedRecords());
+    const { damage, repairable } = inspect(engine, new CheckedRecords());
     expect(damage).toEqual([]);
-    expect(mended).toHaveLength(1);
+    expect(repairable).toHaveLength(1);
     for (const copy of ['B00', 'B10']) engine.records.set(copy, newest?.[1].slice(1) ?? null);
     const worse = inspect(engine, new CheckedRecords());
     expect(worse.damage).toContain('superblock 0 (both copies) is damaged');

@@ -15,7 +15,7 @@ import { Prng } from '../../src/util/prng.ts';
 import { StoreDisk } from './store-disk.ts';
 
 /** The faults of the network between nodes. */
-export type Weather = {
+export type NetworkFaults = {
   readonly delayMs: readonly [number, number];
   readonly loss: number;
   readonly duplicate: number;
@@ -24,7 +24,7 @@ export type Weather = {
   readonly heldMs: number;
 };
 
-export const CALM: Weather = { delayMs: [1, 5], loss: 0, duplicate: 0, held: 0, heldMs: 0 };
+export const CALM: NetworkFaults = { delayMs: [1, 5], loss: 0, duplicate: 0, held: 0, heldMs: 0 };
 
 export type ClusterOptions = {
   readonly nodes: number;
@@ -46,7 +46,7 @@ const START_MS = 1_700_000_000_000;
 export class ReplicaCluster {
   readonly schedule = new Schedule();
   readonly names: readonly string[];
-  weather: Weather = CALM;
+  networkFaults: NetworkFaults = CALM;
   /** Links that drop all messages, by sender and receiver: `n1 n2`. */
   readonly cut = new Set<string>();
   /** Called with every message when it is sent. */
@@ -241,14 +241,14 @@ export class ReplicaCluster {
   #send(src: string, dest: string, body: Body): void {
     const sent = { src, dest, text: JSON.stringify(body) };
     this.onSend(sent);
-    const { loss, duplicate } = this.weather;
+    const { loss, duplicate } = this.networkFaults;
     if (this.#prng.chance(loss)) return;
     this.#carry(sent);
     if (this.#prng.chance(duplicate)) this.#carry(sent);
   }
 
   #carry(sent: Sent): void {
-    const { delayMs, held, heldMs } = this.weather;
+    const { delayMs, held, heldMs } = this.networkFaults;
     const delay = this.#prng.chance(held)
       ? this.#prng.between(delayMs[1], heldMs)
       : this.#prng.between(...delayMs);

@@ -149,7 +149,7 @@ export class ReplicatedState {
       }
       this.#appliedIndex += 1;
       if (op?.type === 'members') this.#membership = op.membership;
-      // The owner has ended with the beginning of the restore, and has shown this step to nobody.
+      // The owner has ended with the beginning of the restore, and has shown this step to no client.
       if (op?.type === 'commit' && !this.isRestoring) this.#commit(op, term);
       if (op === null || op.type === 'commit' || origin === null) continue;
       // A change of members is sent only once, so there are no copies.

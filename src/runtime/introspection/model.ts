@@ -44,7 +44,7 @@ export type ChartModel = Required<Omit<Subject, 'machine' | 'overview'>> & {
   readonly root: StateModel;
   /** All states except the root. Outer states come before their inner states. */
   readonly states: readonly StateModel[];
-  /** All handled events that somebody sends, in the order in which they first appear in the chart. */
+  /** All handled events that a caller sends, in the order in which they first appear in the chart. */
   readonly events: readonly string[];
   /** The names in the chart's `setup`, in its order, and then the texts of those that it does not name. */
   readonly guards: readonly string[];

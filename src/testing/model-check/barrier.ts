@@ -114,7 +114,7 @@ export class Barrier {
     while (!this.#arrive(true));
     let sum = 0;
     for (let i = 0; i < this.count; i += 1) sum += this.#control[PARTS + i * PART + FOUND] as number;
-    // Nobody may begin the next depth before all have read this.
+    // No thread may begin the next depth before all have read this.
     while (!this.#arrive(true));
     return sum;
   }

@@ -108,7 +108,7 @@ function ownText(type: string, state: unknown): string | null {
 }
 
 /**
- * A test for vitest that fails until the system is mended. It repeats the trace, if there is one that breaks a property of single
+ * A test for vitest that fails until the system is fixed. It repeats the trace, if there is one that breaks a property of single
  * states. Otherwise it checks the whole system again.
  * @param subject the expression of the model, what it needs from actorum/check, and the line that imports the rest
  */

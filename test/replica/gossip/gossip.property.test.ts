@@ -37,7 +37,7 @@ const anyAction = fc.oneof(
 );
 type Action = typeof anyAction extends fc.Arbitrary<infer A> ? A : never;
 
-const anyWeather = fc.record({
+const anyNetworkFaults = fc.record({
   delayMs: fc.constantFrom([1, 5] as const, [1, 60] as const, [0, 300] as const),
   loss: fc.constantFrom(0, 0.1, 0.4),
   duplicate: fc.constantFrom(0, 0.3),
@@ -103,15 +103,15 @@ describe('replicas that gossip', () => {
       fc.property(
         fc.integer({ min: 2, max: 5 }),
         fc.nat(1_000_000),
-        anyWeather,
+        anyNetworkFaults,
         fc.array(anyAction, { minLength: 5, maxLength: 40, size: 'max' }),
-        (nodes, seed, weather, actions) => {
+        (nodes, seed, networkFaults, actions) => {
           const cluster = new ReplicaCluster({ nodes, seed });
           const everything = listenTo(cluster);
-          cluster.weather = weather;
+          cluster.networkFaults = networkFaults;
           for (const action of actions) act(cluster, action);
           cluster.cut.clear();
-          cluster.weather = CALM;
+          cluster.networkFaults = CALM;
           expect(cluster.settle(10_000), 'the nodes agree in time').toBe(true);
           for (const { text } of everything) expect(text.length).toBeLessThan(MESSAGE_BYTES * 1.1);
 

@@ -89,10 +89,10 @@ describe('tombstones', () => {
         fc.array(anyAction, { minLength: 10, maxLength: 60, size: 'max' }),
         (nodes, seed, graceMs, loss, actions) => {
           const { cluster, watch, sent } = watched(nodes, seed, graceMs);
-          cluster.weather = { delayMs: [1, 40], loss, duplicate: 0.1, held: 0.1, heldMs: 3000 };
+          cluster.networkFaults = { delayMs: [1, 40], loss, duplicate: 0.1, held: 0.1, heldMs: 3000 };
           for (const action of actions) act(cluster, sent, action);
           cluster.cut.clear();
-          cluster.weather = CALM;
+          cluster.networkFaults = CALM;
           cluster.run(4000 + graceMs);
           expect(cluster.settle(5000)).toBe(true);
           cluster.run(2000 + 2 * graceMs);

@@ -163,7 +163,7 @@ function eventWords(transition: TransitionModel): Span[][] {
   return transition.words === undefined ? [eventWord(transition)] : words('words', transition.words);
 }
 
-/** Events that somebody sends are bold, and those that XState makes are not. */
+/** Events that a caller sends are bold, and those that XState makes are not. */
 function eventWord({ event, label }: TransitionModel): Span[] {
   return [{ role: event === label ? 'event' : 'words', text: label }];
 }
