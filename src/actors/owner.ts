@@ -211,13 +211,16 @@ export class Owner {
     if (!this.#isWorking) this.#host.sandbox.as(null, () => this.#host.wake());
   };
 
-  /** Starts and stops invocations, runs the next batch of steps, and passes their results to the store. */
-  work(): void {
+  /**
+   * Starts and stops invocations, runs the next batch of steps, and passes their results to the store.
+   * @param most the most steps of this batch
+   */
+  work(most = MAX_BATCH): void {
     if (this.#isResting) return;
     this.#isWorking = true;
     if (!this.#invocations.work()) this.#rest();
     for (const [name, cause] of this.#later.splice(0)) this.#submit(name, cause);
-    if (!this.#isResting && this.#queue.length > 0 && this.#hasRoom()) this.#commit(this.#runBatch());
+    if (!this.#isResting && this.#queue.length > 0 && this.#hasRoom()) this.#commit(this.#runBatch(most));
     this.#isWorking = false;
     for (const text of this.#lines.splice(0).slice(0, MAX_BATCH))
       this.#host.notify({ kind: 'actor log', text });
@@ -357,9 +360,9 @@ export class Owner {
    * Runs steps under one deadline. The sandbox can interrupt the loop anywhere, so the loop changes nothing but its own
    * variables, and a step counts only when its result is in the list.
    */
-  #runBatch(): readonly Done[] {
+  #runBatch(most: number): readonly Done[] {
     const { sandbox } = this.#host;
-    const jobs = this.#queue.slice(0, MAX_BATCH);
+    const jobs = this.#queue.slice(0, Math.min(most, MAX_BATCH));
     const done: Done[] = [];
     const latest = new Map<Owned, Pick<Owned, 'row' | 'index'>>();
     const holding = new Set<Owned>();

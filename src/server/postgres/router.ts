@@ -261,7 +261,7 @@ export class Router {
   #reasonFor({ name, at }: Call): string {
     const process = at ?? this.#routes[partitionOf(name)];
     const other = this.topology.sessions.find((one) => one.process === process && process !== this.#own);
-    if (this.#worker.trouble !== null) return this.#worker.trouble;
+    if (this.#worker.outageReason !== null) return this.#worker.outageReason;
     if (other !== undefined)
       return `the worker ${other.worker} at ${other.address} owns the actor, and does not answer`;
     return at === null

@@ -256,8 +256,8 @@ function addWorkerRoutes(routes: RouteContext, { id, worker, router }: Parts): v
   };
   const ready = () => {
     if (routes.closing.aborted || worker.isStopping) throw unavailable('this node is shutting down');
-    if (!worker.hasLease || worker.trouble !== null)
-      throw unavailable(worker.trouble ?? 'this worker has no lease');
+    if (!worker.hasLease || worker.outageReason !== null)
+      throw unavailable(worker.outageReason ?? 'this worker has no lease');
     return health();
   };
   const members = async () => {

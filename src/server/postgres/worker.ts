@@ -78,6 +78,7 @@ type Ownership = { readonly session: Session; readonly store: PostgresStore; rea
 const RENEWALS_PER_LEASE = 6;
 const LONGEST_TICK_MS = 500;
 const WORTH_A_BATCH = 16;
+const WORTH_TWO_BATCHES = 40;
 const DRAIN_POLL_MS = 2;
 const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
 /** An outage is logged when statements have failed for so long. */
@@ -92,7 +93,7 @@ export class Worker {
   readonly failures = new ReplaySubject<string>(1);
   failure: string | null = null;
   /** Why the database cannot be used at the moment; null if it can. */
-  trouble: string | null = null;
+  outageReason: string | null = null;
   /** For the metrics: lost sessions, and how often the database has lost confirmed commits. */
   readonly counts = { lostSessions: 0, rollbacks: 0 };
   /** How long each commit has taken, in milliseconds. */
@@ -221,7 +222,7 @@ export class Worker {
     const joined = await database.call<Joined | null>('join_cluster', ...values).then(
       (answer) => {
         this.#onStatement(null);
-        if (answer === null) this.trouble = 'the cluster is restoring a backup';
+        if (answer === null) this.outageReason = 'the cluster is restoring a backup';
         return answer;
       },
       (error) => {
@@ -267,7 +268,7 @@ export class Worker {
       onLost: (reason) => {
         log.warn(`this worker has lost its ${counted(this.partitions, 'partition')}: ${reason}`);
         this.counts.lostSessions += 1;
-        this.trouble ??= `this worker has lost its session in the database: ${reason}`;
+        this.outageReason ??= `this worker has lost its session in the database: ${reason}`;
         this.#tell({ type: 'lost' });
       },
     });
@@ -299,9 +300,9 @@ export class Worker {
       this.#isAwake = false;
       // A process that was frozen runs no step before the timer of its lease fires.
       if (!this.hasLease) return;
-      // Each batch of steps has a fixed cost, and its commit must wait for the one that is under way anyway.
       const { owner, store } = this.#ownership as Ownership;
-      if (!store.isCommitting || owner.queued === 0 || owner.queued >= WORTH_A_BATCH) owner.work();
+      const most = stepsToRun(owner.queued, store.isCommitting);
+      if (most !== null) owner.work(most);
     });
   }
 
@@ -415,14 +416,23 @@ export class Worker {
     const { database, log } = this.#options;
     if (failure === null) {
       if (this.#outage?.isLogged) log.warn(`${database.title} answers again`);
-      [this.#outage, this.trouble] = [null, null];
+      [this.#outage, this.outageReason] = [null, null];
       return;
     }
-    this.trouble = `the database does not answer: ${failure.message}`;
+    this.outageReason = `the database does not answer: ${failure.message}`;
     this.#outage ??= { sinceMs: monotonicMs(), isLogged: false };
     if (this.#outage.isLogged || monotonicMs() < this.#outage.sinceMs + OUTAGE_MS)
-      return log.debug(this.trouble);
+      return log.debug(this.outageReason);
     this.#outage.isLogged = true;
     log.warn(`cannot use ${database.title}: ${failure.message}; this worker keeps trying`);
   }
+}
+
+/** How many of the waiting steps the owner runs now; null if it should wait for the end of the commit under way. */
+function stepsToRun(queued: number, isCommitting: boolean): number | null {
+  // Each batch of steps has a fixed cost, and its commit must wait for the one that is under way anyway.
+  if (isCommitting) return queued === 0 || queued >= WORTH_A_BATCH ? Number.POSITIVE_INFINITY : null;
+  // Clients that get their answers together send together. Worker and database would then take turns. So the database
+  // commits one half, while the worker runs the other.
+  return queued > WORTH_TWO_BATCHES ? Math.ceil(queued / 2) : Number.POSITIVE_INFINITY;
 }

@@ -19,6 +19,7 @@ import { backupStore } from '../../../src/server/postgres/backup.ts';
 import { Database } from '../../../src/server/postgres/database.ts';
 import { Router } from '../../../src/server/postgres/router.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
+import { PostgresStore } from '../../../src/server/postgres/store.ts';
 import { configsOf } from '../../../src/server/postgres/url.ts';
 import type { WorkerEvent } from '../../../src/server/postgres/worker.ts';
 import { createAuthority } from '../../support/certificates.ts';
@@ -163,6 +164,21 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     expect(rows.filter(({ context }) => context !== null)).toHaveLength(ids.length + 2);
     expect(rows.find(({ id }) => id === '\\u0000')?.context.value['\\u0000']).toBe('\\u0000');
     expect(await sql('select from $schema_b.history where event is not null')).toHaveLength(ids.length + 2);
+  });
+
+  it('commits half of many waiting steps, so that the database works while it runs the others', async () => {
+    const { ask } = await workers();
+    const body = JSON.stringify(write(1));
+    const calls = range(42).map((id) => ({ method: 'POST', path: `/actors/register/${id}`, body }));
+    const commit = vi.spyOn(PostgresStore.prototype, 'commit');
+    onTestFinished(() => commit.mockRestore());
+    // A slow batch ends early, too.
+    await vi.waitFor(async () => {
+      commit.mockClear();
+      const answers: { status: number }[] = (await ask('POST', '/batch', calls)).body;
+      expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
+      expect(commit.mock.calls.map(([changes]) => changes.length)).toEqual([21, 21]);
+    }, PATIENT);
   });
 
   it('shows actors and their histories to SQL', async () => {
