@@ -14,7 +14,7 @@ import { chartActions } from '../chart.ts';
 export type Claim = readonly [partition: number, epoch: number];
 
 /** What a renewal tells a worker. */
-export type Standing = {
+export type Renewal = {
   /** The number of partitions, and how many have no owner. */
   readonly total: number;
   readonly free: number;
@@ -40,7 +40,7 @@ export type OwnershipEvent =
   | { readonly type: 'tick' }
   | { readonly type: 'joined' }
   | { readonly type: 'join.failed' }
-  | ({ readonly type: 'renewed' } & Standing)
+  | ({ readonly type: 'renewed' } & Renewal)
   /** `claims` are all that the session has now. */
   | { readonly type: 'acquired'; readonly claims: readonly Claim[] }
   /** All steps in the surplus are committed. */
@@ -68,7 +68,7 @@ export type OwnershipEffect =
   | { readonly type: 'wait' };
 
 /** The number of partitions that a session should have. The shares of all sessions add up to the total. */
-export function shareOf({ total, sessions, rank }: Standing): number {
+export function shareOf({ total, sessions, rank }: Renewal): number {
   return Math.floor(total / sessions) + (rank < total % sessions ? 1 : 0);
 }
 
@@ -87,14 +87,14 @@ export const ownershipMachine = setup({
     clearTick: update(() => ({ isDue: false })),
     noteStop: update(() => ({ isStopping: true })),
     hold: update('acquired', (_context, { claims }) => ({ held: claims })),
-    chooseSurplus: update('renewed', ({ held }, standing) => ({ surplus: held.slice(shareOf(standing)) })),
+    chooseSurplus: update('renewed', ({ held }, renewal) => ({ surplus: held.slice(shareOf(renewal)) })),
     chooseAll: update(({ held }) => ({ surplus: held })),
     forgetSurplus: update(({ held, surplus }) => ({ held: held.filter((one) => !has(surplus, one)) })),
     clearSurplus: update(() => ({ surplus: [] })),
     forgetAll: update(() => ({ held: [], surplus: [] })),
     join: effects(() => [{ type: 'join' }]),
     renew: effects(() => [{ type: 'renew' }]),
-    acquire: effects('renewed', (_context, standing) => [{ type: 'acquire', share: shareOf(standing) }]),
+    acquire: effects('renewed', (_context, renewal) => [{ type: 'acquire', share: shareOf(renewal) }]),
     adopt: effects('acquired', ({ held }, { claims }) => [
       { type: 'adopt', claims: claims.filter((one) => !has(held, one)) },
     ]),
@@ -113,10 +113,10 @@ export const ownershipMachine = setup({
     /** A late copy of `acquire` can give the session partitions that it has not heard of. */
     mayAcquire: guard(
       'renewed',
-      ({ held }, standing) =>
-        standing.owned.length > held.length || (standing.free > 0 && held.length < shareOf(standing)),
+      ({ held }, renewal) =>
+        renewal.owned.length > held.length || (renewal.free > 0 && held.length < shareOf(renewal)),
     ),
-    hasSurplus: guard('renewed', ({ held }, standing) => held.length > shareOf(standing)),
+    hasSurplus: guard('renewed', ({ held }, renewal) => held.length > shareOf(renewal)),
   },
 }).createMachine({
   id: 'ownership',

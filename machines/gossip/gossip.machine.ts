@@ -27,7 +27,7 @@ export type GossipContext = {
   /** Something did not fit into a message of this round. */
   readonly cut: boolean;
   /** This round has repaired a difference. */
-  readonly mended: boolean;
+  readonly repaired: boolean;
 };
 
 export type GossipInput = {
@@ -90,7 +90,7 @@ function createContext({ input }: { input: GossipInput }): GossipContext {
     round: 0,
     step: 0,
     cut: false,
-    mended: false,
+    repaired: false,
   };
 }
 
@@ -100,10 +100,10 @@ function drawWait({ intervalMs, random }: GossipContext): Partial<GossipContext>
 }
 
 /** The result of the round so far, including this answer. */
-function progress({ cut, mended }: GossipContext, event: Answered): Pick<GossipContext, 'cut' | 'mended'> {
+function progress({ cut, repaired }: GossipContext, event: Answered): Pick<GossipContext, 'cut' | 'repaired'> {
   return {
     cut: cut || event.cut || event.answer.cut,
-    mended: mended || event.received > 0 || event.answer.items.length > 0,
+    repaired: repaired || event.received > 0 || event.answer.items.length > 0,
   };
 }
 
@@ -118,7 +118,7 @@ export const gossipMachine = setup({
   },
   actions: {
     drawWait: update(drawWait),
-    beginRound: update(({ round }) => ({ round: round + 1, step: 0, cut: false, mended: false })),
+    beginRound: update(({ round }) => ({ round: round + 1, step: 0, cut: false, repaired: false })),
     advance: update('step.answered', (context, event) => ({
       step: context.step + 2,
       ...progress(context, event),
@@ -148,8 +148,8 @@ export const gossipMachine = setup({
       (context, { round, step }) => round !== context.round || step !== context.step + 1,
     ),
     isEndOfPart: guard('step.answered', (context, event) => {
-      const { cut, mended } = progress(context, event);
-      return isNothing(event.answer) && cut && mended;
+      const { cut, repaired } = progress(context, event);
+      return isNothing(event.answer) && cut && repaired;
     }),
     isEnd: guard('step.answered', (_context, { answer }) => isNothing(answer)),
     isRepair: guard(

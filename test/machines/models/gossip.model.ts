@@ -62,8 +62,8 @@ function model(rounds: number, steps: number, findings: readonly Findings[]): Mo
         yield answered(step + 1, round, answer, 1, false);
       }
     },
-    serialize: ({ value, context: { round, step, cut, mended } }) =>
-      JSON.stringify([value, round, step, cut, mended]),
+    serialize: ({ value, context: { round, step, cut, repaired } }) =>
+      JSON.stringify([value, round, step, cut, repaired]),
   };
 }
 
@@ -82,7 +82,7 @@ class Talk {
   round = 0;
   step = 0;
   cut = false;
-  mended = false;
+  repaired = false;
   #random: number;
   #waitMs: number;
   readonly #intervalMs: number;
@@ -136,19 +136,19 @@ class Talk {
     if (this.place !== 'comparing' && this.place !== 'repairing') return [];
     if (round !== this.round || step !== this.step + 1) return [];
     this.cut ||= cut || answer.cut;
-    this.mended ||= received > 0 || answer.items.length > 0;
+    this.repaired ||= received > 0 || answer.items.length > 0;
     const asks = answer.ranges.length + answer.lists.length > 0;
     if (asks || answer.items.length + answer.wants.length > 0) {
       this.step += 2;
       if (!asks) this.place = 'repairing';
       return [{ type: 'ask', round, step: this.step, findings: answer }];
     }
-    const rest = this.cut && this.mended ? this.#open() : this.#rest();
+    const rest = this.cut && this.repaired ? this.#open() : this.#rest();
     return [{ type: 'tell' }, ...rest];
   }
 
   #open(): GossipEffect[] {
-    Object.assign(this, { place: 'comparing', round: this.round + 1, step: 0, cut: false, mended: false });
+    Object.assign(this, { place: 'comparing', round: this.round + 1, step: 0, cut: false, repaired: false });
     return [{ type: 'open', round: this.round }];
   }
 
@@ -186,12 +186,12 @@ const reference: Reference<Machine> = ({ intervalMs, startDelayMs, replyTimeoutM
     if (movedOn || isAsked) assert.ok(effects.some(({ type }) => type === 'timer.set'));
     const cleared = effects.flatMap((effect) => (effect.type === 'timer.clear' ? [effect.timer] : []));
     if (talk.place !== before) assert.deepEqual(cleared, [TIMER[before]]);
-    const { round, step, cut, mended } = after.context;
+    const { round, step, cut, repaired } = after.context;
     const state = typeof after.value === 'string' ? after.value : after.value.acquainted;
     assert.equal(state, talk.place);
     assert.equal(round, talk.round);
     if (talk.place === 'comparing' || talk.place === 'repairing') {
-      assert.deepEqual([step, cut, mended], [talk.step, talk.cut, talk.mended]);
+      assert.deepEqual([step, cut, repaired], [talk.step, talk.cut, talk.repaired]);
     }
   };
 };

@@ -124,7 +124,7 @@ describe('messages between nodes', () => {
     expect(overtaken.length).toBeGreaterThan(100);
   });
 
-  test('pass a cut link only when every cut that names it is mended', () => {
+  test('pass a cut link only when every cut that names it is healed', () => {
     const { net, heard, send } = network();
     const mendBoth = net.links.cut([
       ['n1', 'n2'],
