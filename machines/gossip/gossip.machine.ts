@@ -100,7 +100,10 @@ function drawWait({ intervalMs, random }: GossipContext): Partial<GossipContext>
 }
 
 /** The result of the round so far, including this answer. */
-function progress({ cut, repaired }: GossipContext, event: Answered): Pick<GossipContext, 'cut' | 'repaired'> {
+function progress(
+  { cut, repaired }: GossipContext,
+  event: Answered,
+): Pick<GossipContext, 'cut' | 'repaired'> {
   return {
     cut: cut || event.cut || event.answer.cut,
     repaired: repaired || event.received > 0 || event.answer.items.length > 0,

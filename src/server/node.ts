@@ -46,6 +46,9 @@ const SWEEP_MS = 10;
 const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
 const POLL_MS = 5;
+/** While a leader waits for a commit, fewer requests than this wait for further ones, at most for `LINGER_MS`. */
+const WORTH_A_BATCH = 24;
+const LINGER_MS = 4;
 /** The leader aborts a restore that has made no progress for so long. */
 const RESTORE_IDLE_MS = 10_000;
 const DURING_RESTORE: ReadonlySet<string> = new Set([
@@ -85,6 +88,7 @@ export class ClusterNode implements NodeCore {
   #requests: ClientRequest[] = [];
   #messages: NodeMessage[] = [];
   #isTurnDue = false;
+  #linger: 'off' | 'on' | 'over' = 'off';
   #isStopped = false;
   #lastId = 0;
   #restore: RestoreStatus;
@@ -138,6 +142,7 @@ export class ClusterNode implements NodeCore {
       const [before, restore] = [this.#restore, replica.registers.restoreStatus];
       if (entries.length === 0 || restore.floor !== before.floor) emit(this.#changes, null);
       if (restore !== before) this.#watchRestore();
+      if (this.#linger === 'on') this.#endTurnSoon();
     });
     // The client of a restore can make no progress during an election.
     listen(streams.leaderChanges, () => {
@@ -146,6 +151,9 @@ export class ClusterNode implements NodeCore {
     listen(replica.answers, (answers) => this.#answer(answers));
     listen(replica.failures, ({ text }) => {
       this.failure = text;
+      this.#answer(
+        this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...this.#refusal() })),
+      );
     });
   }
 
@@ -166,10 +174,7 @@ export class ClusterNode implements NodeCore {
 
   /** Carries out an operation of this process on the cluster. Calls back exactly once, with the outcome or an error. */
   ask(op: ClientOperation, bytes: number, done: (answer: Answer) => void): void {
-    if (this.failure !== null) {
-      const text = `${this.id} accepts no more requests: ${this.failure}`;
-      return done({ outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null });
-    }
+    if (this.failure !== null) return done(this.#refusal());
     if (this.replica.registers.isRestoring && !DURING_RESTORE.has(op.type))
       return done({ outcome: RESTORING, index: null });
     this.#lastId += 1;
@@ -260,6 +265,7 @@ export class ClusterNode implements NodeCore {
     if (this.failure !== null) return done();
     const { timers, nowMs } = this.#ports;
     const endMs = nowMs() + RELEASE_MS;
+    this.#endLinger();
     this.#durable.release();
     const transfer = () => {
       if (!this.#durable.isIdle && nowMs() < endMs) return timers.set('handover', POLL_MS, transfer);
@@ -291,17 +297,43 @@ export class ClusterNode implements NodeCore {
     this.#isTurnDue = true;
     this.#ports.defer(() => {
       if (this.#isStopped) return;
-      const [messages, requests] = [this.#messages, this.#requests];
-      this.#messages = [];
-      this.#requests = [];
-      if (messages.length > 0) this.#member.deliver(messages);
-      if (requests.length > 0) this.replica.submit(requests);
+      if (this.#messages.length > 0) this.#member.deliver(this.#messages.splice(0));
+      const isLingering = this.#lingers();
+      if (!isLingering && this.#requests.length > 0) this.replica.submit(this.#requests.splice(0));
       // The owner works next, so only what happens from here on needs another turn.
       this.#isTurnDue = false;
-      if (this.#messages.length + this.#requests.length > 0) this.#endTurnSoon();
+      if (this.#messages.length > 0 || (!isLingering && this.#requests.length > 0)) this.#endTurnSoon();
       this.#durable.work();
       this.replica.endTurn();
     });
+  }
+
+  /** Whether the requests wait for further ones. A batch costs a sync on every node, and one is under way anyway. */
+  #lingers(): boolean {
+    const { length } = this.#requests;
+    const mayWait = length > 0 && length < WORTH_A_BATCH && this.#linger !== 'over' && this.#isCommitting;
+    const { timers } = this.#ports;
+    if (mayWait && this.#linger === 'off') timers.set('linger', LINGER_MS, () => this.#endLinger());
+    if (!mayWait && this.#linger !== 'off') timers.clear('linger');
+    this.#linger = mayWait ? 'on' : 'off';
+    return mayWait;
+  }
+
+  #endLinger(): void {
+    if (this.#linger !== 'on') return;
+    this.#linger = 'over';
+    this.#endTurnSoon();
+  }
+
+  get #isCommitting(): boolean {
+    if (this.failure !== null) return false;
+    const { leader, log, commitIndex } = this.replica.raft.snapshot.context;
+    return leader === this.id && commitIndex < lastIndex(log);
+  }
+
+  #refusal(): Answer {
+    const text = `${this.id} accepts no more requests: ${this.failure}`;
+    return { outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null };
   }
 
   #answer(answers: readonly ClientAnswer[]): void {

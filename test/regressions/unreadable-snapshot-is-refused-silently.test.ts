@@ -1,9 +1,5 @@
-import { expect, it, onTestFinished } from 'vitest';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
-import { NO_SANDBOX } from '../../src/actors/ports.ts';
-import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
-import type { OpenedDisk } from '../../src/replica/replica.ts';
-import { NetworkNode } from '../../src/server/network-node.ts';
+import { expect, it } from 'vitest';
+import { loneNode } from '../server/lone-node.ts';
 
 /**
  * A node of `actorum serve` never caught up with a leader of a later storage format, and its log did not say why.
@@ -13,28 +9,7 @@ import { NetworkNode } from '../../src/server/network-node.ts';
 
 it('a node says once why it refuses a snapshot of another format, however often the leader repeats it', async () => {
   const voters = ['n1', 'n2', 'n3'];
-  const storage = await new Promise<OpenedDisk>((resolve) => {
-    volatileStorage().open('n1', voters, (opened) => resolve(opened as OpenedDisk));
-  });
-  const node = new NetworkNode({
-    types: new ActorTypes([]),
-    sandbox: NO_SANDBOX,
-    id: 'n1',
-    voters,
-    joins: false,
-    storage,
-    transport: {
-      address: '',
-      isTransferring: false,
-      send() {},
-      peers: () => [],
-      learn() {},
-      async close() {},
-    },
-    clusterName: 'test',
-    settings: {},
-  });
-  onTestFinished(() => node.close());
+  const { node } = await loneNode(voters);
   const lines: string[] = [];
   node.notices.subscribe(({ text }) => lines.push(text));
   for (const round of [1, 2, 3]) {
