@@ -151,9 +151,7 @@ export class ClusterNode implements NodeCore {
     listen(replica.answers, (answers) => this.#answer(answers));
     listen(replica.failures, ({ text }) => {
       this.failure = text;
-      this.#answer(
-        this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...this.#refusal() })),
-      );
+      this.#refuseWaiting();
     });
   }
 
@@ -287,6 +285,7 @@ export class ClusterNode implements NodeCore {
     this.#isStopped = true;
     this.#durable.close();
     this.failure ??= 'it has stopped';
+    this.#refuseWaiting();
     this.#changes.complete();
     this.#durable.commits.complete();
   }
@@ -329,6 +328,12 @@ export class ClusterNode implements NodeCore {
     if (this.failure !== null) return false;
     const { leader, log, commitIndex } = this.replica.raft.snapshot.context;
     return leader === this.id && commitIndex < lastIndex(log);
+  }
+
+  /** The replica has not seen these requests, so the error is definite. */
+  #refuseWaiting(): void {
+    const refusal = this.#refusal();
+    this.#answer(this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...refusal })));
   }
 
   #refusal(): Answer {
