@@ -9,6 +9,8 @@ type Config = ClientConfig & Demands;
 /** These modes may connect without TLS. */
 const PLAIN_MODES = ['disable', 'allow', 'prefer'];
 const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
+const URL_HINT =
+  'write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE, with percent-encoded parts';
 
 /**
  * Reads a URL as libpq does. The driver itself ignores most variables for TLS, reads `sslmode` in its own way, and
@@ -29,12 +31,11 @@ export function configsOf(store: string, option: string): readonly [Config, Conf
     if (needsTls && name === 'sslmode' && PLAIN_MODES.includes(value ?? '')) continue;
     if (value) parameters.set(name, value);
   }
-  const mode = modeIn(parameters, option);
   const [, hosts = '', path = ''] = /^[^/]*\/\/(?:[^/]*@)?([^/]*)\/?(.*)$/s.exec(base) ?? [];
+  if (misplacesPassword(base, path, parameters)) throw new UsageError(`${option}: it is no URL`, URL_HINT);
+  const mode = modeIn(parameters, option);
   let config: Config;
   try {
-    // With a bare / or # in the password, its parts would be the port and the database, which messages name.
-    if (/^[^/]*\/\/[^/?#@]*:[^/?#@]*[/#][^?]*@/.test(store)) throw new TypeError();
     const database = parameters.get('dbname') ?? decodeURIComponent(path);
     // The parser would decode other parameters wrongly in a URL with a bare space or percent sign.
     const url = `${base.replace(/[ #]|%(?![\da-f]{2})/gi, encodeURIComponent)}?${parameters}`;
@@ -49,10 +50,7 @@ export function configsOf(store: string, option: string): readonly [Config, Conf
   } catch (error) {
     const reason =
       error instanceof TypeError || error instanceof URIError ? 'it is no URL' : (error as Error).message;
-    throw new UsageError(
-      `${option}: ${reason}`,
-      'write postgres://USER:PASSWORD@HOST:PORT/DATABASE, with percent-encoded parts',
-    );
+    throw new UsageError(`${option}: ${reason}`, URL_HINT);
   }
   if (config.host?.includes(','))
     throw new UsageError(
@@ -67,6 +65,17 @@ export function configsOf(store: string, option: string): readonly [Config, Conf
   const encrypted = { ...config, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
   if (demandOfTls(given) !== null) return [encrypted];
   return mode === 'prefer' ? [encrypted, plain] : [plain, encrypted];
+}
+
+/** Whether a part of the password would become the host, the database or another parameter, which messages name. */
+function misplacesPassword(base: string, path: string, parameters: URLSearchParams): boolean {
+  return (
+    // The password has a bare /, # or ?.
+    /^[^/]*\/\/[^/#]*:[^/#]*[/#].*@/s.test(base) ||
+    [...parameters.keys()].some((name) => name.includes('@')) ||
+    // The parameter follows a wrong separator.
+    [path, ...parameters.values()].some((text) => /[;&? ]password=/i.test(text))
+  );
 }
 
 /** The parameter that rules out a plain connection; null if there is none. */
