@@ -62,7 +62,7 @@ export function checkSecurity(
       // The value may be a secret.
       throw new UsageError(
         `${option}: a worker cannot follow ${titleOf(name)}`,
-        REFUSED.get(name) ?? 'remove it; docs/postgres.md lists the parameters for security',
+        REFUSED.get(name) ?? 'remove it, and write sslmode=verify-full for TLS; see docs/postgres.md',
       );
   }
   const list = parameters.require_auth;

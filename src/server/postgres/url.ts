@@ -33,7 +33,8 @@ export function configsOf(store: string, option: string): readonly [Config, Conf
   }
   const [, hosts = '', path = ''] = /^[^/]*\/\/(?:[^/]*@)?([^/]*)\/?(.*)$/s.exec(base) ?? [];
   if (misplacesPassword(base, path, parameters)) throw new UsageError(`${option}: it is no URL`, URL_HINT);
-  const mode = modeIn(parameters, option);
+  const titleOf = (name: string) => variables.get(name) ?? name;
+  const mode = modeIn(parameters, option, titleOf('sslmode'));
   let config: Config;
   try {
     const database = parameters.get('dbname') ?? decodeURIComponent(path);
@@ -58,7 +59,7 @@ export function configsOf(store: string, option: string): readonly [Config, Conf
       'name one that leads to the primary, by DNS or a proxy',
     );
   const given = Object.fromEntries(parameters);
-  checkSecurity(given, option, (name) => variables.get(name) ?? name);
+  checkSecurity(given, option, titleOf);
   config = secured(config, given, option);
   if (mode !== 'prefer' && mode !== 'allow') return [config];
   const plain = { ...config, ssl: false };
@@ -115,10 +116,13 @@ function systemUser(): string | undefined {
 }
 
 /** Checks `sslmode`. It replaces `sslrootcert=system`, which the driver would take for a file, with the CAs of Node. */
-function modeIn(parameters: URLSearchParams, option: string): string | undefined {
+function modeIn(parameters: URLSearchParams, option: string, title: string): string | undefined {
   const mode = parameters.getAll('sslmode').at(-1);
   if (mode !== undefined && !SSL_MODES.includes(mode))
-    throw new UsageError(`${option}: sslmode is ${JSON.stringify(mode)}`, `it takes ${SSL_MODES.join(', ')}`);
+    throw new UsageError(
+      `${option}: ${title} is ${JSON.stringify(mode)}`,
+      `it takes ${SSL_MODES.join(', ')}`,
+    );
   if (parameters.get('sslrootcert') !== 'system') return mode;
   if (mode !== undefined && mode !== 'verify-full')
     throw new UsageError(

@@ -47,6 +47,7 @@ it.each([
   ['requiressl=1', /cannot follow requiressl; .*sslmode=require/],
   ['service=shop', /cannot follow service; /],
   ['sslMode=require', /cannot follow sslMode; remove/],
+  ['sslaccept=strict', /cannot follow sslaccept; .*sslmode=verify-full/],
   ['oauth_client_secret=s3cret', /cannot follow oauth_client_secret; remove/],
   ['gssencmode=disable&sslsni=1&sslcompression=0&sslcrl=&application_name=a', /ECONNREFUSED/],
 ])('answers the parameter %s', async (query, text) => {
@@ -59,6 +60,8 @@ it('names the variable that it refuses, and lets the URL override it', async () 
   vi.stubEnv('PGGSSENCMODE', 'require');
   expect(await outcomeOf(NOWHERE)).toContain('PGGSSENCMODE is "require"');
   expect(await outcomeOf(`${NOWHERE}?gssencmode=disable`)).toContain('ECONNREFUSED');
+  vi.stubEnv('PGSSLMODE', 'no-verify');
+  expect(await outcomeOf(NOWHERE)).toContain('PGSSLMODE is "no-verify"');
 });
 
 const message = (type: string, body: string) =>
