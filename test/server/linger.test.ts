@@ -39,6 +39,15 @@ describe('requests that reach a leader during a commit', () => {
     expect(await Promise.all(answers)).toMatchObject(Array(2).fill({ outcome: { type: 'write_ok' } }));
   });
 
+  it('cause no further turns while they wait', async () => {
+    const { node, write, appended } = await committing();
+    void write();
+    await appended();
+    const endTurn = vi.spyOn(node.replica, 'endTurn');
+    await appended();
+    expect(endTurn).not.toHaveBeenCalled();
+  });
+
   it('wait no longer when there are many', async () => {
     const { write, appended } = await committing();
     for (let count = 1; count < 24; count += 1) void write();
