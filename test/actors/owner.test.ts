@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   type AnyStateMachine,
   assign,
@@ -20,6 +20,7 @@ import {
 } from 'xstate';
 import { order } from '../../examples/order/order.ts';
 import { MAX_CRASHES } from '../../src/actors/invocations.ts';
+import { Owner } from '../../src/actors/owner.ts';
 import { MAX_STALLS, NO_SANDBOX } from '../../src/actors/ports.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
@@ -60,6 +61,21 @@ describe('requests', () => {
     expect((await owner.send('order/a', { type: 'PAY', amount: 5 })).text).toBe(
       'order a is paid: it takes SHIP, CANCEL, not PAY',
     );
+  });
+
+  it('runs no more steps than its host allows, and asks for a turn for the others', async () => {
+    const { work } = Owner.prototype;
+    const left: number[] = [];
+    const spy = vi.spyOn(Owner.prototype, 'work').mockImplementation(function (this: Owner) {
+      work.call(this, 2);
+      left.push(this.queued);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const owner = new MemoryOwner([counter]);
+    owner.isStalled = true;
+    for (const id of 'abcde') owner.begin(`t/${id}`, { type: 'send', event: '{"type":"ADD"}' });
+    await owner.settle();
+    expect(left).toEqual([3, 1, 0]);
   });
 
   it('runs each guard and each action once', async () => {

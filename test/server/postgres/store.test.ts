@@ -171,7 +171,11 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const body = JSON.stringify(write(1));
     const calls = range(42).map((id) => ({ method: 'POST', path: `/actors/register/${id}`, body }));
     const commit = vi.spyOn(PostgresStore.prototype, 'commit');
-    onTestFinished(() => commit.mockRestore());
+    const work = vi.spyOn(Owner.prototype, 'work');
+    onTestFinished(() => {
+      commit.mockRestore();
+      work.mockRestore();
+    });
     // A slow batch ends early, too.
     await vi.waitFor(async () => {
       commit.mockClear();
@@ -179,6 +183,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
       expect(commit.mock.calls.map(([changes]) => changes.length)).toEqual([21, 21]);
     }, PATIENT);
+    expect(work).toHaveBeenCalledWith(21);
   });
 
   it('shows actors and their histories to SQL', async () => {
