@@ -58,12 +58,15 @@ it.each(Object.entries({ order, seats }))(
       'sync-ms': '20',
       nemesis,
     };
-    const histories = seeds(SOAK || model === order ? 3 : 1).map((seed) => {
+    let hasMetLaterVersion = false;
+    const least = (SOAK || model === order ? 3 : 1) * MORE;
+    // Only some seeds ask a leader for an actor after its rollback.
+    for (let seed = 1; seed <= least || (!hasMetLaterVersion && seed <= 10); seed += 1) {
       const { failure, history } = simulateActors(model, seed, options);
       expect(failure, `seed ${seed}`).toBeNull();
-      return history;
-    });
-    expect(JSON.stringify(histories)).toContain('deploy the later code');
+      hasMetLaterVersion ||= JSON.stringify(history).includes('deploy the later code');
+    }
+    expect(hasMetLaterVersion).toBe(true);
   },
 );
 
