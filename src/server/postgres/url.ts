@@ -9,6 +9,8 @@ type Config = ClientConfig & Demands;
 /** These modes may connect without TLS. */
 const PLAIN_MODES = ['disable', 'allow', 'prefer'];
 const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
+/** In any other parameter, an @ is the end of a password that has a bare ?. */
+const MAY_HAVE_AT = /^(user|password|dbname|host|options|(fallback_)?application_name|ssl\w+)$/;
 const URL_HINT =
   'write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE, with percent-encoded parts';
 
@@ -74,6 +76,8 @@ function misplacesPassword(base: string, path: string, parameters: URLSearchPara
     // The password has a bare /, # or ?.
     /^[^/]*\/\/[^/#]*:[^/#]*[/#].*@/s.test(base) ||
     [...parameters.keys()].some((name) => name.includes('@')) ||
+    (/^[^/]*\/\/[^@]*:[^@]*$/s.test(base) &&
+      [...parameters].some(([name, value]) => value.includes('@') && !MAY_HAVE_AT.test(name))) ||
     // The parameter follows a wrong separator.
     [path, ...parameters.values()].some((text) => /[;&? ]password=/i.test(text))
   );
@@ -101,6 +105,8 @@ function secured(config: Config, given: Record<string, string>, option: string):
   return {
     ...config,
     ...(addsTls && { ssl: { ...(config.ssl as object), ...tls } }),
+    // The driver would read the variable, although the URL overrides it.
+    sslnegotiation: given.sslnegotiation === 'direct' ? 'direct' : 'postgres',
     enableChannelBinding: binding === 'prefer' || binding === 'require',
   };
 }

@@ -56,10 +56,20 @@ it.each([
   expect(outcome).not.toContain('s3cret');
 });
 
+it('shows no part of a password that has a bare question mark', async () => {
+  for (const password of ['4711?a=s3cret', '4711/s3cret?a=b', '4711?a=b&s3cret=c'])
+    expect(await outcomeOf(`postgres://me:${password}@127.0.0.1:1/shop`)).toMatch(
+      /^store: it is no URL; \D*$/,
+    );
+  expect(await outcomeOf('postgres://127.0.0.1:1/shop?user=me@example.org')).toContain('ECONNREFUSED');
+});
+
 it('names the variable that it refuses, and lets the URL override it', async () => {
   vi.stubEnv('PGGSSENCMODE', 'require');
   expect(await outcomeOf(NOWHERE)).toContain('PGGSSENCMODE is "require"');
   expect(await outcomeOf(`${NOWHERE}?gssencmode=disable`)).toContain('ECONNREFUSED');
+  vi.stubEnv('PGSSLNEGOTIATION', 'direct');
+  expect(await outcomeOf(`${NOWHERE}?gssencmode=&sslmode=disable&sslnegotiation=`)).toContain('ECONNREFUSED');
   vi.stubEnv('PGSSLMODE', 'no-verify');
   expect(await outcomeOf(NOWHERE)).toContain('PGSSLMODE is "no-verify"');
 });
