@@ -1225,4 +1225,28 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/postgres/store.test.ts',
     title: 'move only the invocations of the partitions that change owners',
   },
+  {
+    name: 'an older worker drops a new event of another actor',
+    file: 'src/actors/owner.ts',
+    search: 'return isMessage ? { isHeld: true } :',
+    replace: 'return isMessage ? result :',
+    test: 'test/server/postgres/store.test.ts',
+    title: 'and deliver it in its order after the deploy: NEW',
+  },
+  {
+    name: 'an older worker takes messages before it knows the code of their sender',
+    file: 'src/server/postgres/schema.ts',
+    search: 'where known_joins = (select joins from store where is_one) limit',
+    replace: 'limit',
+    test: 'test/server/postgres/store.test.ts',
+    title: 'even if the owner has not heard of that one yet',
+  },
+  {
+    name: 'an older worker drops a new event while the newer worker restarts',
+    file: 'src/server/postgres/deploy.ts',
+    search: '[...codes, ...departed]',
+    replace: 'codes',
+    test: 'test/server/postgres/store.test.ts',
+    title: 'while that one restarts',
+  },
 ];

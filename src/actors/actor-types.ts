@@ -290,12 +290,6 @@ export function familyOf(root: AnyStateMachine): readonly AnyStateMachine[] {
   return [...family];
 }
 
-/** The types of events that a machine takes in any state. */
-export function eventsOf(machine: AnyStateMachine): readonly string[] {
-  const types = statesOf(machine.root).flatMap(({ ownEvents }) => ownEvents as string[]);
-  return [...new Set(types)].filter((type) => !type.startsWith('xstate.'));
-}
-
 /** The types of events that a machine takes in a state, although a guard may refuse some. */
 export function takenBy(machine: AnyStateMachine, value: Json): readonly string[] {
   const types = (nodesOf(machine, value) ?? []).flatMap(({ ownEvents }) => ownEvents as string[]);

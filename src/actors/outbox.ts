@@ -13,6 +13,8 @@ type Mailbox = {
   /** Those of them that the receiver could not take. */
   held: OutboxMessage[];
   isBlocked: boolean;
+  /** The reason for which they were held may have ended before the rest of their group. */
+  isRetryDue?: boolean;
 };
 
 /**
@@ -70,8 +72,15 @@ export class Outbox {
     const mailbox = this.#mailboxes.get(message.to) as Mailbox;
     mailbox.open -= 1;
     if (isHeld) mailbox.held.push(message);
-    if (mailbox.open === 0 && mailbox.held.length > 0)
-      Object.assign(mailbox, { waiting: mailbox.held.concat(mailbox.waiting), held: [], isBlocked: true });
+    if (mailbox.open === 0 && mailbox.held.length > 0) {
+      const { held, waiting, isRetryDue } = mailbox;
+      Object.assign(mailbox, {
+        waiting: held.concat(waiting),
+        held: [],
+        isBlocked: !isRetryDue,
+        isRetryDue: false,
+      });
+    }
     this.#advance(message.to);
     return isHeld ? [] : [message];
   }
@@ -82,6 +91,14 @@ export class Outbox {
     if (mailbox === undefined) return;
     mailbox.isBlocked = false;
     this.#advance(name);
+  }
+
+  /** Tries all messages again that their receivers could not take. */
+  resumeAll(): void {
+    for (const [name, mailbox] of this.#mailboxes) {
+      mailbox.isRetryDue = mailbox.held.length > 0;
+      this.resume(name);
+    }
   }
 
   /** Removes the messages that an actor could not take, because it is deleted. @returns them */

@@ -18,7 +18,7 @@ import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
 import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
 import { duringDeploy, unknownEvent } from './reads.ts';
-import { DELETED_VIEW, detailsOf, nameOf, partsOf, restingStateOf, viewOf } from './record.ts';
+import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
 import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
 import { recordedCause } from './step-log.ts';
 import type { ActorStore, Loaded } from './store.ts';
@@ -249,6 +249,11 @@ export class Owner {
     this.#outbox.retain((name) => this.#holds(name));
   }
 
+  /** Tries all held messages again, because the code of the other processes has changed. */
+  retryMessages(): void {
+    this.#outbox.resumeAll();
+  }
+
   /** Asks the store for due timers soon. */
   pollTimers(): void {
     this.#pollAt(this.#host.wallMs());
@@ -429,7 +434,20 @@ export class Owner {
       const full = this.#outbox.faultOf(result.sent ?? []);
       return full === null ? result : step(types, name, row, given, own, full);
     };
-    return ended(monitor === undefined ? run() : monitor.step(name, given, run));
+    return ended(this.#deferred(name, given, monitor === undefined ? run() : monitor.step(name, given, run)));
+  }
+
+  /** A process with other code may get the actor soon, and take an event that this one has ignored. So that event is kept. */
+  #deferred(name: string, cause: Cause, result: StepResult): StepResult {
+    const { event, ignoredIn: value, failure } = result;
+    const isMessage = cause.type === 'message';
+    const receiver =
+      isMessage && cause.message.child !== undefined ? 'child' : value !== undefined && { value };
+    if (!receiver || event === undefined || failure !== undefined || !(isMessage || cause.type === 'send'))
+      return result;
+    const [type] = partsOf(name);
+    if (!this.#host.deploy?.awaitsEvent(type, event.type, receiver, isMessage)) return result;
+    return isMessage ? { isHeld: true } : { event, refusal: unknownEvent(type, event.type) };
   }
 
   #commit(batch: readonly Done[]): void {
@@ -449,9 +467,9 @@ export class Owner {
       }
       if (result.failure?.isUnreadable) {
         this.reportUnreadable(actor.name, result.failure.text);
-        if (result.refusal !== undefined && this.#host.awaitsCode?.(actor.name))
+        if (result.refusal !== undefined && this.#host.deploy?.awaitsCode(actor.name))
           result.refusal = duringDeploy(result.failure.text);
-      } else if (result.refusal !== undefined && cause.type === 'send') this.#deferUnknownEvent(done);
+      }
       const change = this.#changeOf(done);
       if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
       else {
@@ -469,14 +487,6 @@ export class Owner {
       pending.map(({ change }) => change),
       (index) => this.#committed(pending[next++] as Pending, index),
     );
-  }
-
-  /** A process with other code may get the actor soon, and take the event. So the refusal is not final. */
-  #deferUnknownEvent({ job, before, result }: Done): void {
-    if (result.event === undefined || result.failure !== undefined || restingStateOf(before) === 'done')
-      return;
-    const [[type], event] = [partsOf(job.actor.name), result.event.type];
-    if (this.#host.awaitsEvent?.(type, event)) result.refusal = unknownEvent(type, event);
   }
 
   /** What a step has to commit; null for nothing. */

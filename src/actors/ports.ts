@@ -1,3 +1,4 @@
+import type { Json } from '../../machines/json.ts';
 import type { Notice } from '../replica/notices.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Timers } from '../runtime/ports.ts';
@@ -14,10 +15,8 @@ export type OwnerHost = {
   /** The most promises that run at once; `MAX_PROMISES` by default. */
   readonly maxPromises?: number | undefined;
   readonly monitor?: Monitor;
-  /** Whether another process has other code for the type of this actor, and may get the actor soon. */
-  awaitsCode?(name: string): boolean;
-  /** Whether the machine of a type has no transition for an event in any state, and that of another process has one. */
-  awaitsEvent?(type: string, event: string): boolean;
+  /** Left out if no other process runs actors at the same time. */
+  readonly deploy?: Deploy;
   /** Milliseconds since 1970. This clock sets and fires all timers of the actors. */
   wallMs(): number;
   /** Asks for a call of `work` soon, from outside of any other call. */
@@ -26,6 +25,20 @@ export type OwnerHost = {
   /** Takes committed steps for the live view; null while nothing observes them. */
   observer(): ((step: ActorStep) => void) | null;
 };
+
+/** Tells how the code of other processes differs. One of them may get an actor soon, so a refusal is not final. */
+export type Deploy = {
+  /** Whether another process has another version or other states for the type of this actor. */
+  awaitsCode(name: string): boolean;
+  /**
+   * Whether another process has a transition for an event where this one has none.
+   * @param isMessage another actor has sent it
+   */
+  awaitsEvent(type: string, event: string, receiver: Receiver, isMessage?: boolean): boolean;
+};
+
+/** An actor in a known state, one in any state of its machine, or any child of one. */
+export type Receiver = { readonly value: Json } | 'machine' | 'child';
 
 /** Takes what an owner does, for metrics and traces. A `traceparent` names a span, as in W3C Trace Context. */
 export type Monitor = {

@@ -14,9 +14,9 @@ export function duringDeploy(fault: string): Extract<Outcome, { type: 'error' }>
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
-/** The answer for an event that only the machine of another process has. */
+/** The answer for an event that only the machine of another process takes. */
 export function unknownEvent(type: string, event: string): Extract<Outcome, { type: 'error' }> {
-  return duringDeploy(`this version of the machine ${type} has no event ${event}`);
+  return duringDeploy(`this version of the machine ${type} does not take ${event}`);
 }
 
 /** Shows an actor as the present code reads it. Migrations run under the deadline of a step, and store nothing. */

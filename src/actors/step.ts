@@ -6,6 +6,7 @@ import {
   durableActorMachine,
   type Resting,
 } from '../../machines/durable/durable-actor.machine.ts';
+import type { Json } from '../../machines/json.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
 import { richText } from '../client/values.ts';
 import { bytesOfJson } from '../protocol/values.ts';
@@ -84,10 +85,15 @@ export type StepResult = {
   live?: LiveActor | undefined;
   /** The event that the machine got. */
   event?: AnyEventObject | undefined;
+  /** The state value in which the actor has ignored that event. */
+  ignoredIn?: Json;
 };
 
 /** The end of the user's code, as an event of the chart. */
-type Ran = Pick<StepResult, 'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure'> & {
+type Ran = Pick<
+  StepResult,
+  'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'ignoredIn'
+> & {
   readonly ended: DurableActorEvent;
 };
 
@@ -136,6 +142,7 @@ export function step(
   }
   const result: StepResult = { event: ran?.event };
   if (ran?.failure !== undefined) result.failure = ran.failure;
+  if (ran?.ignoredIn !== undefined) result.ignoredIn = ran.ignoredIn;
   for (const effect of effects) {
     if (effect.type === 'write') write(result, ran as Ran);
     else if (effect.type === 'hold') result.isHeld = true;
@@ -224,8 +231,10 @@ function runMachine(
       const staysPaused = cause.type === 'replace' && resting === 'paused';
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
       const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
-      if (!(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover'))))
-        return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
+      if (!(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover')))) {
+        const ignoredIn = snapshotOf(live.root).value as Json;
+        return { ended: IGNORED, event, ignoredIn, ...(stored === null ? { row } : {}) };
+      }
       row = save(live);
     }
     const last = instances.at(-1) as LiveActor;

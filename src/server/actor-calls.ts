@@ -185,7 +185,7 @@ async function fitted(actors: ActorService, { input, events }: Schemas, call: Ac
   if (call.type !== 'send' || events === undefined) return call;
   const given = call.event as AnyEventObject;
   const result = await validatedEvent(events, given);
-  if (result.issues !== undefined && actors.awaitsEvent?.(call.actor, given.type))
+  if (result.issues !== undefined && actors.deploy?.awaitsEvent(call.actor, given.type, 'machine'))
     throw unavailable(unknownEvent(call.actor, given.type).text);
   const event = accepted(result, 'event');
   checkEvent(event);

@@ -3,6 +3,7 @@ import type { Json } from '../../machines/json.ts';
 import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import { isActiveIn } from '../actors/migration.ts';
+import type { Deploy } from '../actors/ports.ts';
 import type { HistoryEntry } from '../replica/raft/actor-tables.ts';
 
 /**
@@ -15,8 +16,8 @@ export type ActorService = {
   readonly types: ActorTypes;
   /** Whether another node runs a type that this one lacks. */
   hasElsewhere?(type: string): Promise<boolean>;
-  /** @see OwnerHost.awaitsEvent */
-  awaitsEvent?(type: string, event: string): boolean;
+  /** @see OwnerHost.deploy */
+  readonly deploy?: Deploy;
   /** Carries out a change at the owner of the actor. Resolves with its outcome or an error, and never rejects. */
   request(op: ActorOperation, bytes: number): Promise<Answer>;
   /** Resolves with `look_ok` or an error. A watch of this actor can begin at the index of the answer. */

@@ -34,10 +34,7 @@ export function asUnavailable(error: unknown): never {
  * Every worker reads from the database, and not from an owner. A step is answered only after its commit, so these reads
  * are linearizable, and need no lease.
  */
-export function openReads(
-  database: Database,
-  host: Pick<OwnerHost, 'types' | 'sandbox' | 'awaitsCode'>,
-): Reads {
+export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 'sandbox' | 'deploy'>): Reads {
   const query = <Row>(text: string, ...values: unknown[]) =>
     database.read<Row>(text, values).catch(asUnavailable);
   const find = inBatches((names: readonly string[]) =>
@@ -76,7 +73,7 @@ export function openReads(
         };
       if (found.view === null) return { outcome: ABSENT, index: found.position };
       const actor = present({ ...host, wallMs }, name, rowIn(found));
-      if (actor.fault !== undefined && host.awaitsCode?.(name))
+      if (actor.fault !== undefined && host.deploy?.awaitsCode(name))
         return { outcome: duringDeploy(actor.fault), index: null };
       return {
         outcome: lookOf(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()),

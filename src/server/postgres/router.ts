@@ -46,7 +46,7 @@ const RESEND_MS = 1000;
  * idempotency key, so it can follow its partition from owner to owner.
  */
 export class Router {
-  topology: Topology = { version: 0, cluster: '', skipped: [], codes: [], sessions: [], owners: [] };
+  topology: Pick<Topology, 'sessions' | 'owners'> = { sessions: [], owners: [] };
   /** Emits the name of an actor when another worker has answered a request for it. */
   readonly forwarded = new Subject<string>();
   readonly #own: string;
@@ -111,7 +111,7 @@ export class Router {
   }
 
   /** Reads who owns the partitions now. @throws DatabaseFailure */
-  async refresh(): Promise<Topology> {
+  async refresh(): Promise<Router['topology']> {
     this.#follow(await this.#database.call<Topology>('topology'));
     return this.topology;
   }

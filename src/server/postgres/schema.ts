@@ -42,6 +42,8 @@ create table store (
   -- The copy of the tables that the sessions were made for.
   copy_id text,
   skipped int8range[] not null default '{}',
+  -- How many sessions have begun.
+  joins bigint not null default 0,
   restore_id text not null default '',
   -- The number of loaded parts; -1 after an abort.
   restore_parts int not null default -1,
@@ -58,7 +60,7 @@ create table sessions (
   process text not null,
   worker text not null,
   address text not null,
-  -- The JSON of a fingerprint and the events for each of its types.
+  -- The JSON of a Code of deploy.ts.
   code text not null,
   joined_at timestamptz not null default clock_timestamp(),
   expires_at timestamptz not null,
@@ -68,6 +70,7 @@ create table sessions (
   full_mailboxes json not null default '[]'
 ) with (fillfactor = 30);
 create index on sessions (joined_at) where ended_at is null;
+create index on sessions (ended_at) where ended_at is not null;
 
 create table partitions (
   partition smallint primary key,
@@ -176,11 +179,13 @@ create function abort_restore() returns void ${WRITES} as $$ begin
   update store set restore_time = null, restore_parts = -1 where is_one;
 end $$;
 
-create function topology() returns json ${READS} as $$ begin
+create function topology(own text default null) returns json ${READS} as $$ begin
   return (select json_build_object(
-    'version', version, 'cluster', cluster,
+    'version', version, 'cluster', cluster, 'joins', joins,
     'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
     'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
+    'departed', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions
+      where ended_at > now() - interval '1 minute' and joined_at > (select joined_at from sessions where session = own)) s),
     'sessions', (select coalesce(json_agg(json_build_object(
         'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
       from sessions where ended_at is null),
@@ -237,7 +242,8 @@ begin
     update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
       floor = case when has_lost or is_copy then first_index else floor end where is_one;
   end if;
-  update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy() where is_one;
+  update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy(), joins = joins + 1
+    where is_one;
   insert into sessions (session, process, worker, address, code, expires_at, last_index) values (
     own, own_process, own_worker, own_address, own_code, clock_timestamp() + lease_ms * interval '1 ms',
     coalesce(first_index, highest_index()));
@@ -256,7 +262,7 @@ begin
   expired := array(
     select session from sessions where ended_at is null and expires_at < clock_timestamp() for update skip locked);
   if expired <> '{}' then perform end_sessions(expired); end if;
-  return topology();
+  return topology(own);
 end $$;
 
 create function acquire(own text, share int) returns json ${WRITES} as $$ begin
@@ -378,9 +384,11 @@ create function highest_numbers(keys text[]) returns table (highest bigint) ${RE
 end $$;
 
 -- Marks the messages that the owner has, and returns the next ones. Each owner marks the oldest messages of a partition
--- first, so a higher epoch means an older message. No partition always comes last.
-create function fetch_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
-returns table (id text, partition smallint, message text) ${WRITES} as $$
+-- first, so a higher epoch means an older message. No partition always comes last. An owner that does not know the code of
+-- all workers gets none, because it could drop an event that is new.
+create function fetch_messages(
+  held smallint[], epochs bigint[], known text[], known_epochs bigint[], known_joins bigint, most int
+) returns table (id text, partition smallint, message text) ${WRITES} as $$
 declare
   marks jsonb := jsonb_object(known, known_epochs::text[]);
   bytes int := 0;
@@ -390,7 +398,7 @@ begin
     select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
       select o.id, o.partition, o.message from outbox o where o.partition = h.partition and o.epoch < h.epoch
       order by o.epoch desc, o.position, o.index, o.place limit most) o
-    limit most
+    where known_joins = (select joins from store where is_one) limit most
   loop
     return next;
     bytes := bytes + octet_length(message);

@@ -189,7 +189,7 @@ type Parts = Parameters<typeof openReads>[1] &
 function backendOf(parts: Parts): OpenBackend {
   const { cluster, database, worker, router, transport, types } = parts;
   return ({ timers, keepAliveMs }) => {
-    const reads = openReads(database, { ...parts, awaitsCode: worker.awaitsCode });
+    const reads = openReads(database, { ...parts, deploy: worker.deploy });
     const streams = new StepStreams(database, timers, keepAliveMs);
     worker.events.subscribe((event) => {
       if (event.type === 'committed' && streams.size > 0)
@@ -200,7 +200,7 @@ function backendOf(parts: Parts): OpenBackend {
       actors: {
         ...reads,
         types,
-        awaitsEvent: worker.awaitsEvent,
+        deploy: worker.deploy,
         request(op) {
           worker.witness(op.ifIndex);
           return router.request(op);

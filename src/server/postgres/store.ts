@@ -99,6 +99,8 @@ export class PostgresStore implements ActorStore {
   readonly #unread = new Map<string, Series>();
   /** The floors of idempotency keys that the database does not have yet, by their series. */
   readonly floors = new Map<string, number>();
+  /** The worker knows the code of so many sessions. The messages of a later one wait for the next renewal. */
+  knownJoins = 0;
 
   constructor(session: Session, host: StoreHost) {
     this.#session = session;
@@ -242,6 +244,7 @@ export class PostgresStore implements ActorStore {
         held.map(({ epoch }) => epoch),
         known.map(({ id }) => id),
         known.map(({ epoch }) => epoch),
+        this.knownJoins,
         MAX_FETCHED,
       ]);
       // A partition may have left, and come back, meanwhile.

@@ -6,33 +6,28 @@ import {
   type OwnershipEvent,
   ownershipMachine,
 } from '../../../machines/durable/ownership.machine.ts';
-import { eventsOf, statesOf } from '../../actors/actor-types.ts';
 import { Owner } from '../../actors/owner.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
-import { partsOf } from '../../actors/record.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
 import { ChartActor, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
-import { hash } from '../../util/hash.ts';
 import { type Database, DatabaseFailure } from './database.ts';
+import { type Codes, RollingDeploy } from './deploy.ts';
 import { keyOf, PARTITIONS } from './rows.ts';
 import { columnsOf, Session } from './session.ts';
 import { PostgresStore } from './store.ts';
 
-/** The types of a worker. Each has a fingerprint of its version and its states, which decide what it can read. */
-type Code = readonly (readonly [type: string, fingerprint: number, events?: readonly string[]])[];
-
 /** The sessions of all workers, oldest first, and the session of each partition. */
-export type Topology = {
+export type Topology = Codes & {
   readonly version: number;
   readonly cluster: string;
   /** The database has no commit with an index from `first` to before `end`. It has skipped them at a change of its server. */
   readonly skipped: readonly (readonly [first: number, end: number])[];
-  /** The different codes that the workers run. */
-  readonly codes: readonly Code[];
+  /** How many sessions have begun. */
+  readonly joins: number;
   readonly sessions: readonly {
     readonly session: string;
     /** The name of the process, and where other workers reach it. */
@@ -98,6 +93,7 @@ export class Worker {
   readonly counts = { lostSessions: 0, rollbacks: 0 };
   /** How long each commit has taken, in milliseconds. */
   readonly commitTimes = new Subject<number>();
+  readonly deploy: RollingDeploy;
   readonly #options: WorkerOptions;
   readonly #chart = new ChartActor('ownership', stepper);
   readonly #timers = new NamedTimers();
@@ -109,19 +105,13 @@ export class Worker {
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
-  readonly #code: Code;
-  #codes: Topology['codes'] = [];
   #skipped: Topology['skipped'] = [];
   /** The end of the skipped indexes at the latest loss that this worker has reported. */
   #reportedIndex = 0;
 
   constructor(options: WorkerOptions) {
     this.#options = options;
-    this.#code = options.types.all.map(({ name, version, machine }) => [
-      name,
-      hash(0, JSON.stringify([version, ...statesOf(machine.root).map(({ path }) => path)])),
-      eventsOf(machine),
-    ]);
+    this.deploy = new RollingDeploy(options.types);
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start(undefined);
   }
@@ -147,23 +137,6 @@ export class Worker {
   holds(name: string): boolean {
     return this.#ownership?.store.share.holds(name) === true;
   }
-
-  /** @see OwnerHost.awaitsCode */
-  readonly awaitsCode = (name: string): boolean => {
-    const [type] = partsOf(name);
-    const [, own] = this.#code.find(([one]) => one === type) ?? [];
-    // Only a worker that has the type forwards a request for it, and it may have joined since the latest renewal.
-    return (
-      own === undefined ||
-      this.#codes.some((code) => code.some(([one, other]) => one === type && other !== own))
-    );
-  };
-
-  /** @see OwnerHost.awaitsEvent */
-  readonly awaitsEvent = (type: string, event: string): boolean => {
-    const has = (code: Code) => code.some(([one, , events]) => one === type && events?.includes(event));
-    return !has(this.#code) && this.#codes.some(has);
-  };
 
   /** Takes an index that a client has seen. It may be one of a commit that the database has lost. */
   witness(index: number | null | undefined): void {
@@ -218,7 +191,7 @@ export class Worker {
     const { id, process, address, database, leaseMs, log, isListening } = this.#options;
     if (!(await isListening)) return this.#tell({ type: 'join.failed' });
     const [own, sentMs] = [randomId(), monotonicMs()];
-    const values = [own, process, id, address, JSON.stringify(this.#code), leaseMs, ...this.#known];
+    const values = [own, process, id, address, JSON.stringify(this.deploy.code), leaseMs, ...this.#known];
     const joined = await database.call<Joined | null>('join_cluster', ...values).then(
       (answer) => {
         this.#onStatement(null);
@@ -285,8 +258,7 @@ export class Worker {
       ...this.#options,
       timers: session.timers,
       wallMs,
-      awaitsCode: this.awaitsCode,
-      awaitsEvent: this.awaitsEvent,
+      deploy: this.deploy,
       observer: () => null,
       wake: () => this.#wake(),
     };
@@ -324,7 +296,9 @@ export class Worker {
       this.failures.next(this.failure);
       this.#tell({ type: 'stop' });
     }
-    [this.#codes, this.#skipped] = [topology.codes, topology.skipped];
+    this.#skipped = topology.skipped;
+    if (this.deploy.follow(topology)) owner.retryMessages();
+    store.knownJoins = topology.joins;
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
     this.events.next({ type: 'topology', topology });
     // The others renew when they hear this. Two workers without partitions must not keep each other at it.

@@ -7,8 +7,10 @@ import pg from 'pg';
 import { firstValueFrom, from, Subject, take, toArray } from 'rxjs';
 import * as v from 'valibot';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
+import { type AnyEventObject, assign, createMachine, fromCallback, sendParent, sendTo } from 'xstate';
 import { ERROR } from '../../../machines/operations.ts';
+import { ActorTypes } from '../../../src/actors/actor-types.ts';
+import { Outbox } from '../../../src/actors/outbox.ts';
 import { Owner } from '../../../src/actors/owner.ts';
 import { duringDeploy } from '../../../src/actors/reads.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
@@ -17,6 +19,7 @@ import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { backupStore } from '../../../src/server/postgres/backup.ts';
 import { Database } from '../../../src/server/postgres/database.ts';
+import { RollingDeploy } from '../../../src/server/postgres/deploy.ts';
 import { Router } from '../../../src/server/postgres/router.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
 import { PostgresStore } from '../../../src/server/postgres/store.ts';
@@ -345,7 +348,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
         ).length,
         (
           await sql(
-            `select from $schema.fetch_messages('{${partitionOf('register/a')}}', '{9}', '{}', '{}', 9)`,
+            `select from $schema.fetch_messages('{${partitionOf('register/a')}}', '{9}', '{}', '{}', (select joins from $schema.store), 9)`,
           )
         ).length,
       ]).toEqual([3, 3]);
@@ -536,13 +539,17 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     const door = (on: object, more = {}) =>
       createMachine({
         initial: 'shut',
-        states: { shut: { on: { OPEN: 'open', END: 'gone', ...on } }, open: {}, gone: { type: 'final' } },
+        states: {
+          shut: { on: { OPEN: 'open', END: 'gone', ...on } },
+          open: { on: { CLOSE: 'shut' } },
+          gone: { type: 'final' },
+        },
         ...more,
       });
     const schemas = { events: { OPEN: v.object({}) } };
     const actors = { door: door({}), checked: door({}, { schemas }) };
     const old = await worker({ store, storeSchema, actors });
-    const newer = door({ KICK: 'open' });
+    const newer = door({ KICK: 'open', CLOSE: 'gone' });
     const next = await worker({ store, storeSchema, actors: { door: newer, checked: newer } });
     await expect
       .poll(async () => (await fetch(`${old.url}/health`)).json(), PATIENT)
@@ -557,6 +564,8 @@ describe.skipIf(!hasPostgres)('several workers', () => {
       return (await fetch(`${url}/actors/${name}`, { method: 'POST', headers, body })).status;
     };
     expect([await post(old, a), await post(old, 'checked/a')]).toEqual([503, 503]);
+    // This one is new only in this state.
+    expect(await post(old, a, 'CLOSE')).toBe(503);
     // No machine takes these, so their refusals are final.
     expect([await post(old, b, 'NONE'), await post(old, 'checked/a', 'NONE')]).toEqual([409, 400]);
     expect([await post(old, c, 'END'), await post(old, c, 'OPEN'), await post(old, c)]).toEqual([
@@ -564,6 +573,150 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     ]);
     await old.stop();
     await expect.poll(() => post(next, a), PATIENT).toBe(200);
+  });
+
+  describe('keep an event between actors that only the machine of another one takes', () => {
+    const heard = assign({
+      heard: ({ context, event }: { context: { heard: string[] }; event: AnyEventObject }) => [
+        ...context.heard,
+        event.type,
+      ],
+    });
+    const taking = (...events: string[]) =>
+      Object.fromEntries(events.map((type) => [type, { actions: heard as never }]));
+    const teller = createMachine({
+      on: {
+        TELL: {
+          actions: sendTo(
+            ({ system, event }) => system.get((event as AnyEventObject).to),
+            ({ event }) => ({ type: (event as AnyEventObject).what }),
+          ),
+        },
+      },
+    });
+    const inbox = (...events: string[]) =>
+      createMachine({
+        context: { heard: [] },
+        initial: 'open',
+        states: { open: { on: taking('OLD', ...events) }, other: { on: taking('MOVED') } },
+      });
+    /** The first worker keeps the lower half of the partitions. */
+    const idAt = (type: string, isFirst: boolean) =>
+      String(range(50).find((id) => partitionOf(`${type}/${id}`) < 128 === isFirst));
+    const [inboxId, tellerId] = [idAt('inbox', true), idAt('teller', false)];
+
+    async function deploying(older: NodeOptions['actors'], newer: NodeOptions['actors']) {
+      const { server, store, storeSchema } = await newSchema();
+      const old = await worker({ store, storeSchema, actors: { teller, ...older } });
+      const start = () => worker({ store, storeSchema, actors: { teller, ...newer } });
+      const next = await start();
+      const health = async () => (await fetch(`${next.url}/health`)).json();
+      await expect.poll(health, PATIENT).toMatchObject({ partitions: 128 });
+      const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
+      const holds = vi.spyOn(Outbox.prototype, 'settle');
+      onTestFinished(() => holds.mockRestore());
+      return {
+        old,
+        next,
+        start,
+        sql,
+        async tell(...events: string[]) {
+          for (const what of events)
+            await next.send('teller', tellerId, { type: 'TELL', to: `inbox/${inboxId}`, what });
+        },
+        held: () => expect.poll(() => holds.mock.calls.some(([, isHeld]) => isHeld), PATIENT).toBe(true),
+        heard: async () =>
+          (await sql("select context from $schema.actors where type = 'inbox'"))[0]?.context.heard,
+      };
+    }
+
+    it.each([
+      ['NEW', 'NEW'],
+      ['MOVED', 'MOVED'],
+      ['new.*', 'new.a.b'],
+    ])('and deliver it in its order after the deploy: %s', async (descriptor, event) => {
+      const { old, tell, held, heard } = await deploying({ inbox: inbox() }, { inbox: inbox(descriptor) });
+      // No machine takes NONE, so it holds nothing up.
+      await tell('NONE', 'OLD', event, 'OLD');
+      await held();
+      await expect.poll(heard, PATIENT).toEqual(['OLD']);
+      await old.stop();
+      await expect.poll(heard, PATIENT).toEqual(['OLD', event, 'OLD']);
+    });
+
+    it('also for a child', async () => {
+      const parent = (...events: string[]) =>
+        createMachine({
+          context: { heard: [] },
+          on: taking('NEW'),
+          invoke: {
+            src: createMachine({
+              entry: sendTo(
+                ({ system }) => system.get(`asker/${idAt('asker', false)}`),
+                ({ self }) => ({ type: 'ASK', from: self }),
+              ),
+              on: Object.fromEntries(events.map((type) => [type, { actions: sendParent({ type }) }])),
+            }),
+          },
+        });
+      const asker = createMachine({
+        on: { ASK: { actions: sendTo(({ event }) => (event as AnyEventObject).from, { type: 'NEW' }) } },
+      });
+      const { old, held, heard } = await deploying(
+        { asker, inbox: parent() },
+        { asker, inbox: parent('NEW') },
+      );
+      await old.create('inbox', inboxId);
+      await held();
+      await old.stop();
+      await expect.poll(heard, PATIENT).toEqual(['NEW']);
+    });
+
+    it('while that one restarts', async () => {
+      const { old, next, start, sql, tell, held, heard } = await deploying(
+        { inbox: inbox() },
+        { inbox: inbox('NEW') },
+      );
+      await tell('NEW', 'OLD');
+      await held();
+      await next.stop();
+      await expect
+        .poll(() => sql('select distinct session from $schema.partitions'), PATIENT)
+        .toEqual([{ session: expect.any(String) }]);
+      // The older worker has renewed, and a client no longer waits.
+      await expect(old.send('inbox', inboxId, { type: 'NEW' })).rejects.toMatchObject({ status: 409 });
+      await start();
+      await old.stop();
+      await expect.poll(heard, PATIENT).toEqual(['NEW', 'OLD']);
+    });
+
+    it('until a minute after a rollback', async () => {
+      const { next, sql, tell, held, heard } = await deploying({ inbox: inbox() }, { inbox: inbox('NEW') });
+      await tell('NEW', 'OLD');
+      await held();
+      await next.stop();
+      await sql("update $schema.sessions set ended_at = ended_at - interval '1 minute'");
+      await expect.poll(heard, PATIENT).toEqual(['OLD']);
+    });
+
+    it('even if the owner has not heard of that one yet', async () => {
+      const { server, store, storeSchema } = await newSchema();
+      const old = await worker({ store, storeSchema, actors: { inbox: inbox() } });
+      const fetches = vi.spyOn(PostgresStore.prototype, 'fetchMessages');
+      onTestFinished(() => fetches.mockRestore());
+      await expect.poll(() => fetches.mock.contexts.length, PATIENT).toBeGreaterThan(0);
+      const { code } = new RollingDeploy(new ActorTypes([{ name: 'inbox', machine: inbox('NEW') }]));
+      const to = `inbox/${inboxId}`;
+      const message = JSON.stringify({ id: 'm', from: 'teller/a', to, event: '{"type":"NEW"}' });
+      await server.sql(`set search_path = ${storeSchema};
+        select join_cluster('new', 'new', 'new', '127.0.0.1:1', '${JSON.stringify(code)}', 600000, null, 0);
+        insert into outbox values (1, 1, 0, 0, ${partitionOf(to)}, 'm', '${message}')`);
+      const holds = vi.spyOn(Outbox.prototype, 'settle');
+      onTestFinished(() => holds.mockRestore());
+      (fetches.mock.contexts[0] as PostgresStore).fetchMessages();
+      await expect.poll(() => holds.mock.calls.map(([, isHeld]) => isHeld), PATIENT).toEqual([true]);
+      await old.stop();
+    });
   });
 
   it('that wait for partitions do not keep each other renewing', async () => {
