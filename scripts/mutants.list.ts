@@ -1226,6 +1226,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'move only the invocations of the partitions that change owners',
   },
   {
+    name: 'a worker takes the idempotency keys of an earlier owner for new',
+    file: 'src/server/postgres/store.ts',
+    search: 'row.has_keys ? null : []',
+    replace: '[]',
+    test: 'test/server/postgres/store.test.ts',
+    title: 'reads the record of an idempotency key only if there may be one',
+  },
+  {
     name: 'an older worker drops a new event of another actor',
     file: 'src/actors/owner.ts',
     search: 'return isMessage ? { isHeld: true } :',

@@ -1,10 +1,19 @@
 import type { BackupRecord } from '../../../machines/backup.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
-import { type First, seriesRecords } from '../../replica/raft/idempotency.ts';
+import { seriesRecords } from '../../replica/raft/idempotency.ts';
 import type { BackupStore } from '../backup-routes.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { asUnavailable } from './reads.ts';
-import { type ActorColumns, fromText, MAX_TYPE_BYTES, rowIn, stepIn, toText, Writes } from './rows.ts';
+import {
+  type ActorColumns,
+  fromText,
+  MAX_TYPE_BYTES,
+  outcomeIn,
+  rowIn,
+  stepIn,
+  toText,
+  Writes,
+} from './rows.ts';
 
 /** The rows of one page. A large row may have 12 MB. */
 const PAGE_ROWS = { small: 64, large: 2 } as const;
@@ -88,13 +97,18 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
     ['message'],
     ({ message, place }) => ({ message: JSON.parse(message), index: 0, place }),
   );
-  yield* all<{ series: string; floor: number; results: [number, First][] }>(
+  yield* all<{ series: string; floor: number; results: [number, number, string, number][] }>(
     `select coalesce(max(series), key) as series, coalesce(max(index) filter (where number < 0), 0) as floor,
-       coalesce(json_agg(json_build_array(number, json_build_array(index, nullif(outcome, '')::json, hash)) order by number)
+       coalesce(json_agg(json_build_array(number, index, outcome, hash) order by number)
          filter (where number >= 0), '[]') as results
      from $schema.requests group by key`,
     [],
-    ({ series, floor, results }) => seriesRecords(fromText(series), floor, results),
+    ({ series, floor, results }) =>
+      seriesRecords(
+        fromText(series),
+        floor,
+        results.map(([number, index, outcome, hash]) => [number, [index, outcomeIn(outcome), hash]]),
+      ),
   );
 }
 

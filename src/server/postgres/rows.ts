@@ -9,10 +9,12 @@ import {
   type StoredStep,
   summaryOf,
 } from '../../../machines/durable/changes.ts';
+import type { Outcome } from '../../../machines/operations.ts';
 import { DELETED_VIEW } from '../../actors/record.ts';
 import { groupKey, type StoredActor, timeField } from '../../replica/raft/actor-tables.ts';
 import { type First, remembered, resultsIn } from '../../replica/raft/idempotency.ts';
 import { fmix32, hash } from '../../util/hash.ts';
+import { SEPARATOR } from './schema.ts';
 
 /** Actors and their changes as rows of the tables in schema.ts. */
 
@@ -62,7 +64,6 @@ export type Stored = StoredActor & {
 /** A row of `actor_rows`. */
 export type ActorColumns = {
   readonly name: string;
-  readonly partition: number;
   readonly index: number;
   readonly born: number;
   readonly first_step: number;
@@ -105,21 +106,36 @@ export function stepIn({
   return [fromText(cause), fromText(view), fromText(emitted)];
 }
 
+/** The column `outcome` of an idempotency record. The texts of a step are JSON already, so they are not escaped again. */
+function outcomeText(outcome: Outcome): string {
+  if (outcome.type !== 'send_ok') return JSON.stringify(outcome);
+  return `${outcome.emitted.length} ${toText(outcome.emitted)}${toText(outcome.view)}`;
+}
+
+export function outcomeIn(column: string): Outcome {
+  if (column.startsWith('{')) return JSON.parse(column);
+  const [length, text] = [Number.parseInt(column, 10), fromText(column.slice(column.indexOf(' ') + 1))];
+  return { type: 'send_ok', view: text.slice(length), emitted: text.slice(0, length) };
+}
+
 /** The beginning of the names of a type's actors, with its slash. */
 const prefixOf = (name: string) => name.slice(0, name.indexOf('/') + 1);
 
 type Count = ActorSummary & { readonly type: string; readonly summary: string; count: number };
+
+/** The fields of rows, in the order in which the function `write` reads them. Null becomes an empty field. */
+type List = (string | number | boolean | null)[];
 
 /** What one transaction writes. */
 export class Writes {
   /** The latest state of each actor that has changed; null if it is deleted. */
   readonly #actors = new Map<string, Stored | null>();
   readonly #counts = new Map<string, Count>();
-  readonly #steps: object[] = [];
-  readonly #garbage: object[] = [];
-  readonly #requests: object[] = [];
-  readonly #sent: object[] = [];
-  readonly #taken: string[] = [];
+  readonly #steps: List = [];
+  readonly #garbage: List = [];
+  readonly #requests: List = [];
+  readonly #sent: List = [];
+  readonly #taken: List = [];
 
   /** Adds a change. @returns the actor after it */
   apply(change: ActorChange, index: number, before: Stored | null): Stored | null {
@@ -159,8 +175,7 @@ export class Writes {
     else {
       const { series, results } = resultsIn(record);
       for (const [number, first] of results) this.#remember(series, number, first);
-      if (record.floor > 0)
-        this.#requests.push({ ...keyOf(series), number: -1, index: record.floor, hash: 0, outcome: '' });
+      if (record.floor > 0) this.#request(series, -1, record.floor, 0, '');
     }
   }
 
@@ -169,24 +184,20 @@ export class Writes {
    * @param shard no other transaction may count in it at the same time
    */
   lists(shard: number): (string | null)[] {
-    const [rows, deleted]: [ActorColumns[], string[]] = [[], []];
+    const [rows, deleted, counts]: [List, List, List] = [[], [], []];
     for (const [name, actor] of this.#actors) {
       if (actor === null) deleted.push(toText(name));
-      else rows.push(columnsOf(name, actor));
+      else {
+        const { row, index, born, firstStep, nextStep, sinceMs, key } = actor;
+        rows.push(toText(name), partitionOf(name), index, born, firstStep, nextStep, sinceMs);
+        rows.push(row[2], row[3], key, toText(row[0]), toText(row[1]));
+      }
     }
-    const counts = [...this.#counts.values()].flatMap((one) =>
-      one.count === 0
-        ? []
-        : {
-            ...one,
-            shard,
-            value: toText(one.value),
-            status: toText(one.status),
-            version: toText(one.version),
-          },
-    );
+    for (const { type, summary, count, value, status, version } of this.#counts.values())
+      if (count !== 0)
+        counts.push(type, summary, shard, count, toText(value), toText(status), toText(version));
     return [rows, deleted, counts, this.#steps, this.#garbage, this.#requests, this.#sent, this.#taken].map(
-      (list) => (list.length === 0 ? null : JSON.stringify(list)),
+      (list) => (list.length === 0 ? null : list.join(SEPARATOR)),
     );
   }
 
@@ -196,10 +207,9 @@ export class Writes {
     own: number,
     before: Stored | null,
   ): Stored {
-    const summary = summaryOf(row);
-    const was = before?.summary;
-    const isAlike =
-      was?.value === summary.value && was.status === summary.status && was.version === summary.version;
+    const [now, was] = [summaryOf(row), before?.summary];
+    const isAlike = was?.value === now.value && was.status === now.status && was.version === now.version;
+    const summary = isAlike ? was : now;
     const key = isAlike ? (before as Stored).key : groupKey(prefixOf(name), summary);
     let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
     if (step !== undefined) {
@@ -249,49 +259,30 @@ export class Writes {
     before: number,
     [cause, view, emitted]: StoredStep,
   ): void {
-    this.#steps.push({
-      name: toText(name),
-      index,
-      number,
-      before,
-      cause: toText(cause),
-      view: toText(view),
-      emitted: toText(emitted),
-    });
+    this.#steps.push(toText(name), index, number, before, toText(cause), toText(view), toText(emitted));
   }
 
   /** @param firstStep null for the step that records a deletion */
   #discard(name: string, index: number, firstStep: number | null): void {
-    this.#garbage.push({ name: toText(name), partition: partitionOf(name), index, first_step: firstStep });
+    this.#garbage.push(
+      toText(name),
+      partitionOf(name),
+      index,
+      firstStep,
+      firstStep === null ? '1 hour' : '1 minute',
+    );
   }
 
-  #remember(name: string, number: number, [index, outcome, hash]: First): void {
+  #remember(series: string, number: number, [index, outcome, hash]: First): void {
+    this.#request(series, number, index, hash, outcomeText(outcome));
+  }
+
+  #request(name: string, number: number, index: number, hash: number, outcome: string): void {
     const { key, series } = keyOf(name);
-    this.#requests.push({ key, series, number, index, hash, outcome: JSON.stringify(outcome) });
+    this.#requests.push(key, series, number, index, hash, outcome);
   }
 
   #send(message: OutboxMessage, index: number, place: number): void {
-    const partition = partitionOf(message.to);
-    this.#sent.push({ id: toText(message.id), partition, index, place, message: JSON.stringify(message) });
+    this.#sent.push(toText(message.id), partitionOf(message.to), index, place, JSON.stringify(message));
   }
-}
-
-function columnsOf(
-  name: string,
-  { row, index, born, firstStep, nextStep, sinceMs, key }: Stored,
-): ActorColumns {
-  return {
-    name: toText(name),
-    partition: partitionOf(name),
-    index,
-    born,
-    first_step: firstStep,
-    next_step: nextStep,
-    since_ms: sinceMs,
-    due_ms: row[2],
-    needs_recovery: row[3],
-    summary: key,
-    view: toText(row[0]),
-    details: toText(row[1]),
-  };
 }

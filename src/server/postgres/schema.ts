@@ -281,52 +281,78 @@ create function release(own text, released smallint[], epochs bigint[]) returns 
 end $$;
 `;
 
-/** The arguments of `write`: lists of rows as JSON, and null for none. `Writes` of rows.ts makes them. */
-const LISTS =
-  'new_rows json, deleted json, counts json, new_steps json, old_steps json, new_requests json, sent json, taken json';
+/** The arguments of `write`. `Writes` of rows.ts makes them. */
+const LISTS = ['new_rows', 'deleted', 'counts', 'new_steps', 'old_steps', 'new_requests', 'sent', 'taken'];
+const LIST_ARGUMENTS = LISTS.map((list) => `${list} text`).join(', ');
+
+/**
+ * A list has the fields of all its rows, with this between them. `toText` never writes it. Splitting such a text takes the
+ * server a fraction of the time of `json_populate_recordset`, and the worker escapes nothing.
+ */
+export const SEPARATOR = '\x01,';
+const split = (list: string) => `string_to_array(${list}, E'\\x01,')`;
+
+/** Selects the rows that `fields` has. Each expression takes the next field in place of its `?`. */
+function rowsOf(expressions: string): string {
+  let width = 0;
+  const columns = expressions.replaceAll('?', () => `fields[at + ${width++}]`);
+  return `select ${columns} from generate_series(1, cardinality(fields), ${width}) at`;
+}
 
 const COMMITS = `
-create function write(batch_position bigint, ${LISTS}) returns void ${WRITES} as $$ begin
+create function write(batch_position bigint, ${LIST_ARGUMENTS}) returns void ${WRITES} as $$
+declare
+  fields text[];
+begin
   if new_rows is not null then
-    insert into actor_rows select * from json_populate_recordset(null::actor_rows, new_rows)
+    fields := ${split('new_rows')};
+    insert into actor_rows (name, partition, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details)
+    ${rowsOf("?, ?::smallint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, nullif(?, '')::float8, ?::boolean, ?, ?, ?")}
     on conflict (name) do update set
       index = excluded.index, born = excluded.born, first_step = excluded.first_step, next_step = excluded.next_step,
       since_ms = excluded.since_ms, due_ms = excluded.due_ms, needs_recovery = excluded.needs_recovery,
       summary = excluded.summary, view = excluded.view, details = excluded.details;
   end if;
   if deleted is not null then
-    delete from actor_rows where name = any(array(select json_array_elements_text(deleted)));
+    fields := ${split('deleted')};
+    delete from actor_rows where name = any(fields);
   end if;
   if counts is not null then
-    insert into summaries select * from json_populate_recordset(null::summaries, counts)
+    fields := ${split('counts')};
+    insert into summaries (type, summary, shard, count, value, status, version)
+    ${rowsOf('?, ?, ?::smallint, ?::bigint, ?, ?, ?')}
     on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
   end if;
   if new_steps is not null then
-    insert into steps select * from json_populate_recordset(null::steps, new_steps);
+    fields := ${split('new_steps')};
+    insert into steps (name, index, number, before, cause, view, emitted)
+    ${rowsOf('?, ?::bigint, ?::bigint, ?::bigint, ?, ?, ?')};
   end if;
   if old_steps is not null then
-    insert into garbage (due, index, first_step, partition, name)
-    select now() + case when first_step is null then interval '1 hour' else interval '1 minute' end,
-      index, first_step, partition, name
-    from json_populate_recordset(null::garbage, old_steps);
+    fields := ${split('old_steps')};
+    insert into garbage (name, partition, index, first_step, due)
+    ${rowsOf("?, ?::smallint, ?::bigint, nullif(?, '')::bigint, now() + ?::interval")};
   end if;
   if new_requests is not null then
-    insert into requests select number, index, hash, now(), key, series, outcome
-    from json_populate_recordset(null::requests, new_requests) on conflict do nothing;
+    fields := ${split('new_requests')};
+    insert into requests (key, series, number, index, hash, outcome)
+    ${rowsOf("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?")} on conflict do nothing;
   end if;
   if sent is not null then
-    insert into outbox select batch_position, index, 0, place, partition, id, message
-    from json_populate_recordset(null::outbox, sent);
+    fields := ${split('sent')};
+    insert into outbox (position, id, partition, index, place, message)
+    ${rowsOf('batch_position, ?, ?::smallint, ?::bigint, ?::int, ?')};
   end if;
   if taken is not null then
-    delete from outbox where id = any(array(select json_array_elements_text(taken)));
+    fields := ${split('taken')};
+    delete from outbox where id = any(fields);
   end if;
 end $$;
 
 -- Commits the changes after the index previous, up to latest. Returns false if the fence refuses them. A repetition
 -- changes nothing. It still writes the session, so it is confirmed only when the first call is durable, too.
 create function commit_changes(
-  own text, lease_ms int, previous bigint, latest bigint, touched smallint[], epochs bigint[], ${LISTS}
+  own text, lease_ms int, previous bigint, latest bigint, touched smallint[], epochs bigint[], ${LIST_ARGUMENTS}
 ) returns boolean ${WRITES} as $$
 declare
   stored bigint;
@@ -338,29 +364,30 @@ begin
     if stored is distinct from previous or cardinality(touched) <> (
       select count(*) from unnest(touched, epochs) t (partition, epoch) join partitions p using (partition, epoch)
       where p.session = own) then return false; end if;
-    perform write(
-      case when sent is not null then nextval('outbox_position') end,
-      new_rows, deleted, counts, new_steps, old_steps, new_requests, sent, taken);
+    perform write(case when sent is not null then nextval('outbox_position') end, ${LISTS.join(', ')});
   end if;
   update sessions set last_index = latest, expires_at = clock_timestamp() + lease_ms * interval '1 ms' where session = own;
   return true;
 end $$;
 
--- With the type of the table as its result, a call would wait for a lock before lock_timeout applies.
+-- A row for each name, until the part is full. The other columns are null if the actor does not exist. has_keys tells
+-- whether there are idempotency records of its own. With the type of the table as its result, a call would wait for a lock
+-- before lock_timeout applies.
 create function load_actors(names text[]) returns table (
-  index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint, due_ms numeric,
-  partition smallint, needs_recovery boolean, name text, summary text, view text, details text
+  name text, has_keys boolean, index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint,
+  due_ms numeric, needs_recovery boolean, summary text, view text, details text
 ) ${READS_TIMES} as $$
 declare
   bytes int := 0;
 begin
-  for index, born, first_step, next_step, since_ms, due_ms, partition, needs_recovery, name, summary, view, details in
-    select a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric,
-      a.partition, a.needs_recovery, a.name, a.summary, a.view, a.details
-    from actor_rows a where a.name = any(names)
+  for name, has_keys, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details in
+    select n.name,
+      coalesce((select starts_with(key, n.name || E'\\n') from requests where key > n.name || E'\\n' order by key limit 1), false),
+      a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric, a.needs_recovery, a.summary, a.view, a.details
+    from unnest(names) n (name) left join lateral (select * from actor_rows a where a.name = n.name offset 0) a on true
   loop
     return next;
-    bytes := bytes + octet_length(view) + octet_length(details);
+    bytes := bytes + coalesce(octet_length(view) + octet_length(details), 0);
     exit when bytes >= ${PART_BYTES};
   end loop;
 end $$;

@@ -6,11 +6,13 @@ import { DueTimers } from '../../actors/due-timers.ts';
 import { nameOf } from '../../actors/record.ts';
 import type { ActorStore, Loaded } from '../../actors/store.ts';
 import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
+import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import {
   type ActorColumns,
   fromText,
   keyOf,
+  outcomeIn,
   partitionOf,
   type Stored,
   storedIn,
@@ -35,8 +37,18 @@ type Partition = {
   readonly token: string;
   isDraining: boolean;
 };
-/** An actor after all changes that the owner has passed on; undefined until it is loaded. */
-type Entry = { readonly partition: Partition; stored: Stored | null | undefined };
+type Entry = {
+  readonly partition: Partition;
+  /** The actor after all changes that the owner has passed on; undefined until it is loaded. */
+  stored: Stored | null | undefined;
+  /**
+   * The hashes of all idempotency keys of its own that have a record. A key with another hash is new, and needs no read.
+   * Null if they are not known.
+   */
+  keys: number[] | null;
+  /** What the cache counts for it. */
+  bytes: number;
+};
 type Load = {
   readonly name: string;
   readonly entry: Entry;
@@ -67,11 +79,14 @@ const MAX_LOADS = 500;
 const MAX_SERIES = 10_000;
 /** A series with so many numbers above its floor is read again. */
 const MAX_COMMITTED = 1000;
+/** Each request of an actor with more idempotency keys needs a read. */
+const MAX_KEYS = 256;
 const MAX_FETCHED = 1000;
 const RETRY_MS = 200;
 /** The memory for actors that have no work. */
 const CACHE_BYTES = 32 * 1024 * 1024;
 const ENTRY_BYTES = 500;
+const MARGIN_BYTES = 64;
 
 /**
  * The actors of one session on PostgreSQL. One transaction commits the changes of all its partitions (group commit), while
@@ -113,8 +128,10 @@ export class PostgresStore implements ActorStore {
     forget: (name: string) => {
       const entry = this.#open.get(name) as Entry;
       const [view = '', details = ''] = entry.stored?.row ?? [];
-      // The cache takes a new size only with a new object.
-      this.#cache.set(name, { ...entry }, { size: ENTRY_BYTES + view.length + details.length });
+      const bytes = ENTRY_BYTES + view.length + details.length + 8 * (entry.keys?.length ?? 0);
+      // The cache takes a new size only with a new object. The margin lets most steps keep theirs.
+      if (bytes > entry.bytes || this.#cache.peek(name) !== entry)
+        this.#cache.set(name, { ...entry, bytes: bytes + MARGIN_BYTES }, { size: bytes + MARGIN_BYTES });
       this.#open.delete(name);
     },
     isFull: (name: string) => this.#host.isFull(name),
@@ -163,16 +180,17 @@ export class PostgresStore implements ActorStore {
   }
 
   load(name: string, key: Once | null, done: (loaded: Loaded) => void): void {
-    const once = key === null || this.#isNew(key) ? null : key;
     let entry = this.#open.get(name);
     if (entry === undefined) {
       const [cached, partition] = [
         this.#cache.get(name),
         this.#partitions.get(partitionOf(name)) as Partition,
       ];
-      entry = cached?.partition === partition ? cached : { partition, stored: undefined };
+      entry =
+        cached?.partition === partition ? cached : { partition, stored: undefined, keys: null, bytes: 0 };
       this.#open.set(name, entry);
     }
+    const once = key === null || this.#isNew(key, name, entry) ? null : key;
     if (entry.stored !== undefined && once === null && this.#loads.length === 0)
       return done(loadedOf(entry, null));
     if (this.#loads.push({ name, entry, once, done }) === 1)
@@ -185,7 +203,9 @@ export class PostgresStore implements ActorStore {
       const index = ++this.#latestIndex;
       const batch = this.#batchFor(index);
       entry.stored = batch.writes.apply(change, index, entry.stored as Stored | null);
-      if (change.request !== undefined) this.#note(change.request.once);
+      const once = change.request?.once;
+      if (once?.number === 0) noteKey(entry, once);
+      else if (once !== undefined) this.#note(once);
       batch.partitions.add(entry.partition);
       batch.changes.push(change);
       batch.callbacks.push(done);
@@ -278,8 +298,8 @@ export class PostgresStore implements ActorStore {
     );
   }
 
-  #isNew({ series, number }: Once): boolean {
-    if (number === 0) return false;
+  #isNew({ series, number }: Once, name: string, { keys }: Entry): boolean {
+    if (number === 0) return keys !== null && isOwnKey(name, series) && !keys.includes(hash(0, series) | 0);
     const known = this.#series.get(series);
     if (known !== undefined)
       return number > known.highest && number >= known.floor && !known.committed.includes(number);
@@ -384,10 +404,17 @@ export class PostgresStore implements ActorStore {
       loads.flatMap(({ name, entry }) => (entry.stored === undefined ? [[toText(name), entry]] : [])),
     );
     if (missing.size === 0) return;
-    const rows = await this.#rows<ActorColumns>('load_actors', [[...missing.keys()]]);
-    for (const columns of rows) (missing.get(columns.name) as Entry).stored = storedIn(columns);
-    if (mayBeCut(rows.flatMap(({ view, details }) => [view, details]))) return this.#fill(loads);
-    for (const entry of missing.values()) entry.stored ??= null;
+    type Row = { readonly has_keys: boolean } & (
+      | ActorColumns
+      | { readonly name: string; readonly view: null }
+    );
+    const rows = await this.#rows<Row>('load_actors', [[...missing.keys()]]);
+    for (const row of rows) {
+      const entry = missing.get(row.name) as Entry;
+      entry.stored = row.view === null ? null : storedIn(row);
+      entry.keys = row.has_keys ? null : [];
+    }
+    if (rows.length < missing.size) return this.#fill(loads);
   }
 
   async #firstsOf(loads: readonly Load[]): Promise<ReadonlyMap<Load, Loaded['first']>> {
@@ -404,7 +431,7 @@ export class PostgresStore implements ActorStore {
         firsts.set(load, {
           index,
           hash,
-          outcome: await this.#withView(load.name, index, JSON.parse(outcome)),
+          outcome: await this.#withView(load.name, index, outcomeIn(outcome)),
         });
       else if (!firsts.has(load)) firsts.set(load, 'expired');
     }
@@ -420,6 +447,15 @@ export class PostgresStore implements ActorStore {
     );
     return { ...outcome, view: fromText(step?.view ?? '') };
   }
+}
+
+/** Whether `load_actors` would have seen a record of this series. The column has only the hash of a long one. */
+function isOwnKey(name: string, series: string): boolean {
+  return series.startsWith(`${name}\n`) && keyOf(series).series === null;
+}
+
+function noteKey(entry: Entry, { series }: Once): void {
+  if (entry.keys !== null && entry.keys.push(hash(0, series) | 0) > MAX_KEYS) entry.keys = null;
 }
 
 function loadedOf({ stored }: Entry, first: Loaded['first']): Loaded {

@@ -18,7 +18,7 @@ const CALLS = [
   "read_actors('{5}', '{1}')",
   "check_streams('{5}', '{1}', '{0}')",
   "next_steps('{5}', '{0}')",
-  `write(1, null, '["9"]', null, null, null, null, null, '["9"]')`,
+  "write(1, null, '9', null, null, null, null, null, '9')",
 ];
 const MAX_PAGES = 60;
 

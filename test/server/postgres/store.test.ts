@@ -22,6 +22,7 @@ import { Database } from '../../../src/server/postgres/database.ts';
 import { RollingDeploy } from '../../../src/server/postgres/deploy.ts';
 import { Router } from '../../../src/server/postgres/router.ts';
 import { fromText, partitionOf, toText } from '../../../src/server/postgres/rows.ts';
+import { SEPARATOR } from '../../../src/server/postgres/schema.ts';
 import { PostgresStore } from '../../../src/server/postgres/store.ts';
 import { configsOf } from '../../../src/server/postgres/url.ts';
 import type { WorkerEvent } from '../../../src/server/postgres/worker.ts';
@@ -95,7 +96,19 @@ it('keeps the partitions of names, which databases have stored', () => {
 });
 
 it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', () => {
-  const units = fc.constantFrom('\0', '\x01', '\x02', '0', '1', 'd800', '\ud800', '\udc00', 'é', '\uffff');
+  const units = fc.constantFrom(
+    '\0',
+    '\x01',
+    '\x02',
+    '0',
+    '1',
+    ',',
+    'd800',
+    '\ud800',
+    '\udc00',
+    'é',
+    '\uffff',
+  );
   const texts = fc.string({ unit: units });
   const order = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
   const isWellFormed = (text: string) => Buffer.from(text).toString() === text;
@@ -106,6 +119,7 @@ it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', (
         true,
         false,
       ]);
+      expect([a, '', b].map(toText).join(SEPARATOR).split(SEPARATOR).map(fromText)).toEqual([a, '', b]);
       if (isWellFormed(a) && isWellFormed(b)) expect(order(toText(a), toText(b))).toBe(order(a, b));
     }),
   );
@@ -144,7 +158,17 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       storeSchema: `${storeSchema}_b`,
       actors: { ...ACTORS, [odd.id]: odd },
     });
-    const ids = ['\0', '\x01'.repeat(1024), '\ud800', '\udc00', '\ufffd', "'; --", '{"a",NULL}', '\\u0000'];
+    const ids = [
+      '\0',
+      '\x01'.repeat(1024),
+      '\ud800',
+      '\udc00',
+      '\ufffd',
+      "'; --",
+      '{"a",NULL}',
+      '\\u0000',
+      SEPARATOR,
+    ];
     const held = (id: string) => ({ [id]: id, big: 1e308, when: new Date(0) });
     const sendAll = () =>
       Promise.all(
@@ -265,6 +289,44 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await send(2);
     await expect.poll(() => sql('select from $schema.requests where number = 1'), PATIENT).toEqual([]);
     expect([(await send(1)).status, (await send(2)).body.context.heard]).toEqual([504, [1, 2]]);
+  });
+
+  it('reads the record of an idempotency key only if there may be one, and applies no request twice', async () => {
+    const { store, storeSchema } = await newSchema();
+    const rows = vi.spyOn(Database.prototype, 'rows');
+    onTestFinished(() => rows.mockRestore());
+    let node = await worker({ store, storeSchema });
+    /** The index of the answer, and whether the worker has looked for a record. */
+    const send = async (id: string, idempotencyKey: string) => {
+      rows.mockClear();
+      const { index } = await node.send('register', id, write(1), { idempotencyKey });
+      return [index, rows.mock.calls.some(([name]) => name === 'load_requests')] as const;
+    };
+    const cases = [
+      ['a', 'short'],
+      ['b', 'long'.repeat(60)],
+      ['deleted', 'short'],
+      ['busy', 'short'],
+    ] as const;
+    const firsts = [];
+    for (const [id, key] of cases) {
+      await node.create('register', id);
+      firsts.push(await send(id, key));
+    }
+    expect(firsts.map(([, hasRead]) => hasRead)).toEqual([false, true, false, false]);
+    await fetch(`${node.url}/actors/register/deleted`, { method: 'DELETE' });
+    await Promise.all(range(300).map((key) => send('busy', `${key}`)));
+    expect([(await send('a', 'new'))[1], (await send('busy', 'new'))[1]]).toEqual([false, true]);
+    for (const _ of ['by the same worker', 'by the next one']) {
+      for (const [place, [id, key]] of cases.entries()) {
+        // This loads the actor, so the repetition meets what the worker knows about it.
+        await node.send('register', id, write(2));
+        expect([id, await send(id, key)]).toEqual([id, [firsts[place]?.[0], true]]);
+      }
+      await fetch(`${node.url}/actors/register/deleted`, { method: 'DELETE' });
+      await node.stop();
+      node = await worker({ store, storeSchema });
+    }
   });
 
   it('says that keys belong to the Raft store, and has metrics', async () => {
