@@ -11,7 +11,7 @@ import { hash } from '../../util/hash.ts';
  */
 export type Code = readonly (readonly [type: string, fingerprint: number, transitions: readonly number[]])[];
 
-/** The different codes of the workers that run, and of those that have joined after this one and left within a minute. */
+/** The different codes of the workers that run, and of those that have joined after its start and left within a minute. */
 export type Codes = { readonly codes: readonly Code[]; readonly departed: readonly Code[] };
 
 /** Compares the machines of this worker with those of the others. They differ during a rolling deploy. */

@@ -185,7 +185,8 @@ create function topology(own text default null) returns json ${READS} as $$ begi
     'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
     'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
     'departed', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions
-      where ended_at > now() - interval '1 minute' and joined_at > (select joined_at from sessions where session = own)) s),
+      where ended_at > now() - interval '1 minute' and joined_at > (
+        select min(joined_at) from sessions where process = (select process from sessions where session = own))) s),
     'sessions', (select coalesce(json_agg(json_build_object(
         'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
       from sessions where ended_at is null),

@@ -752,6 +752,22 @@ describe.skipIf(!hasPostgres)('several workers', () => {
       await expect.poll(heard, PATIENT).toEqual(['NEW', 'OLD']);
     });
 
+    it('while both have lost their sessions, and the older one is back first', async () => {
+      const { old, next, start, sql, tell, held, heard } = await deploying(
+        { inbox: inbox() },
+        { inbox: inbox('NEW') },
+      );
+      await tell('NEW', 'OLD');
+      await held();
+      await next.stop();
+      vi.mocked(Outbox.prototype.settle).mockClear();
+      await sql('select $schema.end_sessions(array(select session from $schema.sessions))');
+      await held();
+      await start();
+      await old.stop();
+      await expect.poll(heard, PATIENT).toEqual(['NEW', 'OLD']);
+    });
+
     it('until a minute after a rollback', async () => {
       const { next, sql, tell, held, heard } = await deploying({ inbox: inbox() }, { inbox: inbox('NEW') });
       await tell('NEW', 'OLD');
