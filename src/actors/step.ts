@@ -224,8 +224,10 @@ function runMachine(
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
       isReading = replacement === undefined;
       const hasMigrated = load(live, row, replacement);
-      isReading = false;
+      // The sender may have a class that this code lacks.
+      isReading = cause.type === 'message';
       const delivery = deliveryOf(live, cause);
+      isReading = false;
       event = delivery?.event;
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = cause.type === 'replace' && resting === 'paused';

@@ -768,6 +768,36 @@ describe.skipIf(!hasPostgres)('several workers', () => {
       await expect.poll(heard, PATIENT).toEqual(['NEW', 'OLD']);
     });
 
+    it('that has an instance of a new class', async () => {
+      class Money {
+        cents = 5;
+      }
+      const payer = createMachine({
+        meta: { classes: { Money } },
+        on: {
+          PAY: {
+            actions: sendTo(
+              ({ system }) => system.get(`inbox/${inboxId}`),
+              () => ({ type: 'NEW', amount: new Money() }),
+            ),
+          },
+        },
+      });
+      const { old, next, sql, tell, held, heard } = await deploying(
+        { inbox: inbox() },
+        { inbox: inbox('NEW'), payer },
+      );
+      await tell('OLD');
+      await next.send('payer', idAt('payer', false), { type: 'PAY' });
+      await tell('OLD');
+      await held();
+      await old.stop();
+      expect(await sql("select status from $schema.actors where type = 'inbox'")).toEqual([
+        { status: 'active' },
+      ]);
+      await expect.poll(heard, PATIENT).toEqual(['OLD', 'NEW', 'OLD']);
+    });
+
     it('until a minute after a rollback', async () => {
       const { next, sql, tell, held, heard } = await deploying({ inbox: inbox() }, { inbox: inbox('NEW') });
       await tell('NEW', 'OLD');
