@@ -439,10 +439,9 @@ export class Owner {
 
   /** A process with other code may get the actor soon, and take an event that this one has ignored. So that event is kept. */
   #deferred(name: string, cause: Cause, result: StepResult): StepResult {
-    const { event, ignoredIn: value, failure } = result;
+    const { event, ignoredIn: value, childStates, failure } = result;
     const isMessage = cause.type === 'message';
-    const receiver =
-      isMessage && cause.message.child !== undefined ? 'child' : value !== undefined && { value };
+    const receiver = childStates !== undefined ? { childStates } : value !== undefined && { value };
     if (!receiver || event === undefined || failure !== undefined || !(isMessage || cause.type === 'send'))
       return result;
     const [type] = partsOf(name);

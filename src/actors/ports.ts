@@ -1,3 +1,4 @@
+import type { AnyStateNode } from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import type { Notice } from '../replica/notices.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
@@ -37,8 +38,11 @@ export type Deploy = {
   awaitsEvent(type: string, event: string, receiver: Receiver, isMessage?: boolean): boolean;
 };
 
-/** An actor in a known state, one in any state of its machine, or any child of one. */
-export type Receiver = { readonly value: Json } | 'machine' | 'child';
+/** An actor in a known state, one in any state of its machine, or a child in these states. */
+export type Receiver =
+  | { readonly value: Json }
+  | 'machine'
+  | { readonly childStates: readonly AnyStateNode[] };
 
 /** Takes what an owner does, for metrics and traces. A `traceparent` names a span, as in W3C Trace Context. */
 export type Monitor = {

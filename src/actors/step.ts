@@ -1,4 +1,4 @@
-import type { AnyEventObject, SnapshotFrom } from 'xstate';
+import type { AnyEventObject, AnyStateNode, SnapshotFrom } from 'xstate';
 import { type ActorRow, headOf, type OutboxMessage } from '../../machines/durable/changes.ts';
 import {
   type CauseType,
@@ -29,7 +29,7 @@ import {
 } from './record.ts';
 import { implicitInput } from './schemas.ts';
 import { reasonOf, Unstorable } from './values.ts';
-import { isRunning, nodesOf, REJECTED, RESOLVED, snapshotOf } from './xstate-internals.ts';
+import { activeNodes, isRunning, nodesOf, REJECTED, RESOLVED, snapshotOf } from './xstate-internals.ts';
 
 /**
  * One step of a durable actor: a stored row and a cause give a new row. The owner, `actorum check` and the checker of
@@ -87,12 +87,14 @@ export type StepResult = {
   event?: AnyEventObject | undefined;
   /** The state value in which the actor has ignored that event. */
   ignoredIn?: Json;
+  /** The states in which a child has got that event. */
+  childStates?: readonly AnyStateNode[] | undefined;
 };
 
 /** The end of the user's code, as an event of the chart. */
 type Ran = Pick<
   StepResult,
-  'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'ignoredIn'
+  'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'ignoredIn' | 'childStates'
 > & {
   readonly ended: DurableActorEvent;
 };
@@ -143,6 +145,7 @@ export function step(
   const result: StepResult = { event: ran?.event };
   if (ran?.failure !== undefined) result.failure = ran.failure;
   if (ran?.ignoredIn !== undefined) result.ignoredIn = ran.ignoredIn;
+  if (ran?.childStates !== undefined) result.childStates = ran.childStates;
   for (const effect of effects) {
     if (effect.type === 'write') write(result, ran as Ran);
     else if (effect.type === 'hold') result.isHeld = true;
@@ -208,6 +211,7 @@ function runMachine(
   const begin = (own: StepContext) =>
     instances[instances.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
   let event: AnyEventObject | undefined;
+  let childStates: Ran['childStates'];
   let isReading = false;
   try {
     if (fault !== null) throw new Error(fault);
@@ -229,6 +233,10 @@ function runMachine(
       const delivery = deliveryOf(live, cause);
       isReading = false;
       event = delivery?.event;
+      if (cause.type === 'message' && cause.message.child !== undefined) {
+        const child = live.actorOf(cause.message.child);
+        childStates = child && activeNodes(snapshotOf(child));
+      }
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = cause.type === 'replace' && resting === 'paused';
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
@@ -247,6 +255,7 @@ function runMachine(
       ended: { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active' },
       row,
       event,
+      childStates,
       emitted: emitted.length === 0 ? '[]' : `[${emitted.map(richText)}]`,
       sent: messagesOf(instances, context),
       forCallbacks: both((live) => live.forCallbacks),

@@ -52,8 +52,7 @@ export class RollingDeploy implements Deploy {
     const lacking = this.#lacking[isMessage ? 'lately' : 'now'].get(type);
     const machine = this.#types.get(type)?.machine;
     if (lacking === undefined || lacking.size === 0 || machine === undefined) return false;
-    const places = typeof receiver === 'string' ? [receiver] : ['machine', ...activeIn(machine, receiver)];
-    return places.some((place) =>
+    return placesOf(machine, receiver).some((place) =>
       descriptorsOf(event).some((one) => lacking.has(hash(0, `${place} ${one}`))),
     );
   }
@@ -79,7 +78,9 @@ function transitionsOf(root: AnyStateMachine): readonly number[] {
       (node.ownEvents as string[])
         .filter((event) => !event.startsWith('xstate.'))
         .flatMap((event) =>
-          (machine === root ? ['machine', placeOf(node)] : ['child']).map((place) => `${place} ${event}`),
+          (machine === root ? ['machine', placeOf(node)] : ['child', childPlaceOf(node)]).map(
+            (place) => `${place} ${event}`,
+          ),
         ),
     ),
   );
@@ -87,9 +88,12 @@ function transitionsOf(root: AnyStateMachine): readonly number[] {
 }
 
 const placeOf = ({ path }: AnyStateNode) => JSON.stringify(path);
+const childPlaceOf = ({ machine, path }: AnyStateNode) => JSON.stringify([machine.id, path]);
 
-function activeIn(machine: AnyStateMachine, { value }: Extract<Receiver, object>): readonly string[] {
-  return (nodesOf(machine, value) ?? []).map(placeOf);
+function placesOf(machine: AnyStateMachine, receiver: Receiver): readonly string[] {
+  if (receiver === 'machine') return [receiver];
+  if ('childStates' in receiver) return ['child', ...receiver.childStates.map(childPlaceOf)];
+  return ['machine', ...(nodesOf(machine, receiver.value) ?? []).map(placeOf)];
 }
 
 /** The keys of `on` that match an event: `a.b`, `a.*`, `a.b.*` and `*`. Only the first parts of a long type count. */

@@ -706,7 +706,10 @@ describe.skipIf(!hasPostgres)('several workers', () => {
       await expect.poll(heard, PATIENT).toEqual(['OLD', event, 'OLD']);
     });
 
-    it('also for a child', async () => {
+    it.each([
+      ['to which it is new', {}],
+      ['that takes it in another state', { NEW: 'asking' }],
+    ])('also for a child %s', async (_, later) => {
       const parent = (...events: string[]) =>
         createMachine({
           context: { heard: [] },
@@ -717,7 +720,13 @@ describe.skipIf(!hasPostgres)('several workers', () => {
                 ({ system }) => system.get(`asker/${idAt('asker', false)}`),
                 ({ self }) => ({ type: 'ASK', from: self }),
               ),
-              on: Object.fromEntries(events.map((type) => [type, { actions: sendParent({ type }) }])),
+              initial: 'asking',
+              states: {
+                asking: {
+                  on: Object.fromEntries(events.map((type) => [type, { actions: sendParent({ type }) }])),
+                },
+                later: { on: later },
+              },
             }),
           },
         });
