@@ -10,7 +10,7 @@ type Config = ClientConfig & Demands;
 const PLAIN_MODES = ['disable', 'allow', 'prefer'];
 const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
 /** In any other parameter, an @ is the end of a password that has a bare ?. */
-const MAY_HAVE_AT = /^(user|password|dbname|host|options|(fallback_)?application_name|ssl\w+)$/;
+const MAY_HAVE_AT = /^(user|password|passfile|dbname|host|options|(fallback_)?application_name|ssl\w+)$/;
 const URL_HINT =
   'write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE, with percent-encoded parts';
 
@@ -76,7 +76,7 @@ function misplacesPassword(base: string, path: string, parameters: URLSearchPara
     // The password has a bare /, # or ?.
     /^[^/]*\/\/[^/#]*:[^/#]*[/#].*@/s.test(base) ||
     [...parameters.keys()].some((name) => name.includes('@')) ||
-    (/^[^/]*\/\/[^@]*:[^@]*$/s.test(base) &&
+    (/^[^/]*\/\/([^@]*:[^@]*|[^/]*:[^/]*)$/s.test(base) &&
       [...parameters].some(([name, value]) => value.includes('@') && !MAY_HAVE_AT.test(name))) ||
     // The parameter follows a wrong separator.
     [path, ...parameters.values()].some((text) => /[;&? ]password=/i.test(text))

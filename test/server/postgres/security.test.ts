@@ -57,11 +57,12 @@ it.each([
 });
 
 it('shows no part of a password that has a bare question mark', async () => {
-  for (const password of ['4711?a=s3cret', '4711/s3cret?a=b', '4711?a=b&s3cret=c'])
+  for (const password of ['4711?a=s3cret', '4711/s3cret?a=b', '4711?a=b&s3cret=c', 'a@s3cret?b=c'])
     expect(await outcomeOf(`postgres://me:${password}@127.0.0.1:1/shop`)).toMatch(
       /^store: it is no URL; \D*$/,
     );
-  expect(await outcomeOf('postgres://127.0.0.1:1/shop?user=me@example.org')).toContain('ECONNREFUSED');
+  for (const query of ['user=me@example.org', 'passfile=/home/me@example.org/.pgpass'])
+    expect(await outcomeOf(`postgres://127.0.0.1:1/shop?${query}`)).toContain('ECONNREFUSED');
 });
 
 it('names the variable that it refuses, and lets the URL override it', async () => {
