@@ -449,9 +449,13 @@ export class PostgresStore implements ActorStore {
   }
 }
 
-/** Whether `load_actors` would have seen a record of this series. The column has only the hash of a long one. */
+/**
+ * Whether `load_actors` would have seen a record of this series, and no other actor writes one. The column has only the hash
+ * of a long series, and one with a second line break fits two actors.
+ */
 function isOwnKey(name: string, series: string): boolean {
-  return series.startsWith(`${name}\n`) && keyOf(series).series === null;
+  const hasOneBreak = series.indexOf('\n') === series.lastIndexOf('\n');
+  return hasOneBreak && series.startsWith(`${name}\n`) && keyOf(series).series === null;
 }
 
 function noteKey(entry: Entry, { series }: Once): void {

@@ -329,6 +329,18 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     }
   });
 
+  it('applies no request whose key and id have the same record as those of another one', async () => {
+    const { store, storeSchema } = await newSchema();
+    const node = await worker({ store, storeSchema });
+    const send = (id: string, idempotencyKey: string) =>
+      node.send('register', id, write(1), { idempotencyKey });
+    for (const id of ['a', 'a\nb']) await node.create('register', id);
+    await send('a\nb', 'c');
+    await expect(send('a', 'b\nc')).rejects.toThrow('an earlier, different request');
+    await send('a', 'b\nd');
+    await expect(send('a\nb', 'd')).rejects.toThrow('an earlier, different request');
+  });
+
   it('says that keys belong to the Raft store, and has metrics', async () => {
     const { ask, urls, client } = await workers();
     await expect(client.get('a')).rejects.toMatchObject({
