@@ -569,7 +569,7 @@ create function as_jsonb(given text) returns jsonb language plpgsql immutable st
   return given::jsonb;
 exception when data_exception or program_limit_exceeded then
   begin
-    return regexp_replace(replace(given, E'\\\\', E'\\u005c'), E'\\\\u(0000|d[89a-f]..)', E'\\\\ufffd', 'g')::jsonb;
+    return regexp_replace(replace(given, E'\\\\', E'\\u005c'), E'\\\\u(0000|d[89a-f]..)', '${'\ufffd'}', 'g')::jsonb;
   exception when data_exception or program_limit_exceeded then return null;
   end;
 end $$;

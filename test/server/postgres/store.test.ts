@@ -341,6 +341,16 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect(send('a\nb', 'd')).rejects.toThrow('an earlier, different request');
   });
 
+  it('shows half of a surrogate pair in the views of a database with the encoding SQL_ASCII', async () => {
+    const { server } = await newSchema();
+    await server.sql("create database ascii owner app encoding 'SQL_ASCII' template template0");
+    const store = server.urlOf('app', 'ascii');
+    await (await worker({ store })).send('register', 'a', write('\ud800'));
+    expect(
+      await connected(store, 'actorum').query("select context ->> 'value' as value from $schema.actors"),
+    ).toEqual([{ value: '\ufffd' }]);
+  });
+
   it('says that keys belong to the Raft store, and has metrics', async () => {
     const { ask, urls, client } = await workers();
     await expect(client.get('a')).rejects.toMatchObject({
