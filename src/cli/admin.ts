@@ -1,4 +1,4 @@
-import { isHttpUrl, readHttpAddress } from '../host/http-address.ts';
+import { readHttpAddress } from '../host/http-address.ts';
 import {
   AdminError,
   type Change,
@@ -13,7 +13,7 @@ import {
 import { connectHttp } from '../maelstrom/admin/http-transport.ts';
 import { addressOption } from '../maelstrom/admin/operators.ts';
 import { openTransport } from '../maelstrom/admin/socket-transport.ts';
-import { UsageError } from '../util/usage.ts';
+import { isUsageError, UsageError } from '../util/usage.ts';
 import { actionOf, command, flagOf, type Given, helpList, parse, seconds, tlsCaOption } from './command.ts';
 import type { RecoverOptions } from './recover.ts';
 import { warnAs } from './terminal.ts';
@@ -111,7 +111,7 @@ function connectorTo(
   via: string,
   { node = '', ...files }: Given<typeof ADMIN>,
 ): () => Promise<Transport & { close?(): void }> {
-  if (isHttpUrl(via)) {
+  if (via.includes('://')) {
     const address = readHttpAddress('--via', via, files);
     if (node === '') return () => connectHttp(address);
     throw new UsageError(`--node does not work with --via ${via}`, 'name the address of that node');
@@ -190,6 +190,7 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
   try {
     transport = await options.connect();
   } catch (error) {
+    if (isUsageError(error)) throw error;
     return fail(options, 0, `cannot connect to ${options.via}: ${(error as Error).message}`);
   }
   try {

@@ -140,7 +140,10 @@ function membersIn(text: string): { readonly [node: string]: string } {
 function fromEnvironment(environment: NodeJS.ProcessEnv): string[] {
   return SERVE.options.flatMap((option) => {
     const value = environment[`ACTORUM_${option.name().toUpperCase().replaceAll('-', '_')}`];
-    return value === undefined || value === '' ? [] : argument(option.name(), value);
+    // An empty URL is a secret that was not filled in. Without it, each worker would start a store of its own.
+    return value === undefined || (value === '' && option.name() !== 'store')
+      ? []
+      : argument(option.name(), value);
   });
 }
 

@@ -4,7 +4,8 @@ export class UsageError extends Error {
   readonly hint: string;
 
   constructor(message: string, hint: string) {
-    super(message);
+    // The URL of a database may have a password, and may be given in any wrong place.
+    super(message.replace(/(postgres(?:ql)?:\/\/)\S*[^\s"',]/gi, '$1…'));
     this.hint = hint;
   }
 }

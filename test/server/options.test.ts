@@ -60,6 +60,11 @@ test('values are not read as command-line text', () => {
   expect(checkOptions({ cluster, dataDir: '--help' })).toMatchObject({ members: cluster, dataDir: '--help' });
 });
 
+test('serve refuses an empty ACTORUM_STORE, and ignores other empty variables', () => {
+  expect(() => readServeOptions([], { ACTORUM_STORE: '' })).toThrow('--store');
+  expect(readServeOptions([], { ACTORUM_ID: '' })).toMatchObject({ id: 'n1' });
+});
+
 test('serve prefers the command line to the environment, and that to the configuration file', () => {
   const config = { id: 'file', 'cluster-name': 'file', 'rate-limit': 5, actors: ['a.ts', 'b.ts'] };
   const environment = { ACTORUM_ID: 'variable', ACTORUM_CLUSTER_NAME: 'variable', ACTORUM_INSECURE: 'false' };

@@ -2,6 +2,7 @@ import { monotonicMs, sleep } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
 import { requestJson } from '../../host/request-json.ts';
 import { isFields } from '../../protocol/values.ts';
+import { UsageError } from '../../util/usage.ts';
 import type { Transport } from './changes.ts';
 
 const PATHS: { readonly [type: string]: string } = {
@@ -26,10 +27,15 @@ export function httpTransport({ url, ...access }: HttpAddress): Transport {
   };
 }
 
-/** @throws Error when no node answers there; the message says why */
+/** @throws Error when no node answers there; the message says why. UsageError for a worker on PostgreSQL */
 export async function connectHttp(address: HttpAddress): Promise<Transport> {
   const { status, body } = await requestJson(`${address.url}/health`, address);
   if (!isFields(body) || (status !== 200 && body.code === undefined))
     throw new Error('no node answers there');
+  if (body.store === 'postgres')
+    throw new UsageError(
+      `${address.url} is a worker on PostgreSQL, and admin is for the Raft store`,
+      `workers join and leave by themselves, and GET ${address.url}/members lists them`,
+    );
   return httpTransport(address);
 }

@@ -103,6 +103,8 @@ export class Database {
       constructor() {
         super({ ...next(), connectionTimeoutMillis });
         enforce(this, config);
+        // After a fault that the driver finds itself, such as a missing password, it would keep the connection open.
+        this.connection.once('error', () => this.connection.stream.destroy());
       }
     }
     // The next statement meets the same fault as an idle connection, and reports it.
@@ -342,7 +344,7 @@ export class Database {
     );
     if (lack !== undefined)
       throw this.#refusal(
-        `this user may not ${lack.privilege} ${schema}.${lack.table}`,
+        `this user lacks the right ${lack.privilege.toUpperCase()} on ${schema}.${lack.table}`,
         `connect as the owner of the schema ${schema}`,
       );
   }
@@ -356,7 +358,10 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/^28000/, 'check the user in the URL, and add sslmode=verify-full if the server wants TLS'],
   [/^28|wants a password/, 'check the user and the password in the URL, or in PGUSER and PGPASSWORD'],
   [/^3D000/, 'create it, or name another one'],
-  [/^42501/, 'let an administrator run CREATE SCHEMA $schema AUTHORIZATION USER, and connect as that user'],
+  [
+    /^42501/,
+    'connect as the owner of the schema $schema; an administrator makes one with CREATE SCHEMA $schema AUTHORIZATION USER',
+  ],
   [/^42/, 'the schema $schema has tables of another program; choose another schema'],
   [/^E(?!RR_)/, 'check the host and the port, and that the server runs'],
   [/does not support SSL/, 'turn TLS on in the server, or write sslmode=prefer'],
