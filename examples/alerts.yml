@@ -33,6 +33,26 @@ groups:
         annotations:
           summary: "Timers would shift by {{ $value | humanizeDuration }} if {{ $labels.instance }} became the leader."
 
+  - name: actorum-postgres
+    rules:
+      - alert: ActorumNoLease
+        expr: actorum_worker_has_lease == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the database. Its log has the reason."
+      - alert: ActorumUnownedPartitions
+        expr: sum by (job) (actorum_worker_partitions) < 256
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Some actors have no worker, and take no events.
+      - alert: ActorumDatabaseRollback
+        expr: sum by (job) (increase(actorum_database_rollbacks_total[1h])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The database has lost confirmed commits. Some actors are in earlier states.
+
   - name: actorum-actors
     rules:
       - alert: ActorumSuspendedActors
@@ -77,4 +97,4 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} events wait for actors that are suspended, paused or not created."
+          summary: "{{ $value }} events wait for a deploy, or for actors that are suspended, paused or not created."

@@ -439,14 +439,15 @@ export class Owner {
 
   /** A process with other code may get the actor soon, and take an event that this one has ignored. So that event is kept. */
   #deferred(name: string, cause: Cause, result: StepResult): StepResult {
-    const { event, ignoredIn: value, childStates, failure } = result;
-    const isMessage = cause.type === 'message';
+    const { deploy } = this.#host;
+    const { event, ignoredIn: value, childStates } = result;
     const receiver = childStates !== undefined ? { childStates } : value !== undefined && { value };
-    if (!receiver || event === undefined || failure !== undefined || !(isMessage || cause.type === 'send'))
-      return result;
+    if (!receiver || event === undefined || deploy === undefined) return result;
+    if (cause.type === 'message')
+      return deploy.holdsMessage(cause.message, event.type, receiver) ? { isHeld: true } : result;
     const [type] = partsOf(name);
-    if (!this.#host.deploy?.awaitsEvent(type, event.type, receiver, isMessage)) return result;
-    return isMessage ? { isHeld: true } : { event, refusal: unknownEvent(type, event.type) };
+    const isAwaited = cause.type === 'send' && deploy.awaitsEvent(type, event.type, receiver);
+    return isAwaited ? { event, refusal: unknownEvent(type, event.type) } : result;
   }
 
   #commit(batch: readonly Done[]): void {

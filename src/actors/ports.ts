@@ -1,4 +1,5 @@
 import type { AnyStateNode } from 'xstate';
+import type { OutboxMessage } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import type { Notice } from '../replica/notices.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
@@ -31,11 +32,10 @@ export type OwnerHost = {
 export type Deploy = {
   /** Whether another process has another version or other states for the type of this actor. */
   awaitsCode(name: string): boolean;
-  /**
-   * Whether another process has a transition for an event where this one has none.
-   * @param isMessage another actor has sent it
-   */
-  awaitsEvent(type: string, event: string, receiver: Receiver, isMessage?: boolean): boolean;
+  /** Whether another process has a transition for an event where this one has none. */
+  awaitsEvent(type: string, event: string, receiver: Receiver): boolean;
+  /** The same for an event of another actor. It tells the operator if the event waits, or is dropped after a deploy. */
+  holdsMessage(message: OutboxMessage, event: string, receiver: Receiver): boolean;
 };
 
 /** An actor in a known state, one in any state of its machine, or a child in these states. */

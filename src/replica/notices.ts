@@ -13,6 +13,7 @@ export type Notice = {
     | 'foreign message'
     | 'unreadable message'
     | 'failed actor'
+    | 'held event'
     | 'actor log'
     | 'clock skew';
   readonly text: string;

@@ -1,7 +1,9 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import type { OutboxMessage } from '../../../machines/durable/changes.ts';
 import { type ActorType, type ActorTypes, familyOf, statesOf } from '../../actors/actor-types.ts';
-import type { Deploy, Receiver } from '../../actors/ports.ts';
+import type { Deploy, OwnerHost, Receiver } from '../../actors/ports.ts';
 import { partsOf } from '../../actors/record.ts';
+import { titleOf } from '../../actors/step.ts';
 import { nodesOf } from '../../actors/xstate-internals.ts';
 import { hash } from '../../util/hash.ts';
 
@@ -11,30 +13,45 @@ import { hash } from '../../util/hash.ts';
  */
 export type Code = readonly (readonly [type: string, fingerprint: number, transitions: readonly number[]])[];
 
-/** The different codes of the workers that run, and of those that have joined after its start and left within a minute. */
-export type Codes = { readonly codes: readonly Code[]; readonly departed: readonly Code[] };
+/** The different codes of the workers that run, and of those that have left within ten minutes. */
+export type Codes = {
+  readonly codes: readonly Code[];
+  readonly departed: readonly (readonly [code: Code, secondsAgo: number])[];
+};
+
+/** By type, the transitions that other workers have, and this one lacks. */
+type Lacks = ReadonlyMap<string, ReadonlySet<number>>;
+
+/** A client can repeat its request. A message has one chance, so it waits so long for a worker that may only restart. */
+const RESTART_SECONDS = 60;
 
 /** Compares the machines of this worker with those of the others. They differ during a rolling deploy. */
 export class RollingDeploy implements Deploy {
   readonly code: Code;
   readonly #types: ActorTypes;
-  #codes: Codes['codes'] = [];
-  /** By type, the transitions that this worker lacks: of the workers that run, and also of those that have left. */
-  #lacking = { now: new Map<string, Set<number>>(), lately: new Map<string, Set<number>>() };
+  readonly #notify: OwnerHost['notify'];
+  #others: Codes = { codes: [], departed: [] };
+  /** Beside the workers that run, also beside those that may only restart, and beside all that are known. */
+  #lacks: { readonly [workers in 'running' | 'recent' | 'all']: Lacks };
+  /** The types for which the log says that messages wait. */
+  readonly #reported = new Set<string>();
 
-  constructor(types: ActorTypes) {
+  constructor({ types, notify }: Pick<OwnerHost, 'types' | 'notify'>) {
     this.#types = types;
+    this.#notify = notify;
     this.code = types.all.map((type) => [type.name, fingerprintOf(type), transitionsOf(type.machine)]);
+    this.#lacks = this.#compare();
   }
 
   /** @returns whether a message that was held may no longer need to wait */
-  follow({ codes, departed }: Codes): boolean {
-    const before = this.#lacking.lately;
-    this.#codes = codes;
-    this.#lacking = { now: this.#lacks(codes), lately: this.#lacks([...codes, ...departed]) };
-    return [...before].some(([type, some]) =>
-      [...some].some((one) => !this.#lacking.lately.get(type)?.has(one)),
-    );
+  follow(others: Codes): boolean {
+    const before = this.#lacks.recent;
+    this.#others = others;
+    this.#lacks = this.#compare();
+    const { recent } = this.#lacks;
+    const hasEnded = [...before].some(([type, some]) => [...some].some((one) => !recent.get(type)?.has(one)));
+    if (hasEnded) this.#reported.clear();
+    return hasEnded;
   }
 
   awaitsCode(name: string): boolean {
@@ -43,26 +60,57 @@ export class RollingDeploy implements Deploy {
     // Only a worker that has the type forwards a request for it, and it may have joined since the latest renewal.
     return (
       own === undefined ||
-      this.#codes.some((code) => code.some(([one, other]) => one === type && other !== own))
+      this.#others.codes.some((code) => code.some(([one, other]) => one === type && other !== own))
     );
   }
 
-  awaitsEvent(type: string, event: string, receiver: Receiver, isMessage = false): boolean {
-    // A client can repeat its request. A message has one chance, so it also waits for a worker that restarts.
-    const lacking = this.#lacking[isMessage ? 'lately' : 'now'].get(type);
-    const machine = this.#types.get(type)?.machine;
-    if (lacking === undefined || lacking.size === 0 || machine === undefined) return false;
+  awaitsEvent(type: string, event: string, receiver: Receiver): boolean {
+    return this.#isAmong(this.#lacks.running, type, event, receiver);
+  }
+
+  holdsMessage({ from, to }: OutboxMessage, event: string, receiver: Receiver): boolean {
+    const [type] = partsOf(to);
+    if (!this.#isAmong(this.#lacks.all, type, event, receiver)) return false;
+    const what = `${titleOf(to)} does not take ${event} from ${titleOf(from)}`;
+    if (!this.#isAmong(this.#lacks.recent, type, event, receiver)) {
+      const text = `${what}, so the event is dropped. The workers that would take it have left`;
+      this.#notify({ kind: 'failed actor', actor: to, text });
+      return false;
+    }
+    if (!this.#reported.has(type)) {
+      const text = `${what}, and the code of another worker does. Such events, and all behind them, wait until the deploy has ended; the view waiting_events lists them`;
+      this.#notify({ kind: 'held event', actor: to, text });
+      this.#reported.add(type);
+    }
+    return true;
+  }
+
+  #isAmong(lacks: Lacks, type: string, event: string, receiver: Receiver): boolean {
+    const [transitions, machine] = [lacks.get(type), this.#types.get(type)?.machine];
+    if (!transitions?.size || machine === undefined) return false;
     return placesOf(machine, receiver).some((place) =>
-      descriptorsOf(event).some((one) => lacking.has(hash(0, `${place} ${one}`))),
+      descriptorsOf(event).some((one) => transitions.has(hash(0, `${place} ${one}`))),
     );
   }
 
-  #lacks(codes: readonly Code[]): Map<string, Set<number>> {
+  #compare() {
+    return {
+      running: this.#lacksOf(null),
+      recent: this.#lacksOf(RESTART_SECONDS),
+      all: this.#lacksOf(Number.POSITIVE_INFINITY),
+    };
+  }
+
+  /** @param seconds workers that have left within this time count, too */
+  #lacksOf(seconds: number | null): Lacks {
+    const { codes, departed } = this.#others;
+    const left = departed.flatMap(([code, ago]) => (seconds !== null && ago < seconds ? code : []));
+    const others = [...codes.flat(), ...left];
     return new Map(
       this.code.map(([type, , own]) => {
-        const all = new Set(codes.flat().flatMap(([one, , others]) => (one === type ? others : [])));
-        for (const one of own) all.delete(one);
-        return [type, all];
+        const lacking = new Set(others.flatMap(([one, , transitions]) => (one === type ? transitions : [])));
+        for (const one of own) lacking.delete(one);
+        return [type, lacking];
       }),
     );
   }

@@ -179,14 +179,13 @@ create function abort_restore() returns void ${WRITES} as $$ begin
   update store set restore_time = null, restore_parts = -1 where is_one;
 end $$;
 
-create function topology(own text default null) returns json ${READS} as $$ begin
+create function topology() returns json ${READS} as $$ begin
   return (select json_build_object(
     'version', version, 'cluster', cluster, 'joins', joins,
     'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
     'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
-    'departed', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions
-      where ended_at > now() - interval '1 minute' and joined_at > (
-        select min(joined_at) from sessions where process = (select process from sessions where session = own))) s),
+    'departed', (select coalesce(json_agg(json_build_array(code::json, extract(epoch from now() - ended_at))), '[]') from (
+      select code, max(ended_at) ended_at from sessions where ended_at > now() - interval '10 minutes' group by code) s),
     'sessions', (select coalesce(json_agg(json_build_object(
         'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
       from sessions where ended_at is null),
@@ -263,7 +262,7 @@ begin
   expired := array(
     select session from sessions where ended_at is null and expires_at < clock_timestamp() for update skip locked);
   if expired <> '{}' then perform end_sessions(expired); end if;
-  return topology(own);
+  return topology();
 end $$;
 
 create function acquire(own text, share int) returns json ${WRITES} as $$ begin
@@ -592,6 +591,11 @@ create view history as
     snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context
   from steps s join actor_rows a using (name), as_jsonb(s.view) snapshot, as_jsonb('{' || s.cause || '}') step
   where s.index >= a.born and s.number >= a.first_step;
+
+create view waiting_events as
+  select sent ->> 'to' as receiver, row_number() over (partition by sent ->> 'to' order by position, index, place) as place,
+    sent ->> 'from' as sender, as_jsonb(sent ->> 'event') as event
+  from outbox, as_jsonb(message) sent;
 `;
 
 /** The migration at place `n` leads to the version `n + 1`. */

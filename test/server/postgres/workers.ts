@@ -1,0 +1,60 @@
+import { expect, onTestFinished, vi } from 'vitest';
+import { createLogger } from '../../../src/host/log.ts';
+import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
+import { Database } from '../../../src/server/postgres/database.ts';
+import { newSchema } from '../../support/postgres.ts';
+import { ownNodes } from '../own-nodes.ts';
+import { alarm, listener, register } from './machines.ts';
+
+/** Workers in this process, for the tests of the PostgreSQL store. */
+
+export const PATIENT = { timeout: 60_000, interval: 20 };
+export const ACTORS = { register, alarm, listener };
+export const range = (count: number) => Array.from({ length: count }, (_, place) => place);
+export const write = (value: unknown) => ({ type: 'WRITE', value });
+
+/** Workers on a new schema of the shared server. */
+export async function workers(count = 1, actors: NodeOptions['actors'] = ACTORS, more: NodeOptions = {}) {
+  const { server, store, storeSchema } = await newSchema();
+  const nodes = await ownNodes(actors, count, { store, storeSchema, ...more });
+  const shares = async () =>
+    (await nodes.ask('GET', '/members')).body.workers.map((one: { partitions: number }) =>
+      Math.round(256 / one.partitions),
+    );
+  await expect.poll(shares, PATIENT).toEqual(range(count).map(() => count));
+  const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
+  return { ...nodes, server, store, storeSchema, sql };
+}
+
+/** One more worker, until the end of the test. */
+export async function worker(options: NodeOptions): Promise<EmbeddedNode> {
+  const node = await startNode({
+    http: '127.0.0.1:0',
+    actors: ACTORS,
+    logLevel: 'silent',
+    leaseMs: 20_000,
+    ...options,
+  });
+  onTestFinished(() => node.stop());
+  return node;
+}
+
+export function connected(store: string, schema: string): Database {
+  const database = new Database({
+    store,
+    schema,
+    timeoutMs: 3000,
+    option: 'store',
+    log: createLogger('silent'),
+  });
+  onTestFinished(() => database.close());
+  return database;
+}
+
+/** What the process writes to a stream, until the end of the test. */
+export function captured(stream = process.stderr): string[] {
+  const lines: string[] = [];
+  const spy = vi.spyOn(stream, 'write').mockImplementation((line) => lines.push(String(line)) > 0);
+  onTestFinished(() => spy.mockRestore());
+  return lines;
+}
