@@ -52,7 +52,7 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
       const beganMs = monotonicMs();
       if (beganMs > cpu.atMs + BATCH_MS) cpu = { usage: process.cpuUsage(), atMs: beganMs };
       let ended = null as { readonly errors: readonly unknown[] } | null;
-      entry.run = () => {
+      const run = () => {
         try {
           batch(() => monotonicMs() < beganMs + BATCH_MS);
           ended = { errors: [] };
@@ -60,6 +60,9 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
           ended = { errors: [error] };
         }
       };
+      // V8 allocates a function among the old objects if its literal is assigned to a property. The whole batch would then
+      // survive until the next major collection (findings/v8-pretenures-assigned-functions.sh).
+      entry.run = run;
       const { exit } = process;
       if (!mayExit) process.exit = refuseExit;
       // The call is synchronous.

@@ -88,24 +88,28 @@ export function createRoot(name: string, host: SystemHost): Actor {
   identify(root, name, name);
   const { system } = root;
   const { get } = system;
-  system.host = host;
-  system.get = (systemId) => get(systemId) ?? host.find(systemId);
-  system._relay = (source, target, event) => host.relay(source, target, event);
-  system._sendInspectionEvent = ({ type, actorRef, action, _transitions = [] }) => {
-    if (type === '@xstate.actor') host.onActor(actorRef);
-    else if (action?.type === 'xstate.sendTo') host.onSendTo(actorRef, action.params?.to);
-    else if (type === '@xstate.microstep') {
-      host.onMicrostep(
-        actorRef,
-        _transitions.some(({ target, actions }) => target !== undefined || actions.length > 0),
-      );
-    }
+  // Functions that are assigned one by one would keep each step alive, as in `openSandbox`.
+  const replaced: Partial<System> = {
+    host,
+    get: (systemId) => get(systemId) ?? host.find(systemId),
+    _relay: (source, target, event) => host.relay(source, target, event),
+    _sendInspectionEvent({ type, actorRef, action, _transitions = [] }) {
+      if (type === '@xstate.actor') host.onActor(actorRef);
+      else if (action?.type === 'xstate.sendTo') host.onSendTo(actorRef, action.params?.to);
+      else if (type === '@xstate.microstep') {
+        host.onMicrostep(
+          actorRef,
+          _transitions.some(({ target, actions }) => target !== undefined || actions.length > 0),
+        );
+      }
+    },
+    scheduler: {
+      schedule: (...given: Parameters<SystemHost['schedule']>) => host.schedule(...given),
+      cancel: (source: Actor, id: unknown) => host.cancel(source, String(id)),
+      cancelAll: (source: Actor) => host.cancel(source),
+    },
   };
-  system.scheduler = {
-    schedule: (...given: Parameters<SystemHost['schedule']>) => host.schedule(...given),
-    cancel: (source: Actor, id: unknown) => host.cancel(source, String(id)),
-    cancelAll: (source: Actor) => host.cancel(source),
-  };
+  Object.assign(system, replaced);
   return root;
 }
 

@@ -63,3 +63,20 @@ it.each([
 ])('a stray error %s', (_, ownsProcess, code, ending) => {
   expect(run(ownsProcess, code)).toEqual(ending);
 });
+
+it('lets a minor collection free the objects of a batch and of its actors', () => {
+  const code = `
+    const { getHeapSpaceStatistics, setFlagsFromString } = await import('node:v8');
+    setFlagsFromString('--expose-gc');
+    const gc = (await import('node:vm')).runInNewContext('gc');
+    const oldBytes = () => getHeapSpaceStatistics().find((space) => space.space_name === 'old_space').space_used_size;
+    const batch = (nowMs) => sandbox.run(() => new LiveActor({ standIns: null }, {}, 't/a', { nowMs }));
+    gc();
+    const before = oldBytes();
+    for (let count = 0; count < 100; count += 1) {
+      batch(new Array(10_000).fill(count));
+      gc({ type: 'minor' });
+    }
+    console.log(oldBytes() - before < 4e6)`;
+  expect(run(true, code)).toEqual([0, 'true\n']);
+});
