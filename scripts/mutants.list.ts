@@ -1236,8 +1236,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an older worker drops a new event of another actor',
     file: 'src/actors/owner.ts',
-    search: 'receiver) ? { isHeld: true } : result;',
-    replace: 'receiver) ? result : result;',
+    search: 'return isHeld ? { isHeld } : result;',
+    replace: 'return result;',
     test: 'test/server/postgres/deploy.test.ts',
     title: 'and deliver it in its order after the deploy',
   },

@@ -7,6 +7,7 @@ import {
 } from '../../machines/durable/changes.ts';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
+import type { Notice } from '../replica/notices.ts';
 import { reusedKey } from '../replica/raft/idempotency.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { innerFrames } from '../util/format.ts';
@@ -105,7 +106,7 @@ export class Owner {
   #pollMs = Number.POSITIVE_INFINITY;
   /** What the user's code has sent and logged. It is taken up outside of the sandbox. */
   readonly #later: (readonly [name: string, cause: Cause])[] = [];
-  readonly #lines: string[] = [];
+  readonly #notices: Notice[] = [];
   #isWorking = false;
   /** The user's code has passed its deadline, and the node catches up on its other work. */
   #isResting = false;
@@ -202,7 +203,10 @@ export class Owner {
     return { nowMs: this.#host.wallMs(), epoch, token, log: this.#log, sendLater: this.#sendLater };
   }
 
-  readonly #log: StepContext['log'] = (name, text) => void this.#lines.push(`${titleOf(name)}: ${text}`);
+  readonly #notifyLater = (notice: Notice): void => void this.#notices.push(notice);
+
+  readonly #log: StepContext['log'] = (name, text) =>
+    this.#notifyLater({ kind: 'actor log', text: `${titleOf(name)}: ${text}` });
 
   /** The user's code calls this, also within a step that may be interrupted. So it only notes the event. */
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
@@ -222,8 +226,9 @@ export class Owner {
     for (const [name, cause] of this.#later.splice(0)) this.#submit(name, cause);
     if (!this.#isResting && this.#queue.length > 0 && this.#hasRoom()) this.#commit(this.#runBatch(most));
     this.#isWorking = false;
-    for (const text of this.#lines.splice(0).slice(0, MAX_BATCH))
-      this.#host.notify({ kind: 'actor log', text });
+    let lines = 0;
+    for (const notice of this.#notices.splice(0))
+      if (notice.kind !== 'actor log' || ++lines <= MAX_BATCH) this.#host.notify(notice);
     const hasWork = this.#later.length > 0 || this.#invocations.hasWork;
     if (hasWork || (this.#queue.length > 0 && this.#hasRoom())) this.#host.wake();
   }
@@ -443,8 +448,10 @@ export class Owner {
     const { event, ignoredIn: value, childStates } = result;
     const receiver = childStates !== undefined ? { childStates } : value !== undefined && { value };
     if (!receiver || event === undefined || deploy === undefined) return result;
-    if (cause.type === 'message')
-      return deploy.holdsMessage(cause.message, event.type, receiver) ? { isHeld: true } : result;
+    if (cause.type === 'message') {
+      const isHeld = deploy.holdsMessage(cause.message, event.type, receiver, this.#notifyLater);
+      return isHeld ? { isHeld } : result;
+    }
     const [type] = partsOf(name);
     const isAwaited = cause.type === 'send' && deploy.awaitsEvent(type, event.type, receiver);
     return isAwaited ? { event, refusal: unknownEvent(type, event.type) } : result;

@@ -34,8 +34,13 @@ export type Deploy = {
   awaitsCode(name: string): boolean;
   /** Whether another process has a transition for an event where this one has none. */
   awaitsEvent(type: string, event: string, receiver: Receiver): boolean;
-  /** The same for an event of another actor. It tells the operator if the event waits, or is dropped after a deploy. */
-  holdsMessage(message: OutboxMessage, event: string, receiver: Receiver): boolean;
+  /** The same for an event of another actor. @param notify hears if the event waits, or is dropped after a deploy */
+  holdsMessage(
+    message: OutboxMessage,
+    event: string,
+    receiver: Receiver,
+    notify: OwnerHost['notify'],
+  ): boolean;
 };
 
 /** An actor in a known state, one in any state of its machine, or a child in these states. */

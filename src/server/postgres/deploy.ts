@@ -29,16 +29,14 @@ const RESTART_SECONDS = 60;
 export class RollingDeploy implements Deploy {
   readonly code: Code;
   readonly #types: ActorTypes;
-  readonly #notify: OwnerHost['notify'];
   #others: Codes = { codes: [], departed: [] };
   /** Beside the workers that run, also beside those that may only restart, and beside all that are known. */
   #lacks: { readonly [workers in 'running' | 'recent' | 'all']: Lacks };
   /** The types for which the log says that messages wait. */
   readonly #reported = new Set<string>();
 
-  constructor({ types, notify }: Pick<OwnerHost, 'types' | 'notify'>) {
+  constructor(types: ActorTypes) {
     this.#types = types;
-    this.#notify = notify;
     this.code = types.all.map((type) => [type.name, fingerprintOf(type), transitionsOf(type.machine)]);
     this.#lacks = this.#compare();
   }
@@ -68,18 +66,23 @@ export class RollingDeploy implements Deploy {
     return this.#isAmong(this.#lacks.running, type, event, receiver);
   }
 
-  holdsMessage({ from, to }: OutboxMessage, event: string, receiver: Receiver): boolean {
+  holdsMessage(
+    { from, to }: OutboxMessage,
+    event: string,
+    receiver: Receiver,
+    notify: OwnerHost['notify'],
+  ): boolean {
     const [type] = partsOf(to);
     if (!this.#isAmong(this.#lacks.all, type, event, receiver)) return false;
     const what = `${titleOf(to)} does not take ${event} from ${titleOf(from)}`;
     if (!this.#isAmong(this.#lacks.recent, type, event, receiver)) {
       const text = `${what}, so the event is dropped. The workers that would take it have left`;
-      this.#notify({ kind: 'failed actor', actor: to, text });
+      notify({ kind: 'failed actor', actor: to, text });
       return false;
     }
     if (!this.#reported.has(type)) {
       const text = `${what}, and the code of another worker does. Such events, and all behind them, wait until the deploy has ended; the view waiting_events lists them`;
-      this.#notify({ kind: 'held event', actor: to, text });
+      notify({ kind: 'held event', actor: to, text });
       this.#reported.add(type);
     }
     return true;

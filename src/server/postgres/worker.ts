@@ -111,7 +111,7 @@ export class Worker {
 
   constructor(options: WorkerOptions) {
     this.#options = options;
-    this.deploy = new RollingDeploy(options);
+    this.deploy = new RollingDeploy(options.types);
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start(undefined);
   }

@@ -318,10 +318,7 @@ describe.skipIf(!hasPostgres)('workers with different code', () => {
       const fetches = vi.spyOn(PostgresStore.prototype, 'fetchMessages');
       onTestFinished(() => fetches.mockRestore());
       await expect.poll(() => fetches.mock.contexts.length, PATIENT).toBeGreaterThan(0);
-      const { code } = new RollingDeploy({
-        types: new ActorTypes([{ name: 'inbox', machine: inbox('NEW') }]),
-        notify() {},
-      });
+      const { code } = new RollingDeploy(new ActorTypes([{ name: 'inbox', machine: inbox('NEW') }]));
       const to = `inbox/${inboxId}`;
       const message = JSON.stringify({ id: 'm', from: 'teller/a', to, event: '{"type":"NEW"}' });
       await server.sql(`set search_path = ${storeSchema};
