@@ -5,7 +5,11 @@ export class UsageError extends Error {
 
   constructor(message: string, hint: string) {
     // The URL of a database may have a password, and may be given in any wrong place.
-    super(message.replace(/(postgres(?:ql)?:\/\/)\S*[^\s"',]/gi, '$1…'));
+    super(
+      message
+        .replace(/(postgres(?:ql)?:\/\/).*@/is, '$1…@')
+        .replace(/(?<=[?&]\w*password=)[^\s&]*[^\s&"]/gi, '…'),
+    );
     this.hint = hint;
   }
 }
