@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # @nats-io/transport-node 3.4.0 declares Node 18 or later, but pins @nats-io/nuid 3.0.0, which declares Node 22.
 # Seen: ">= 18.0.0" and ">= 22.x". So npm warns on Node 20, and refuses to install it with --engine-strict.
-# package.json stays at 3.3, whose packages all declare Node 18.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -73,11 +73,6 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       summary: 'check a history from a file, also one of Jepsen or Maelstrom',
       load: async () => (await import('./verify.ts')).verifyCommand,
     },
-    worker: {
-      summary: 'simulate seeds for "actorum sim" on another machine',
-      load: async () => (await import('./worker.ts')).workerCommand,
-      exits: true,
-    },
   },
   'See:': {
     charts: {

@@ -16,7 +16,7 @@ const amount = number(0, 1e9);
 /** Each option but --actors and --config is a field of `NodeOptions`, and is checked there. */
 const SERVE = command(
   'serve',
-  'Runs a node of a cluster with durable actors and a key-value store. Applications use it over HTTP, and nodes find each other over TCP or NATS.',
+  'Runs a node of a cluster with durable actors and a key-value store. Applications use it over HTTP, and nodes find each other over TCP.',
 )
   .option(
     '--actors <file>',
@@ -32,8 +32,6 @@ const SERVE = command(
   .option('--join <url>', 'become a member of a running cluster, through the HTTP address of any member')
   .option('--data-dir <dir>', 'the directory for durable state (default: actorum-data/NAME)')
   .option('--http <address>', 'the address for applications and operators', DEFAULTS.http)
-  .option('--transport <way>', 'how nodes reach each other: tcp, or nats://HOST:PORT', DEFAULTS.transport)
-  .option('--nats-creds <file>', 'the credentials file for the NATS server')
   .option(
     '--listen <address>',
     'the address for other nodes (default: the one in --cluster, or the port after that of --http)',
@@ -124,7 +122,7 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
   return { ...checkOptions({ ...fields, tls }, flagOf), actors };
 }
 
-/** `n1=10.0.0.1:7071,n2=10.0.0.2:7071`. With NATS, the names are enough. */
+/** `n1=10.0.0.1:7071,n2=10.0.0.2:7071`. */
 function membersIn(text: string): { readonly [node: string]: string } {
   const members = new Map<string, string>();
   for (const part of text.split(',')) {

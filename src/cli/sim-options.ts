@@ -61,7 +61,7 @@ const SIM = command(
     new Option(
       '--actors <file>',
       'run the XState machines of this module as durable actors (docs/test-your-actors.md)',
-    ).conflicts(['workload', 'valueBytes', 'workers']),
+    ).conflicts(['workload', 'valueBytes']),
   )
   .option('--seed <n>', 'seed of the run (default: random, printed)', seed)
   .option(
@@ -79,7 +79,6 @@ const SIM = command(
   .option('--json', 'print the result as JSON only')
   .option('--help-all', 'also explain each fault, and the less common options')
   .optionsGroup(RARE)
-  .option('--workers <nats-url>', 'let other machines simulate the seeds: see "actorum worker --help"')
   .option('--tail', 'print the end of the event log even after a success')
   .option('--no-accelerate', 'let XState execute the charts: the same run, more slowly')
   .addHelpText('after', helpList('Faults:', FAULTS.map(faultHelp)))
@@ -115,9 +114,6 @@ export function readArguments(args: readonly string[]) {
       'leave --test-count out, or use --trace FILE instead',
     );
   }
-  if (given.workers !== undefined && given.jobs !== undefined) {
-    throw new UsageError('--jobs has no effect with --workers', 'give it to each "actorum worker"');
-  }
   return {
     /** The options that were given. The seed draws the others. */
     fixed: readFixed({ ...runTexts(SIM, given), actors }),
@@ -126,8 +122,6 @@ export function readArguments(args: readonly string[]) {
     runs,
     /** The number of processes; null for one per core. */
     jobs: given.jobs ?? null,
-    /** The NATS server through which other machines get seeds. */
-    workers: given.workers ?? null,
     verbose: given.verbose === true,
     tail: given.tail === true,
     explain: given.explain === true,

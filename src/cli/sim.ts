@@ -48,9 +48,7 @@ export async function simCommand(args: readonly string[], openPool = processPool
   const seed = given.seed ?? freshSeed();
   if (given.runs === 1) return runOne(given, seed);
   const jobs = given.jobs ?? availableParallelism();
-  if (given.workers === null) return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors));
-  const { RemoteWorkers } = await import('../testing/simulator/remote/dispatch.ts');
-  return runMany(given, seed, await RemoteWorkers.open<Task, Reply>(given.workers, warn));
+  return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors));
 }
 
 /** Lets this process perform runs with the machines of a module. */

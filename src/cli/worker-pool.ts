@@ -2,14 +2,13 @@ import { Tinypool } from 'tinypool';
 import type { Reply, Task } from '../testing/simulator/task.ts';
 import { UsageError } from '../util/usage.ts';
 
-/** Workers that perform the runs of `actorum sim`: processes of this machine, or `RemoteWorkers`. */
+/** Workers that perform the runs of `actorum sim`. */
 export type WorkerPool = {
   /**
-   * @param signal ends the task, and its process if it has begun
    * @returns null if the task's process has ended before the task, as when memory runs out
    * @throws UsageError if no process can be started
    */
-  run(task: Task, signal?: AbortSignal): Promise<Reply | null>;
+  run(task: Task): Promise<Reply | null>;
   /** Ends all tasks at once. */
   close(): Promise<void>;
 };
@@ -42,8 +41,8 @@ export function processPool(processes: number, actors = '', worker: URL = WORKER
     void close();
   });
   return {
-    async run(task, signal) {
-      const reply = hasFailed ? null : await pool.run(task, signal && { signal }).catch(() => null);
+    async run(task) {
+      const reply = hasFailed ? null : await pool.run(task).catch(() => null);
       if (reply !== null || !hasFailed) return reply;
       throw new UsageError('a worker process ended before its first run', 'try a smaller --jobs');
     },

@@ -8,7 +8,6 @@ import { randomId } from '../host/entropy.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { readClientTokens } from '../host/token.ts';
-import { NATS_RULE, readNatsAddress } from '../transport/nats-address.ts';
 import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import type { Authorize } from './authorization.ts';
@@ -31,10 +30,7 @@ export type NodeOptions = {
   readonly leaseMs?: number | undefined;
   /** Where other workers on PostgreSQL reach this one, if that is not `listen`. */
   readonly advertise?: string | undefined;
-  /**
-   * All first members, and where other nodes reach them: `{ n1: '10.0.0.1:7071' }`. With NATS the addresses may be
-   * empty. Default: this node alone.
-   */
+  /** All first members, and where other nodes reach them: `{ n1: '10.0.0.1:7071' }`. Default: this node alone. */
   readonly cluster?: { readonly [node: string]: string } | undefined;
   /** Become a member of a running cluster, through the HTTP address of any member. */
   readonly join?: string | undefined;
@@ -44,10 +40,6 @@ export type NodeOptions = {
   readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] } | undefined;
   /** The address of the HTTP interface; `127.0.0.1:7070` by default. Port 0 takes any free port. */
   readonly http?: string | undefined;
-  /** How nodes reach each other: `tcp` (default), or `nats://HOST:PORT`. */
-  readonly transport?: string | undefined;
-  /** The credentials file for the NATS server. */
-  readonly natsCreds?: string | undefined;
   /** The address for other nodes. Default: the one in `cluster`, or the port after that of `http`. */
   readonly listen?: string | undefined;
   /** Only nodes with the same name connect to each other; `actorum` by default. */
@@ -84,7 +76,6 @@ export const DEFAULTS = {
   storeSchema: 'actorum',
   leaseMs: 3000,
   http: '127.0.0.1:7070',
-  transport: 'tcp',
   clusterName: 'actorum',
   logLevel: 'warn',
   logFormat: 'text',
@@ -143,14 +134,6 @@ const FIELDS = {
   dataDir: v.optional(text('the path of a directory')),
   actors: v.optional(v.custom(isRecord, 'machines by the names of their types, such as { order }')),
   http: v.optional(address, DEFAULTS.http),
-  transport: v.optional(
-    text(
-      `tcp, or the address of a NATS server: ${NATS_RULE}`,
-      (way) => way === 'tcp' || natsIn(way) !== null,
-    ),
-    DEFAULTS.transport,
-  ),
-  natsCreds: v.optional(file),
   listen: v.optional(address),
   clusterName: v.optional(text('a name'), DEFAULTS.clusterName),
   tls: v.optional(v.object({ cert: pemFile, key: pemFile, ca: pemFile }, 'the files cert, key and ca')),
@@ -185,7 +168,7 @@ export type ServeOptions = ReturnType<typeof checkOptions>;
 /** @throws UsageError that names the option, its value and what is allowed */
 export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => field) {
   const given = fieldsOf(options, nameOf);
-  const { id, transport, electionTimeoutMs, heartbeatMs } = given;
+  const { id, electionTimeoutMs, heartbeatMs } = given;
   if (given.join !== undefined && given.cluster !== undefined) {
     throw new UsageError(
       `${nameOf('join')} and ${nameOf('cluster')} exclude each other`,
@@ -209,7 +192,6 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     }
   };
   const postgres = postgresOf(given, nameOf);
-  const isNats = transport !== 'tcp';
   const members = membersOf(given, nameOf);
   const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
   // Other machines can reach the node where its clients do.
@@ -221,9 +203,9 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
   const pem = (part: 'cert' | 'key' | 'ca') => read(`tls.${part}`, given.tls?.[part] ?? '', textIn);
   const tls = given.tls === undefined ? null : { cert: pem('cert'), key: pem('key'), ca: pem('ca') };
   const tokens = given.tokenFile === undefined ? null : read('tokenFile', given.tokenFile, readClientTokens);
-  // With TLS the certificates identify the nodes, and with NATS its server does.
+  // With TLS the certificates identify the nodes.
   const secrets =
-    tokens === null || tls !== null || isNats
+    tokens === null || tls !== null
       ? null
       : tokens.filter(({ rights }) => rights === 'admin').map((token) => token.text);
   if (secrets?.length === 0 && (given.join !== undefined || Object.keys(members).length > 1)) {
@@ -243,9 +225,6 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     stepTimeoutMs: stepTimeoutOf(given, nameOf),
     maxPromises: given.maxPromises,
     http,
-    nats: isNats
-      ? { url: transport, credentials: given.natsCreds && read('natsCreds', given.natsCreds, textIn) }
-      : null,
     listen,
     /** Another port is as good. */
     isAnyPort: listen === usual && isLoopback(given.http),
@@ -325,8 +304,8 @@ function postgresOf(given: Fields, nameOf: NameOf) {
     );
   }
   const stray =
-    (['cluster', 'join', 'dataDir', 'natsCreds'] as const).find((field) => given[field] !== undefined) ??
-    (['transport', 'clusterName', 'electionTimeoutMs', 'heartbeatMs'] as const).find(
+    (['cluster', 'join', 'dataDir'] as const).find((field) => given[field] !== undefined) ??
+    (['clusterName', 'electionTimeoutMs', 'heartbeatMs'] as const).find(
       (field) => given[field] !== DEFAULTS[field],
     );
   if (stray === undefined) return { store, schema, leaseMs, advertise };
@@ -340,17 +319,9 @@ function postgresOf(given: Fields, nameOf: NameOf) {
  * Refuses connections between machines without TLS, unless `insecure` allows them.
  * @returns whether other machines can reach this node
  */
-function checkExposure({ http, transport, tls, insecure }: Fields, listen: string, nameOf: NameOf): boolean {
-  const nats = natsIn(transport);
+function checkExposure({ http, tls, insecure }: Fields, listen: string, nameOf: NameOf): boolean {
   const orInsecure = `${nameOf('insecure')} in a network that you trust`;
-  const farServer = nats?.servers.find((server) => !isLoopback(server));
-  if (farServer !== undefined && !nats?.needsTls && !insecure) {
-    throw new UsageError(
-      `${nameOf('transport')} leads to another machine, ${farServer}, without TLS`,
-      `write tls:// instead of nats://, or add ${orInsecure}`,
-    );
-  }
-  const open = !isLoopback(http) ? 'http' : nats === null && !isLoopback(listen) ? 'listen' : null;
+  const open = !isLoopback(http) ? 'http' : !isLoopback(listen) ? 'listen' : null;
   if (open === null || tls !== undefined || insecure) return open !== null;
   throw new UsageError(
     `${nameOf(open)} ${readHostAndPort({ http, listen }[open])?.host} is open to other machines, and there is no TLS`,
@@ -378,11 +349,11 @@ function stepTimeoutOf(given: Fields, nameOf: NameOf): number {
   );
 }
 
-/** The first members and their addresses; an empty address if NATS finds them. */
-function membersOf({ cluster, id, transport }: Fields, nameOf: NameOf): { readonly [node: string]: string } {
+/** The first members and their addresses. */
+function membersOf({ cluster, id }: Fields, nameOf: NameOf): { readonly [node: string]: string } {
   if (cluster === undefined) return {};
   for (const [name, place] of Object.entries(cluster)) {
-    if (name !== '' && (transport !== 'tcp' || readHostAndPort(place) !== null)) continue;
+    if (name !== '' && readHostAndPort(place) !== null) continue;
     throw new UsageError(
       `${nameOf('cluster')} has "${name}" at "${place}"`,
       'each node needs a name, a host and a port, such as n1 at 10.0.0.1:7071',
@@ -395,7 +366,6 @@ function membersOf({ cluster, id, transport }: Fields, nameOf: NameOf): { readon
   );
 }
 
-const natsIn = (transport: string) => (transport.includes('://') ? readNatsAddress(transport) : null);
 const textIn = (path: string) => readFileSync(path, 'utf8');
 
 function isRecord(value: unknown): value is object {

@@ -151,8 +151,8 @@ export async function serve(
  * member and has lost its directory. Alone, it would acknowledge writes that the others never get.
  */
 async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
-  const { id, members, clusterName, listen, nats } = options;
-  const hasNewAddress = nats === null && listen.endsWith(':0');
+  const { id, members, clusterName, listen } = options;
+  const hasNewAddress = listen.endsWith(':0');
   if (namesOf(members, id).length > 1 || hasNewAddress) return false;
   const transport = await openTransport(options, members, {
     id,
@@ -161,10 +161,8 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
     onWarning: log.warn,
   });
   await pause(LISTENING_MS);
-  // Members connect over TCP also while they have nothing to send. Over NATS, all nodes hear each other.
-  const isCalled = transport
-    .peers()
-    .some(({ received, silentMs }) => (nats ? received > 0 : silentMs !== null));
+  // Members connect also while they have nothing to send.
+  const isCalled = transport.peers().some(({ silentMs }) => silentMs !== null);
   await transport.close();
   return isCalled;
 }
@@ -213,14 +211,10 @@ function isMember(node: NetworkNode): boolean {
 
 /** @throws UsageError when the address cannot be used */
 async function openTransport(
-  { dataDir, listen, isAnyPort, members, tls, secrets, nats, nameOf }: ServeOptions,
+  { dataDir, listen, isAnyPort, members, tls, secrets, nameOf }: ServeOptions,
   peers: Addresses,
   options: TransportOptions,
 ): Promise<PeerTransport> {
-  if (nats !== null) {
-    const { openNats } = await import('../transport/nats.ts');
-    return openNats({ ...options, ...nats, tls });
-  }
   const file = join(dataDir, FILE);
   const onAddresses = (addresses: Addresses) => {
     writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });

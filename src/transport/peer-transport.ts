@@ -1,6 +1,6 @@
 import type { Line } from '../host/lines.ts';
 
-/** How the nodes of `actorum serve` reach each other, over TCP (tcp.ts) or NATS (nats.ts). */
+/** How the nodes of `actorum serve` reach each other. tcp.ts implements it. */
 
 /** What is known of another node. */
 export type PeerState = {
@@ -43,13 +43,13 @@ export type PeerTransport = {
    */
   readonly isTransferring: boolean;
   peers(): readonly PeerState[];
-  /** Adds addresses of other nodes (TCP only), such as that of a new member. */
+  /** Adds addresses of other nodes, such as that of a new member. */
   learn(addresses: Addresses): void;
   /** Sends what waits, for a moment, and closes all connections. */
   close(): Promise<void>;
 };
 
-/** What both transports need. */
+/** The name of a node, and the callbacks of its transport. */
 export type TransportOptions = {
   /** The name of this node. */
   readonly id: string;

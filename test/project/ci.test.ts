@@ -44,7 +44,6 @@ describe('.ci/run', () => {
   const INSTALLS = [
     'update',
     'install -y --no-install-recommends chromium-headless-shell',
-    'install -y --no-install-recommends nats-server',
     'install -y --no-install-recommends openssl',
     'install -y --no-install-recommends python3',
     'install -y --no-install-recommends prometheus',
@@ -62,7 +61,7 @@ describe('.ci/run', () => {
   });
 
   it('installs nothing if all is there, and CHROMIUM names a browser', () => {
-    for (const program of ['nats-server', 'initdb', 'pgbouncer', 'openssl', 'python3', 'promtool', 'ruby'])
+    for (const program of ['initdb', 'pgbouncer', 'openssl', 'python3', 'promtool', 'ruby'])
       standIn(program, '');
     expect(run(WELL, { ...bareMachine(), CHROMIUM: '/somewhere/chrome' })).toEqual([
       '12 passed, 0 failed',

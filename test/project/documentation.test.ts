@@ -18,7 +18,6 @@ import { serveCommand } from '../../src/cli/serve.ts';
 import { simCommand } from '../../src/cli/sim.ts';
 import { testCommand } from '../../src/cli/test.ts';
 import { verifyCommand } from '../../src/cli/verify.ts';
-import { workerCommand } from '../../src/cli/worker.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PAGES = [
@@ -54,7 +53,6 @@ const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<
   sim: simCommand,
   test: testCommand,
   verify: verifyCommand,
-  worker: workerCommand,
 };
 
 /** The arguments of every `npx actorum …` on a page, up to a comment, a pipe or another command. */

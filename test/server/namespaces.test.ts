@@ -1,9 +1,8 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, expect, it } from 'vitest';
 import { freshSeed } from '../../src/host/entropy.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { SOAK } from '../support/more.ts';
 import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
-import { hasNats, type NatsServer, startNatsOn } from '../support/nats-server.ts';
 import { HttpLoad, pause } from './http-load.ts';
 import { leaderOf, ServedCluster } from './served-cluster.ts';
 
@@ -19,11 +18,9 @@ const FAULT_MS = 2500;
 
 let network: Namespaces | null = null;
 let cluster: ServedCluster | null = null;
-let servers: readonly NatsServer[] = [];
 
 afterEach(async () => {
   await cluster?.end();
-  await Promise.all(servers.map((server) => server.kill()));
   network?.close();
   [cluster, network] = [null, null];
 });
@@ -44,11 +41,11 @@ const PROCESSES: { readonly [name: string]: Fault } = {
 };
 
 /** Injects one fault after the other while clients read and write, and checks what they saw. */
-async function survive(faults: { readonly [name: string]: Fault }, ...options: string[]): Promise<void> {
+async function survive(faults: { readonly [name: string]: Fault }): Promise<void> {
   const seed = freshSeed();
   const prng = new Prng(seed);
   const machines = network as Namespaces;
-  const nodes = await ServedCluster.startOn(machines, IDS, ...options);
+  const nodes = await ServedCluster.startOn(machines, IDS);
   cluster = nodes;
   const load = new HttpLoad(nodes.urls, seed);
   await load.serves(100);
@@ -59,7 +56,7 @@ async function survive(faults: { readonly [name: string]: Fault }, ...options: s
     await pause(FAULT_MS);
     machines.heal();
     nodes.resume(leader);
-    if (nodes.hasEnded(leader)) nodes.run(leader, '--insecure', ...options);
+    if (nodes.hasEnded(leader)) nodes.run(leader, '--insecure');
     load.note('repaired');
     // The cluster recovers without help from outside.
     await Promise.all(IDS.map((id) => nodes.ready(id)));
@@ -70,21 +67,11 @@ async function survive(faults: { readonly [name: string]: Fault }, ...options: s
   expect(load.check(), `seed ${seed}`).toEqual(verdict);
 }
 
-describe.runIf(SOAK && reason === null)(
+it.runIf(SOAK && reason === null)(
   'three machines keep all promises while links and processes fail',
   { timeout: 600_000 },
-  () => {
-    it('over TCP', async () => {
-      network = new Namespaces(IDS);
-      await survive({ ...SILENCE, ...LINKS, ...PROCESSES });
-    });
-
-    it.runIf(hasNats)('over NATS, and when one of three servers is killed', async () => {
-      network = new Namespaces(IDS);
-      servers = await startNatsOn(network, IDS);
-      const url = `nats://${IDS.map((id) => `${network?.peerAddress(id)}:4222`).join()}`;
-      const killServer = { 'a NATS server is killed': () => servers[0]?.kill() };
-      await survive({ ...killServer, ...SILENCE, ...LINKS, ...PROCESSES }, '--transport', url);
-    });
+  async () => {
+    network = new Namespaces(IDS);
+    await survive({ ...SILENCE, ...LINKS, ...PROCESSES });
   },
 );

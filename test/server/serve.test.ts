@@ -103,8 +103,6 @@ describe('actorum serve', () => {
       '--cluster has "n1" at "nowhere"; each node needs a name, a host and a port',
     ],
     [['--cluster', 'n1=1.1.1.1:1', '--join', 'http://a'], '--join and --cluster exclude each other'],
-    [['--transport', 'pigeons'], '--transport is "pigeons"; it takes tcp, or the address of a NATS server'],
-    [['--transport', 'nats://10.1.1.1'], '--transport leads to another machine, 10.1.1.1:4222, without TLS'],
     [
       ['--tls-cert', 'a.pem'],
       '--tls-key is missing; it takes a PEM file: certificate, key and CA belong together',

@@ -1,19 +1,15 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { serializeInPieces } from '../../machines/long-strings.ts';
 import { createAuthority } from '../support/certificates.ts';
-import { hasNats, type NatsServer, startNats } from '../support/nats-server.ts';
-import { delivers, eventually, natsNode, type TestNode, tcpNode } from './nodes.ts';
+import { delivers, eventually, type TestNode, tcpNode } from './nodes.ts';
 
-/** What holds for every way in which nodes reach each other. */
+/** What holds for connections with and without TLS. */
 
 const issue = createAuthority();
 const open: TestNode[] = [];
-let nats: NatsServer | null = null;
 
 afterEach(async () => {
   await Promise.all(open.splice(0).map((node) => node.close()));
-  await nats?.kill();
-  nats = null;
 });
 
 type Open = (id: string, earlier: readonly TestNode[]) => Promise<TestNode>;
@@ -25,16 +21,10 @@ const overTcp =
     return tcpNode(id, { peers, tls: isSecure ? issue(id) : null });
   };
 
-const overNats: Open = async (id) => {
-  nats ??= await startNats();
-  return natsNode(id, `nats://${nats.address}`);
-};
-
 describe.each([
-  ['TCP', overTcp(false), true],
-  ['TLS', overTcp(true), true],
-  ['NATS', overNats, hasNats],
-])('over %s', (_, openNode, isPossible) => {
+  ['TCP', overTcp(false)],
+  ['TLS', overTcp(true)],
+])('over %s', (_, openNode) => {
   /** Opens n1, n2, …, which know each other. */
   async function openNodes(count: number): Promise<TestNode[]> {
     const nodes: TestNode[] = [];
@@ -46,7 +36,7 @@ describe.each([
     return nodes;
   }
 
-  it.runIf(isPossible)('messages arrive unchanged at the node that they are for', async () => {
+  it('messages arrive unchanged at the node that they are for', async () => {
     const [n1, n2, n3] = (await openNodes(3)) as [TestNode, TestNode, TestNode];
     const texts = ['{}', '{"text":"ä \\u2028 😀 \\ud800"}', `{"long":"${'é'.repeat(40_000)}"}`];
     for (const text of texts) n1.send('n2', text, true);
@@ -59,7 +49,7 @@ describe.each([
     expect(n2.peers().find(({ id }) => id === 'n1')).toMatchObject({ isConnected: true });
   });
 
-  it.runIf(isPossible)('keeps the order of messages that need it, whatever their length', async () => {
+  it('keeps the order of messages that need it, whatever their length', async () => {
     const [n1, n2] = (await openNodes(2)) as [TestNode, TestNode];
     const texts = Array.from(
       { length: 200 },
@@ -70,7 +60,7 @@ describe.each([
     expect(n2.from('n1').every((text, i) => text === texts[i])).toBe(true);
   });
 
-  it.runIf(isPossible)('a heartbeat does not wait for a snapshot', async () => {
+  it('a heartbeat does not wait for a snapshot', async () => {
     const [n1, n2] = (await openNodes(2)) as [TestNode, TestNode];
     const snapshot = { items: 'x'.repeat(15_000_000) };
     n1.send('n2', serializeInPieces(snapshot) ?? '');
@@ -80,7 +70,7 @@ describe.each([
     expect(n2.from('n1')[1]).toBe(JSON.stringify(snapshot));
   });
 
-  it.runIf(isPossible)('a node that starts again is reached again', async () => {
+  it('a node that starts again is reached again', async () => {
     const [n1, n2] = (await openNodes(2)) as [TestNode, TestNode];
     await n2.close();
     const again = await openNode('n2', [n1]);

@@ -1,8 +1,6 @@
 import { expect } from 'vitest';
 import { lengthen } from '../../machines/long-strings.ts';
-import { openNats } from '../../src/transport/nats.ts';
 import type { PeerTransport } from '../../src/transport/peer-transport.ts';
-import type { Tls } from '../../src/transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../../src/transport/tcp.ts';
 
 /** A node that records what arrives. */
@@ -46,11 +44,6 @@ export async function tcpNode(id: string, options: Partial<TcpOptions> = {}): Pr
   const { options: own, ...record } = recorder(id);
   const transport = await openTcp({ ...own, listen: '127.0.0.1:0', peers: {}, tls: null, ...options });
   return Object.assign(transport, record);
-}
-
-export function natsNode(id: string, url: string, tls: Tls | null = null, credentials?: string): TestNode {
-  const { options, ...record } = recorder(id);
-  return Object.assign(openNats({ ...options, url, tls, credentials }), record);
 }
 
 /** Waits as long as a slow machine needs. */
