@@ -11,10 +11,18 @@ import {
   transferLeadership,
 } from '../maelstrom/admin/changes.ts';
 import { connectHttp } from '../maelstrom/admin/http-transport.ts';
-import { addressOption } from '../maelstrom/admin/operators.ts';
-import { openTransport } from '../maelstrom/admin/socket-transport.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
-import { actionOf, command, flagOf, type Given, helpList, parse, seconds, tlsCaOption } from './command.ts';
+import {
+  actionOf,
+  command,
+  flagOf,
+  type Given,
+  helpList,
+  parse,
+  seconds,
+  tlsCaOption,
+  tokenFileOption,
+} from './command.ts';
 import type { RecoverOptions } from './recover.ts';
 import { warnAs } from './terminal.ts';
 
@@ -24,18 +32,11 @@ const ADMIN = command(
   'admin',
   'Shows or changes the members of a running cluster, which keeps serving clients. "recover" brings back a cluster that has lost its majority for good: it takes the data directories of stopped nodes instead of --via.',
 )
-  .usage('<action> [nodes] --via <address> [options]')
+  .usage('<action> [nodes] --via <url> [options]')
   .argument('[words...]')
-  .option(
-    '--via <address>',
-    'the HTTP address of a node of "actorum serve"; or where "actorum node --listen" or "actorum test --listen" listens: a socket path, or 127.0.0.1:PORT',
-  )
-  .option(
-    '--token-file <file>',
-    "with a URL or a port: the file with the node's token (default: $ACTORUM_TOKEN; for a port also the file ~/.actorum/token, which nodes of the same user share)",
-  )
+  .option('--via <url>', 'the HTTP address of any node of "actorum serve"')
+  .addOption(tokenFileOption())
   .addOption(tlsCaOption())
-  .option('--node <name>', 'the node to ask, if several are behind the address')
   .option('--learner', 'with add: leave the nodes as learners, which receive the log but do not vote')
   .option('--local', 'with members: show what the asked node itself knows, even without a leader')
   .option('--timeout-s <n>', 'give up after so many seconds; the change may still happen later', seconds, 60)
@@ -47,7 +48,7 @@ const ADMIN = command(
       ['members', "show voters, learners, the leader, and how far each node's log reaches"],
       [
         'add NODE...',
-        'add nodes as learners, wait until they have caught up, then make them voters. Start each one first, with "npx actorum node --join". Nodes of "actorum serve --join" add themselves',
+        'add nodes as learners, wait until they have caught up, then make them voters. They must be running. A new node of "actorum serve --join" adds itself',
       ],
       ['remove NODE...', 'remove nodes; the leader may be one of them. Stop their processes afterwards'],
       ['replace OLD,… NEW,…', 'add new nodes, wait until they have caught up, then swap all in one change'],
@@ -62,11 +63,9 @@ const ADMIN = command(
     'after',
     `
 Examples:
-  npx actorum admin members --via http://127.0.0.1:7070        (a node of "actorum serve")
-  npx actorum test --listen /tmp/test.sock --time-limit 120    (a cluster to try it on, in another terminal)
-  npx actorum admin members --via /tmp/test.sock
-  npx actorum admin transfer n2 --via /tmp/test.sock
-  npx actorum admin remove n3 --via /tmp/test.sock
+  npx actorum admin members --via http://127.0.0.1:7070
+  npx actorum admin transfer n2 --via http://127.0.0.1:7070
+  npx actorum admin remove n3 --via http://127.0.0.1:7070
   npx actorum admin recover data/n1 data/n2                    (all nodes stopped; the others are lost)
 
 Exit status: 0 done, 1 not done, 2 wrong usage. Every command is safe to repeat.`,
@@ -98,27 +97,11 @@ function readOptions(args: readonly string[]) {
     action,
     change: changeOf(action, rest, given.learner === true),
     to: action === 'transfer' ? (rest[0] as string) : null,
-    connect: connectorTo(given.via, given),
-    via: given.via,
+    address: readHttpAddress('--via', given.via, given),
     isLocal: given.local === true,
     timeoutMs: 1000 * given.timeoutS,
     isJson: given.json,
   };
-}
-
-/** @throws UsageError when the address or its options cannot be used */
-function connectorTo(
-  via: string,
-  { node = '', ...files }: Given<typeof ADMIN>,
-): () => Promise<Transport & { close?(): void }> {
-  if (via.includes('://')) {
-    const address = readHttpAddress('--via', via, files);
-    if (node === '') return () => connectHttp(address);
-    throw new UsageError(`--node does not work with --via ${via}`, 'name the address of that node');
-  }
-  const address = addressOption('--via', via, files.tokenFile);
-  if (files.tlsCa === undefined) return () => openTransport(address, node);
-  throw new UsageError(`--tls-ca does not work with --via ${via}`, 'leave it out');
 }
 
 function recoverOptions(
@@ -186,12 +169,12 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
   const options = readOptions(args);
   if (options === null) return 0;
   if ('directories' in options) return (await import('./recover.ts')).recoverCluster(options);
-  let transport: Transport & { close?(): void };
+  let transport: Transport;
   try {
-    transport = await options.connect();
+    transport = await connectHttp(options.address);
   } catch (error) {
     if (isUsageError(error)) throw error;
-    return fail(options, 0, `cannot connect to ${options.via}: ${(error as Error).message}`);
+    return fail(options, 0, `cannot connect to ${options.address.url}: ${(error as Error).message}`);
   }
   try {
     const members = await carryOut(options, transport);
@@ -200,8 +183,6 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
   } catch (error) {
     if (!(error instanceof AdminError)) throw error;
     return fail(options, error.code, error.message);
-  } finally {
-    transport.close?.();
   }
 }
 

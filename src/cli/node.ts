@@ -5,10 +5,8 @@ import { hasLog, WORKLOADS } from '../../machines/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { monotonicMs, monotonicOriginMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { freshSeed, randomId } from '../host/entropy.ts';
-import type { Address } from '../host/line-server.ts';
 import { createLogger, LOG_LEVELS, type Logger } from '../host/log.ts';
 import { serveStdio } from '../host/stdio.ts';
-import { addressOption, Operators } from '../maelstrom/admin/operators.ts';
 import { FaultHandler, slowed } from '../maelstrom/fault-handler.ts';
 import { HANDLERS } from '../maelstrom/handlers/index.ts';
 import { Node } from '../maelstrom/node.ts';
@@ -52,14 +50,6 @@ echo, unique-ids: Maelstrom's workloads, without messages between nodes
     choice(WORKLOADS),
   )
   .option('--data-dir <dir>', 'keep state there, so that the node survives a crash (default: in memory)')
-  .option(
-    '--listen <address>',
-    'also accept requests on a local socket, for "actorum admin": a path, or 127.0.0.1:PORT',
-  )
-  .option(
-    '--token-file <file>',
-    'with a port: the token that clients must send; the file is created if it is missing (default: $ACTORUM_TOKEN, or the file ~/.actorum/token)',
-  )
   .option('--seed <n>', 'seed of the random timeouts (default: random; logged at level info)', seed)
   .option('--log-level <level>', LOG_LEVELS.join(', '), choice(LOG_LEVELS), 'warn')
   .addOption(traceOption())
@@ -71,7 +61,7 @@ echo, unique-ids: Maelstrom's workloads, without messages between nodes
   .optionsGroup('Workloads through Raft:')
   .option(
     '--join',
-    'start outside any cluster and wait until "actorum admin add" adds this node; also needed at each later start',
+    'start outside any cluster and wait until a change_members request adds this node; also needed at each later start',
   )
   .option(
     '--election-timeout-ms <n>',
@@ -166,7 +156,6 @@ function readOptions(args: readonly string[]) {
     settings: { electionTimeoutMs, heartbeatMs, checkpointEntries, checkpointBytes, trailingEntries },
     store: { mode, gossipIntervalMs, tombstoneGraceMs },
     joins: given.join === true,
-    listen: given.listen === undefined ? null : addressOption('--listen', given.listen, given.tokenFile),
     seed: given.seed ?? freshSeed(),
     watched: readObservers(given),
   };
@@ -211,8 +200,6 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     actors === undefined
       ? undefined
       : await (await import('../testing/scenario/index.ts')).coreUnderTest(actors, log.warn);
-  let hear: (lines: readonly Line[]) => void = () => {};
-  const operators = await operatorsAt(options.listen, (line) => hear([line]), log);
   return new Promise((resolve) => {
     const timers = new NamedTimers(
       (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || stdio.isBehind),
@@ -258,7 +245,6 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
       },
     );
     let exitCode = 0;
-    hear = take;
     const receiver = createReceiver(log.warn, options.workload, handler?.requests, createCore && clock);
     node.leaderChanges.pipe(map(describeLeader)).subscribe(log.info);
     node.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
@@ -272,7 +258,6 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
         timers.clearAll();
         stdio
           .close()
-          .then(() => operators?.close())
           .then(() => storage.close())
           .then(() => resolve(exitCode));
       },
@@ -284,7 +269,7 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
     }
 
     function write(src: string, dest: string, body: { readonly [name: string]: Json }): void {
-      if (operators?.reply(src, dest, body) !== true) stdio.write(encodeForPipe(src, dest, body));
+      stdio.write(encodeForPipe(src, dest, body));
     }
 
     function take(arrived: readonly Line[]): void {
@@ -305,26 +290,6 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
       node.endTurn();
     }
   });
-}
-
-/** @throws UsageError if the address or the token cannot be used */
-async function operatorsAt(
-  address: Address | null,
-  take: (line: Line) => void,
-  log: Logger,
-): Promise<Operators | null> {
-  if (address === null) return null;
-  const operators = await Operators.open(
-    address,
-    (request) => {
-      const text = JSON.stringify(request);
-      take({ text, bytes: Buffer.byteLength(text) });
-      return null;
-    },
-    log.warn,
-  );
-  log.info(`operators can connect to ${operators.address}`);
-  return operators;
 }
 
 /** The log line of a leader change. */

@@ -1,7 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Option } from 'commander';
-import { addressOption } from '../maelstrom/admin/operators.ts';
 import type { Fault } from '../testing/faults/fault.ts';
 import { faultHelp, type Injection, readNemesis } from '../testing/faults/grammar.ts';
 import { FAULTS } from '../testing/faults/index.ts';
@@ -154,8 +153,6 @@ const TEST = command(
   .option('--report <file>', 'write the HTML report to this file')
   .option('--no-report', 'write no report')
   .addOption(traceOption())
-  .option('--listen <address>', 'accept "actorum admin" on a socket path or 127.0.0.1:PORT')
-  .option('--token-file <file>', 'with a port: the token that "actorum admin" must send')
   .option('--no-accelerate', "Actorum's own nodes let XState execute the charts")
   .addHelpText('after', helpList('Workloads:', [...new Map(WORKLOADS.map(({ name, help }) => [name, help]))]))
   .addHelpText('after', helpList('Faults:', PROCESS_FAULTS.map(faultHelp)))
@@ -258,8 +255,6 @@ export function readOptions(given: TestArguments, freshSeed: () => number, actor
     dataDir: given.dataDir,
     /** The data stays, whatever the verdict is. */
     keepsData: given.keepData,
-    /** The address for `actorum admin`; null for none. */
-    listen: given.listen === undefined ? null : addressOption('--listen', given.listen, given.tokenFile),
     /** Where the report goes: a file, beside the results (true), or nowhere (false). */
     report: given.report ?? true,
     watched,

@@ -160,7 +160,7 @@ async function actorsIn(actors: string | undefined): Promise<Workload | undefine
 /** Performs one run, from the start of the processes to the verdict, and writes its history. */
 async function perform(
   run: RunOptions,
-  { runs, dataDir, keepsData, listen, checkBudgetMs, availability }: TestOptions,
+  { runs, dataDir, keepsData, checkBudgetMs, availability }: TestOptions,
   command: string,
   store: ResultsDirectory,
   { printer, interrupted, trace }: Host,
@@ -173,7 +173,6 @@ async function perform(
     nowMs: monotonicMs,
     logDir: store.logDirOf(part),
     dataDir: data,
-    listen,
     interrupted,
     tell: (timeMs, text) => printer?.tell(timeMs, text),
     // With --json and --quiet, stdout is only for the result.

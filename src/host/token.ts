@@ -1,56 +1,8 @@
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { existsSync, linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { makeDirectory, OWNER_ONLY } from './make-directory.ts';
-
-/**
- * The token that clients of a port must send. It is read from, in this order:
- *
- * 1. the file that `--token-file` names
- * 2. the environment variable `ACTORUM_TOKEN`
- * 3. the file `~/.actorum/token`
- *
- * A server creates the file if it is missing, readable by its owner only. So nodes and `actorum admin` of one user work
- * together without configuration.
- */
-
-/** @throws Error when there is no token; the message says what to do */
-export function readToken(file: string | undefined): string {
-  const { ACTORUM_TOKEN: given = '' } = process.env;
-  if (file === undefined && given !== '') return given;
-  const path = pathOf(file);
-  if (!existsSync(path)) {
-    throw new Error(`there is no token in ${path}; name the token file of the node with --token-file`);
-  }
-  const token = readFileSync(path, 'utf8').trim();
-  if (token === '') throw new Error(`the token file ${path} is empty; write a secret into it, or delete it`);
-  return token;
-}
+import { readFileSync } from 'node:fs';
 
 export function newToken(): string {
   return randomBytes(32).toString('base64url');
-}
-
-/** The token for a server. @throws Error when it can be neither read nor created; the message says why */
-export function readOrCreateToken(file: string | undefined): string {
-  const path = pathOf(file);
-  const isGiven = file === undefined && (process.env.ACTORUM_TOKEN ?? '') !== '';
-  if (!isGiven && !existsSync(path)) {
-    makeDirectory(dirname(path), OWNER_ONLY);
-    // Written in full before it gets its final name: another process may read the file at once, or create it at the
-    // same time.
-    const own = `${path}.${process.pid}`;
-    writeFileSync(own, `${newToken()}\n`, { mode: 0o600 });
-    try {
-      linkSync(own, path);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    } finally {
-      rmSync(own, { force: true });
-    }
-  }
-  return readToken(file);
 }
 
 /** What a token allows: reading, also writing, or also changing the members of the cluster. */
@@ -87,10 +39,6 @@ export function isToken(text: unknown, token: string): boolean {
 /** 32 bytes for one purpose. They reveal neither the token nor the bytes for another purpose. */
 export function deriveKey(token: string, purpose: string): Buffer {
   return createHmac('sha256', token).update(`actorum ${purpose}`).digest();
-}
-
-function pathOf(file: string | undefined): string {
-  return file ?? join(homedir(), '.actorum', 'token');
 }
 
 function digest(text: string): Buffer {

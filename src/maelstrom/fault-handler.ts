@@ -2,9 +2,8 @@ import * as v from 'valibot';
 import type { Json } from '../../machines/json.ts';
 import { parseJson } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
-import type { Fields } from '../host/line-server.ts';
 import { read } from '../protocol/messages.ts';
-import { isCount, isFields } from '../protocol/values.ts';
+import { type Fields, isCount, isFields } from '../protocol/values.ts';
 import type { Disk } from '../runtime/ports.ts';
 
 /** A hundred years in either direction. */

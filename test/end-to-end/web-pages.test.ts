@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../support/served-cluster.ts';
 import { NodeProcess } from './node-process.ts';
 
-// The ports of real processes. `web-page-changes-the-members.test.ts` explains the bug, and tests `--listen`.
+// A page of any site can send a POST to a port of this machine. Such a request once removed a member.
 
 const PATIENCE = { timeout: 60_000 };
 

@@ -45,9 +45,6 @@ export type NetworkOptions = {
 /** The receiver of messages to a client. */
 export type ClientInbox = { receive(src: string, body: Body): void };
 
-/** Clients outside of the run, through `--listen`. `reply` returns false if `dest` is none of them. */
-export type OutsideClients = { reply(src: string, dest: string, body: Body): boolean };
-
 /** A message on its way: its ids in the log and in the trace, and its text for the receiver. */
 type Transit = { readonly id: number; readonly traceId: number; readonly line: string };
 
@@ -70,7 +67,6 @@ export class Network {
    * gossip before its `init`, and answer without knowing its name.
    */
   readonly #early = new Map<string, (() => void)[]>();
-  #operators: OutsideClients | null = null;
   /** The current faults of links between nodes. */
   readonly links: Links;
   /** A separate PRNG, so that faults do not change the other random draws. */
@@ -102,10 +98,6 @@ export class Network {
 
   attachClient(id: string, inbox: ClientInbox): void {
     this.#clients.set(id, inbox);
-  }
-
-  attachOperators(operators: OutsideClients): void {
-    this.#operators = operators;
   }
 
   /** Drops all delayed messages. */
@@ -142,10 +134,10 @@ export class Network {
     const body = exactBody(message, text);
     if (service !== undefined) return this.#consult(sender, service, { ...message, body }, text);
     const client = this.#clients.get(dest);
-    if (client === undefined && this.#operators?.reply(sender, dest, message.body) !== true)
+    if (client === undefined)
       return this.onViolation(sender, `wrote to ${JSON.stringify(dest)}, which does not exist: ${line}`);
     this.#receive(this.#send(src === sender ? message : { ...message, src: sender }, text));
-    client?.receive(sender, body);
+    client.receive(sender, body);
   }
 
   /** Carries a request to a service, and its reply back. */

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import type { Address } from '../../host/line-server.ts';
 import type { Injection } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
 import type { Mix, Settings, Workload } from '../workloads/workload.ts';
@@ -46,8 +45,6 @@ export type RunHost = {
   readonly logDir: string;
   /** An existing directory, in which each node has its own. If absent, nodes have none. */
   readonly dataDir?: string | null;
-  /** The address for `actorum admin`; none if absent. */
-  readonly listen?: Address | null;
   /** Ends the run early. */
   readonly interrupted: AbortSignal;
   /** Called with a description when something happens. */

@@ -1,9 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
-import { ERROR } from '../../../machines/operations.ts';
 import { sleepActive } from '../../host/clock.ts';
-import type { Address } from '../../host/line-server.ts';
-import { Operators } from '../../maelstrom/admin/operators.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { FaultBand, ParameterValue } from '../faults/fault.ts';
@@ -14,7 +11,6 @@ import type { RunSource } from '../report/source.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
 import { Cluster, StartError } from './cluster.ts';
-import type { Body } from './envelope.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
 import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -64,7 +60,6 @@ export class Run {
   readonly #clocks: WallClocks | undefined;
   #faulty: FaultyProcesses | null = null;
   #faults: FaultScheduler | null = null;
-  #adminSocket: Operators | null = null;
   #clients = FIRST_CLIENT;
 
   constructor(options: RunOptions, host: RunHost) {
@@ -169,11 +164,7 @@ export class Run {
       nowMs: this.#host.nowMs,
       firstClient: nodes.length + 1,
     });
-    const { listen } = this.#host;
-    const all = this.#cluster.members.map(({ id }) => id);
     try {
-      if (listen)
-        this.#adminSocket = await startServer(listen, this.network, all, (text) => this.#tell(text));
       await this.#loadAndFaults(runner);
       // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
       if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);
@@ -181,7 +172,6 @@ export class Run {
         this.findings.requireEachKind(this.recorder.events, workload.eachKindMustSucceed === true);
     } finally {
       runner.close();
-      await this.#adminSocket?.close();
       this.network.close();
       await this.#cluster.stop();
     }
@@ -260,8 +250,7 @@ export class Run {
     this.#faults?.heal();
     this.#healed.abort();
     await this.#faulty?.settled();
-    await this.#adminSocket?.close();
-    if (spares.length > 0 || this.#adminSocket !== null) {
+    if (spares.length > 0) {
       const known = await this.#faulty?.learnMembers(this.sinceStartMs() + SETTLE_TIMEOUT_MS);
       if (!known) this.#noteLate(this.members.join(' '), 'did not report the members', SETTLE_TIMEOUT_MS);
     }
@@ -337,35 +326,4 @@ export class Run {
   #tell(text: string): void {
     this.#host.tell(this.sinceStartMs(), text);
   }
-}
-
-/**
- * Lets operators and clients on this machine send requests to a running test. A request goes to the node that it names.
- * If it names none, the nodes take turns.
- *
- * @throws Error if the address cannot be used; the message says why
- */
-async function startServer(
-  address: Address,
-  network: Network,
-  nodes: readonly string[],
-  tell: (text: string) => void,
-): Promise<Operators> {
-  let turns = 0;
-  const operators = await Operators.open(
-    address,
-    ({ src, dest: named, body }) => {
-      turns += 1;
-      const dest = named === '' ? (nodes[turns % nodes.length] as string) : named;
-      if (!nodes.includes(dest)) {
-        const text = `there is no node ${dest}; the nodes are ${nodes.join(', ')}`;
-        return { type: 'error', code: ERROR.abort, text };
-      }
-      network.request({ src, dest, body: body as Body });
-      return null;
-    },
-    tell,
-  );
-  network.attachOperators(operators);
-  return operators;
 }
