@@ -24,17 +24,17 @@ const NODES = ['n1', 'n2', 'n3'];
 const ROUNDS = 40;
 const BURST = 64;
 /** Charts that live shorter than this do little of the work. */
-const LEAST_EVENTS = 500;
+const MIN_EVENTS = 500;
 
 /** Three nodes without faults. In every round clients write and read at the leader and at a follower, and 64 write at once. */
 function record(): ChartRun[] {
   const runs = new Map<string, ChartRun>();
   const schedule = new Schedule();
   const network = new Network(schedule, new Prng(1), new Trace());
-  const hosts = NODES.map((name, place) => {
+  const hosts = NODES.map((name, index) => {
     const host = new SimulatedHost(name, NODES, {
       schedule,
-      prng: new Prng(place),
+      prng: new Prng(index),
       workload: 'lin-kv',
       rywWaitMs: 100,
       syncMs: () => 0,
@@ -76,7 +76,7 @@ function record(): ChartRun[] {
     for (let i = 0; i < BURST; i += 1) ask(leader, { type: 'write', value });
     advance(30);
   }
-  return [...runs.values()].filter(({ events }) => events.length >= LEAST_EVENTS);
+  return [...runs.values()].filter(({ events }) => events.length >= MIN_EVENTS);
 }
 
 /** A log appends to an array that its snapshots share. A copy lets a run begin again. */

@@ -32,6 +32,6 @@ export function familyCpuMsOf(pid: number): number {
 function statOf(pid: number) {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const msAt = (place: number) => (Number(fields[place]) + Number(fields[place + 1])) * TICK_MS;
+  const msAt = (index: number) => (Number(fields[index]) + Number(fields[index + 1])) * TICK_MS;
   return { parent: Number(fields[1]), ownMs: msAt(11), endedChildrenMs: msAt(13) };
 }

@@ -116,8 +116,8 @@ async function measureDrive({ nodes }: Options, workDir: string, dir: string): P
   for (const processes of new Set([1, nodes])) {
     progress(`syncs of the drive, ${processes} at a time`);
     const rates = await Promise.all(
-      Array.from({ length: processes }, (_, place) => {
-        const task: FsyncTask = { dir, name: `sync-${place}`, forMs: 1000 };
+      Array.from({ length: processes }, (_, index) => {
+        const task: FsyncTask = { dir, name: `sync-${index}`, forMs: 1000 };
         return runBundle<FsyncRate>(bundle, task);
       }),
     );
@@ -158,9 +158,9 @@ async function measureWrites(
   };
   const memory = await measureAll('memory', () => []);
   const disk = await measureAll('disk', onDisk);
-  return concurrencies.map((concurrency, place) => {
-    const inMemory = memory[place] as (typeof memory)[number];
-    const durable = disk[place] as (typeof disk)[number];
+  return concurrencies.map((concurrency, index) => {
+    const inMemory = memory[index] as (typeof memory)[number];
+    const durable = disk[index] as (typeof disk)[number];
     return {
       part: 'writes',
       concurrency,

@@ -76,7 +76,7 @@ export function markdown<R>(rows: readonly R[], columns: readonly Column<R>[]): 
           : formatNumber(cell);
   return [
     line(columns.map(([heading]) => heading)),
-    line(columns.map((_, place) => (place === 0 ? '---' : '--:'))),
+    line(columns.map((_, index) => (index === 0 ? '---' : '--:'))),
     ...rows.map((row) => line(columns.map(([, cell]) => text(cell(row))))),
   ].join('\n');
 }
@@ -84,9 +84,9 @@ export function markdown<R>(rows: readonly R[], columns: readonly Column<R>[]): 
 /** The median of each number over the repetitions; what failed adds up. */
 function mediansOf<R extends Row>(repetitions: readonly (readonly R[])[]): R[] {
   const [first = []] = repetitions;
-  return first.map((row, place) => {
+  return first.map((row, index) => {
     const figures = Object.entries(row).map(([name, value]) => {
-      const values = repetitions.map((rows) => (rows[place] as { readonly [name: string]: unknown })[name]);
+      const values = repetitions.map((rows) => (rows[index] as { readonly [name: string]: unknown })[name]);
       const numbers = values.filter((one) => typeof one === 'number');
       if (numbers.length < values.length) return [name, value];
       return [name, name === 'failed' ? numbers.reduce((sum, one) => sum + one, 0) : median(numbers)];

@@ -111,7 +111,7 @@ export class Subject {
     const onViolation = (node: string, problem: string): void => {
       problems.push(`${node} ${problem}`);
     };
-    const nodes = Array.from({ length: count }, (_, place) => `n${place + 1}`);
+    const nodes = Array.from({ length: count }, (_, index) => `n${index + 1}`);
     const leaders = new LeaderWatch(monotonicMs, () => {});
     const network = new Network({
       latency: { kind: 'constant', meanMs: 0 },

@@ -33,16 +33,16 @@ export function shorten(json: Uint8Array): Shortened | null {
   let done = 0;
   try {
     // Every long string covers at least one of these places.
-    for (let place = LONG; place < json.length; place += LONG) {
-      const start = json.lastIndexOf(QUOTE, place) + 1;
-      const end = json.indexOf(QUOTE, place + 1);
+    for (let position = LONG; position < json.length; position += LONG) {
+      const start = json.lastIndexOf(QUOTE, position) + 1;
+      const end = json.indexOf(QUOTE, position + 1);
       if (start <= done || end - start < LONG) continue;
       const content = json.subarray(start, end);
       if (content.includes(BACKSLASH) || hasControls(content)) return null;
       pieces.push(decoder.decode(json.subarray(done, start)));
       strings.push(decoder.decode(content));
       done = end;
-      place = end;
+      position = end;
     }
     pieces.push(decoder.decode(json.subarray(done)));
   } catch {

@@ -152,10 +152,10 @@ export type ChangeMembersOperation = {
 export type TransferLeadershipOperation = { readonly type: 'transfer_leadership'; readonly to: string };
 
 /** Requests that a node sends to a leader only once, because the leader could not detect a copy in time. */
-export type OnceOperation = ChangeMembersOperation | TransferLeadershipOperation;
+export type AtMostOnceOperation = ChangeMembersOperation | TransferLeadershipOperation;
 
 /** The requests of operators. */
-export type AdminOperation = MembersOperation | OnceOperation;
+export type AdminOperation = MembersOperation | AtMostOnceOperation;
 
 /** Reads, which do not go through the log. */
 export type UnloggedOperation = ReadOperation | ReadActorOperation | StepLogOperation | MembersOperation;
@@ -216,7 +216,7 @@ export function isForOwner(op: ClientOperation): op is ActorOperation {
 }
 
 /** Whether this operation may be sent to a leader only once. */
-export function isAskedOnce(op: ClientOperation): op is OnceOperation {
+export function isAtMostOnce(op: ClientOperation): op is AtMostOnceOperation {
   return op.type === 'change_members' || op.type === 'transfer_leadership';
 }
 

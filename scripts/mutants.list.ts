@@ -772,8 +772,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'members: a change is sent to a second leader',
     file: 'machines/requests/context.ts',
-    search: "return isAskedOnce(op) ? 'admin' : 'read';",
-    replace: "return isAskedOnce(op) ? 'write' : 'read';",
+    search: "return isAtMostOnce(op) ? 'admin' : 'read';",
+    replace: "return isAtMostOnce(op) ? 'write' : 'read';",
     test: 'test/replica/raft/requests.test.ts',
     title: 'are sent once',
   },
@@ -892,8 +892,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'disk: a damaged last batch of the journal treated as incomplete',
     file: 'src/storage/journal.ts',
-    search: 'if (!isUnfinished(bytes, view, place, end)) throw',
-    replace: 'if (!isUnfinished(bytes, view, place, bytes.length + 1)) throw',
+    search: 'if (!isUnfinished(bytes, view, position, end)) throw',
+    replace: 'if (!isUnfinished(bytes, view, position, bytes.length + 1)) throw',
     test: 'test/storage/journal.test.ts',
     title: 'a flipped bit in any byte of any frame',
   },

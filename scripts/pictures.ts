@@ -24,7 +24,7 @@ const VIOLATION =
   '--bin test/testing/processes/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
 const OVERTAKEN =
   '-w broadcast --bin test/testing/processes/nodes/overtaken.mjs --node-count 3 --rate 30 --time-limit 3 --settle-time 1 --nemesis partition --seed 1';
-const MOST_SEEDS = 50;
+const MAX_SEEDS = 50;
 /** For each page of docs/learn: the naive node in test/testing/workloads/nodes, its variant, a part of the caption, options. */
 const LESSONS = {
   echo: ['echo.mjs', 'constant', 'A client sent', ''],
@@ -82,7 +82,7 @@ async function shootLessons(): Promise<void> {
  * machine.
  */
 async function shootViolation(): Promise<void> {
-  for (let seed = 2; seed <= MOST_SEEDS; seed += 1) {
+  for (let seed = 2; seed <= MAX_SEEDS; seed += 1) {
     const report = reportOf(VIOLATION.replace('SEED', String(seed)));
     const page = await open(report, 830, 1);
     const found = page.locator('.violation').first();
@@ -103,7 +103,7 @@ async function shootViolation(): Promise<void> {
     }
     await page.close();
   }
-  throw new Error(`no violation of three operations in ${MOST_SEEDS} seeds`);
+  throw new Error(`no violation of three operations in ${MAX_SEEDS} seeds`);
 }
 
 async function shootMessages(): Promise<void> {
@@ -118,11 +118,11 @@ async function shootMessages(): Promise<void> {
 async function shootLiveView(): Promise<void> {
   const [trace, html] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
   let atMs: number | null = null;
-  for (let seed = 1; atMs === null && seed <= MOST_SEEDS; seed += 1) {
+  for (let seed = 1; atMs === null && seed <= MAX_SEEDS; seed += 1) {
     actorum(`sim --seed ${seed} --node-count 5 --max-delay-ms 50 --nemesis kill@0.5 --trace ${trace}`);
     atMs = electionBesideACrash(trace);
   }
-  if (atMs === null) throw new Error(`no election while one node was down in ${MOST_SEEDS} seeds`);
+  if (atMs === null) throw new Error(`no election while one node was down in ${MAX_SEEDS} seeds`);
   actorum(`inspect ${trace} --out ${html}`);
   const page = await open(`${pathToFileURL(html).href}#t=${(atMs + 30) / 1000}`, 940, 2);
   await page.waitForSelector('.crown');
@@ -154,7 +154,7 @@ async function shootConsole(): Promise<void> {
     logLevel: 'error',
   });
   const send = async (type: 'PAY' | 'SHIP' | 'RETURN', applies: (number: number) => unknown) => {
-    const numbers = Array.from({ length: 2048 }, (_, place) => place + 1).filter(applies);
+    const numbers = Array.from({ length: 2048 }, (_, index) => index + 1).filter(applies);
     const sent = numbers.map((amount) =>
       node.send('order', `o-${amount}`, type === 'PAY' ? { type, amount } : { type }),
     );

@@ -32,13 +32,13 @@ export class Counters {
   async raise(change: (name: string, value: number) => Promise<boolean>): Promise<boolean> {
     do this.#place = (this.#place + STRIDE) % this.names.length;
     while (this.#isBusy[this.#place]);
-    const place = this.#place;
-    const value = (this.#values[place] as number) + 1;
-    this.#values[place] = value;
-    this.#isBusy[place] = 1;
+    const index = this.#place;
+    const value = (this.#values[index] as number) + 1;
+    this.#values[index] = value;
+    this.#isBusy[index] = 1;
     this.#sent += 1;
-    const isDone = await change(this.names[place] as string, value);
-    this.#isBusy[place] = 0;
+    const isDone = await change(this.names[index] as string, value);
+    this.#isBusy[index] = 0;
     if (isDone) this.#answered += 1;
     return isDone;
   }

@@ -15,7 +15,7 @@ const migrationFrom =
     return { value, context: { ...rest, [fieldOf(version + 1)]: amount } };
   };
 
-const migrations = Array.from({ length: VERSION - 1 }, (_, place) => [place + 1, migrationFrom(place + 1)]);
+const migrations = Array.from({ length: VERSION - 1 }, (_, index) => [index + 1, migrationFrom(index + 1)]);
 
 export const order = setup({
   types: {

@@ -146,11 +146,11 @@ export const maelstromIoMachine = setup({
     refuseRequests: effects('requests.received', (context, event) =>
       event.requests
         .filter(expectsReply)
-        .map((request, place) =>
+        .map((request, position) =>
           errorReply(
             ownName(context),
             request,
-            context.nextMsgId + place,
+            context.nextMsgId + position,
             ERROR.temporarilyUnavailable,
             refusal(context),
           ),

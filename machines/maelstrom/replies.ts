@@ -67,11 +67,11 @@ export function answerReplies(
   firstMsgId: number,
   showsIndex: boolean,
 ): MaelstromEffect[] {
-  return answers.filter(expectsReply).map(({ client, msgId, outcome, index }, place) => {
+  return answers.filter(expectsReply).map(({ client, msgId, outcome, index }, position) => {
     const body = outcomeFields(outcome);
     if (showsIndex && index !== null && isPlainSuccess(outcome)) body.commit_index = index;
     body.in_reply_to = msgId;
-    body.msg_id = firstMsgId + place;
+    body.msg_id = firstMsgId + position;
     return { type: 'reply', src, dest: client, body };
   });
 }

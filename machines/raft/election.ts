@@ -122,8 +122,8 @@ export function startVote(context: RaftContext): Patch {
 export function mayCampaign(context: RaftContext): boolean {
   const { settings, memberships, commitIndex, log } = context;
   if (!hasSay(context, lastIndex(log))) return false;
-  for (let place = memberships.length - 1; place >= 0; place -= 1) {
-    const { index, membership } = memberships[place] as MembershipAt;
+  for (let position = memberships.length - 1; position >= 0; position -= 1) {
+    const { index, membership } = memberships[position] as MembershipAt;
     if (isVoter(membership, settings.id)) return true;
     if (index <= commitIndex) return false;
   }

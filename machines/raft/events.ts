@@ -1,10 +1,10 @@
 import type { CommitOperation } from '../durable/changes.ts';
 import type {
   ActorOperation,
+  AtMostOnceOperation,
   ChangeMembersOperation,
   ForwardedOutcome,
   LoggedOperation,
-  OnceOperation,
   Outcome,
   UnloggedOperation,
 } from '../operations.ts';
@@ -164,7 +164,7 @@ export type AdminRequest = Header & {
   readonly incarnation: number;
   readonly floor: number;
   readonly number: number;
-  readonly op: OnceOperation;
+  readonly op: AtMostOnceOperation;
 };
 
 /** The outcomes of requests that were forwarded to the leader of `term`. */

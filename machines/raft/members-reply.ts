@@ -30,8 +30,8 @@ export function matchOf(context: RaftContext): { readonly [node: string]: number
  * only after it was committed. A removed node may never hear more than this.
  */
 function decided(memberships: readonly MembershipAt[], appliedIndex: number): MembershipAt {
-  const isDecided = ({ index }: MembershipAt, place: number) => {
-    const before = memberships[place - 1];
+  const isDecided = ({ index }: MembershipAt, position: number) => {
+    const before = memberships[position - 1];
     return index <= appliedIndex || (before !== undefined && isJoint(before.membership));
   };
   return memberships.findLast(isDecided) ?? (memberships[0] as MembershipAt);

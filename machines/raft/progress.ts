@@ -17,7 +17,7 @@ const NOTHING_INFLIGHT: Progress['inflight'] = [];
  * After a rejection the leader sends entries again, while their first copies may still fill the link. So the window
  * starts small, and grows with each acknowledgement, as in TCP's congestion avoidance (RFC 5681, section 3.1).
  */
-const LEAST_WINDOW_BYTES = 16 * 1024;
+const MIN_WINDOW_BYTES = 16 * 1024;
 const WINDOW_STEP_BYTES = 8 * 1024;
 
 /** A new leader assumes that the follower has the whole log, and probes whether it does. */
@@ -266,7 +266,7 @@ function learnMismatch(log: Log, before: Progress, answer: AppendResponse, acked
     isOutdated || conflict === null
       ? copyOf(before)
       : enter('probing', before, Math.max(verified + 1, Math.min(rejected, nextToTry(log, conflict))));
-  if (!isOutdated && hasLargeBacklog(log, progress.next)) progress.windowBytes = LEAST_WINDOW_BYTES;
+  if (!isOutdated && hasLargeBacklog(log, progress.next)) progress.windowBytes = MIN_WINDOW_BYTES;
   progress.match = Math.min(match, progress.next - 1);
   progress.active = true;
   progress.ackedRound = ackedRound;

@@ -1,4 +1,4 @@
-import { isAskedOnce, isForOwner, isLogged } from '../operations.ts';
+import { isAtMostOnce, isForOwner, isLogged } from '../operations.ts';
 import type { Submission } from './events.ts';
 
 /** What can become of a request: a read enters no log, a write does, and an administrator's change is sent only once. */
@@ -44,7 +44,7 @@ export function createRequestContext({ input }: { input: RequestInput }): Reques
 
 function kindOf({ op }: Submission): RequestKind {
   if (isLogged(op) || isForOwner(op)) return 'write';
-  return isAskedOnce(op) ? 'admin' : 'read';
+  return isAtMostOnce(op) ? 'admin' : 'read';
 }
 
 /** The requests, grouped by kind and time of arrival. Each large one is a group of its own. Mostly there is one group. */

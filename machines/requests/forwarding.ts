@@ -1,7 +1,7 @@
 import { lengthOf } from '../json.ts';
 import {
   type ForwardedOutcome,
-  isAskedOnce,
+  isAtMostOnce,
   isForOwner,
   isLogged,
   type LeaderOutcome,
@@ -51,7 +51,7 @@ export function requestMessages(
       if (request == null) continue;
       const { op, bytes } = request;
       const number = batch.first + i;
-      if (isAskedOnce(op)) {
+      if (isAtMostOnce(op)) {
         admin.push({ type: 'admin.request', term, incarnation, floor, number, op });
         continue;
       }

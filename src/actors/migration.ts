@@ -26,13 +26,13 @@ const UNCHANGED: Migrate = (old) => old;
  * @throws UsageError when `meta.migrate` is neither, is misspelled, or skips a version
  */
 export function chainOf(versions: readonly AnyStateMachine[]): Chain {
-  return versions.flatMap(({ id, version = '', config }, place): Chain => {
+  return versions.flatMap(({ id, version = '', config }, position): Chain => {
     const typo = ['migration', 'migrations'].find((name) => config.meta?.[name] !== undefined);
     if (typo !== undefined && version !== '' && config.meta.migrate === undefined)
       throw new UsageError(`${id} has meta.${typo}, which would never run`, 'name it meta.migrate');
     const { migrate = UNCHANGED } = (config.meta ?? {}) as { readonly migrate?: Migrate | object };
     if (typeof migrate === 'function') {
-      const before = place === 0 ? null : (versions[place - 1]?.version ?? '');
+      const before = position === 0 ? null : (versions[position - 1]?.version ?? '');
       // Whole numbers show a gap, also between two versions that the module exports.
       const isCounted = /^\d+$/.test(version) && /^\d+$/.test(before ?? '');
       return [{ from: isCounted ? null : before, to: version, migrate: migrate as Migrate }];
@@ -112,8 +112,8 @@ export function isLater(one: string, other: string): boolean {
 function followsDirectly(next: string, version: string): boolean {
   if (version === '') return next !== '' && !isLater(next, '2.0.0');
   const [a, b] = [numbersOf(version).map(Number), numbersOf(next).map(Number)];
-  const place = b.findIndex((number, at) => number !== (a[at] ?? 0));
-  return b[place] === (a[place] ?? 0) + 1 && b.slice(place + 1).every((number) => number === 0);
+  const position = b.findIndex((number, at) => number !== (a[at] ?? 0));
+  return b[position] === (a[position] ?? 0) + 1 && b.slice(position + 1).every((number) => number === 0);
 }
 
 const AFTER = 'xstate.after.';

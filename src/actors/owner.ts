@@ -36,7 +36,7 @@ type Request = {
 };
 
 type Job = {
-  readonly actor: Owned;
+  readonly actor: LoadedActor;
   cause: Cause | Edit;
   readonly request?: Request | undefined;
   /** The step fails with this reason, without running. */
@@ -46,7 +46,7 @@ type Job = {
 };
 
 /** An actor with jobs or uncommitted changes. All others are only in the store. */
-type Owned = {
+type LoadedActor = {
   readonly name: string;
   /** Its latest state, committed or not; undefined until the store has loaded it. */
   row: ActorRow | null | undefined;
@@ -60,7 +60,7 @@ type Owned = {
   writes: number;
 };
 
-type Done = {
+type CompletedJob = {
   readonly job: Job;
   readonly cause: Cause | Edit;
   readonly context: StepContext;
@@ -68,7 +68,7 @@ type Done = {
   readonly result: StepResult;
   readonly history: ActorChange['step'];
 };
-type Pending = { readonly done: Done; readonly change: ActorChange; readonly bytes: number };
+type Pending = { readonly done: CompletedJob; readonly change: ActorChange; readonly bytes: number };
 
 /** The owner stops running ahead of its store at these limits. */
 const MAX_PENDING = 10_000;
@@ -94,7 +94,7 @@ export class Owner {
   readonly #host: OwnerHost;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
-  readonly #actors = new TransientMap<string, Owned>();
+  readonly #actors = new TransientMap<string, LoadedActor>();
   /** For each request under way, the copies that wait for its end. */
   readonly #copies = new TransientMap<string, ((index: number) => void)[]>();
   /** The actors that this code cannot read, as far as that was logged. */
@@ -322,7 +322,7 @@ export class Owner {
   }
 
   /** Timers that are overdue, for example after an outage, fire before anything that comes later. */
-  #queueDueTimers(actor: Owned, untilMs: number): void {
+  #queueDueTimers(actor: LoadedActor, untilMs: number): void {
     const { row } = actor;
     if (actor.dueJobs > 0 || row == null || row[2] === null || row[2] > untilMs) return;
     for (const { dueMs } of detailsOf(row).timers ?? []) {
@@ -370,12 +370,12 @@ export class Owner {
    * Runs steps under one deadline. The sandbox can interrupt the loop anywhere, so the loop changes nothing but its own
    * variables, and a step counts only when its result is in the list.
    */
-  #runBatch(most: number): readonly Done[] {
+  #runBatch(most: number): readonly CompletedJob[] {
     const { sandbox } = this.#host;
     const jobs = this.#queue.slice(0, Math.min(most, MAX_BATCH));
-    const done: Done[] = [];
-    const latest = new Map<Owned, Pick<Owned, 'row' | 'index'>>();
-    const holding = new Set<Owned>();
+    const done: CompletedJob[] = [];
+    const latest = new Map<LoadedActor, Pick<LoadedActor, 'row' | 'index'>>();
+    const holding = new Set<LoadedActor>();
     const ended = sandbox.run((hasTime) => {
       for (const job of jobs) {
         const one = this.#run(job, latest.get(job.actor) ?? job.actor, holding.has(job.actor));
@@ -402,13 +402,17 @@ export class Owner {
   }
 
   /** @param isHolding the actor could not take an earlier message of this batch */
-  #run(job: Job, { row = null, index }: Pick<Owned, 'row' | 'index'>, isHolding: boolean): Done {
+  #run(
+    job: Job,
+    { row = null, index }: Pick<LoadedActor, 'row' | 'index'>,
+    isHolding: boolean,
+  ): CompletedJob {
     const { types, sandbox, monitor } = this.#host;
     const { actor, request, fault = null } = job;
     const { name } = actor;
     const context = this.#context(name);
     let { cause } = job;
-    const ended = (result: StepResult): Done => {
+    const ended = (result: StepResult): CompletedJob => {
       const history =
         result.emitted === undefined ? undefined : historyOf(types, name, cause, row, result, context.nowMs);
       return { job, cause, context, before: row, result, history };
@@ -457,7 +461,7 @@ export class Owner {
     return isAwaited ? { event, refusal: unknownEvent(type, event.type) } : result;
   }
 
-  #commit(batch: readonly Done[]): void {
+  #commit(batch: readonly CompletedJob[]): void {
     const pending: Pending[] = [];
     for (const done of batch) {
       const { job, cause, result } = done;
@@ -497,7 +501,14 @@ export class Owner {
   }
 
   /** What a step has to commit; null for nothing. */
-  #changeOf({ job: { actor, request }, cause, context, before, result, history }: Done): ActorChange | null {
+  #changeOf({
+    job: { actor, request },
+    cause,
+    context,
+    before,
+    result,
+    history,
+  }: CompletedJob): ActorChange | null {
     const { name } = actor;
     const { row, emitted, sent = [], refusal, isHeld } = result;
     const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
@@ -546,7 +557,7 @@ export class Owner {
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
   }
 
-  #finish({ job: { actor }, cause, result: { failure, row } }: Done): void {
+  #finish({ job: { actor }, cause, result: { failure, row } }: CompletedJob): void {
     // A replacement with an unknown state is the operator's mistake, and must not raise an alert.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;
     if (failure !== undefined && !failure.isUnreadable && !isMistake) {
@@ -577,7 +588,7 @@ export class Owner {
     reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW, isPresent: true }, first.index);
   }
 
-  #stepOf({ job, cause, result }: Done, row: ActorRow, emitted: string): ActorStep {
+  #stepOf({ job, cause, result }: CompletedJob, row: ActorRow, emitted: string): ActorStep {
     const { name } = job.actor;
     const [type] = partsOf(name);
     const { machine } = this.#host.types.get(type) ?? {};

@@ -194,7 +194,10 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
   }
   const data = (details.data === undefined ? {} : live.types.codec.decode(details.data, live)) as Data;
   live.spawned = details.spawned ?? 0;
-  live.timers = timers.map((timer, place) => ({ ...timer, event: data.events?.[place] as AnyEventObject }));
+  live.timers = timers.map((timer, position) => ({
+    ...timer,
+    event: data.events?.[position] as AnyEventObject,
+  }));
 
   const fitting = new Fitting(live, children);
   const own = {
@@ -210,8 +213,8 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
     replacement,
     status === 'done',
   );
-  for (const [place, record] of children.entries())
-    fitting.child(actors.get(record.key) as Actor, record, data.children?.[place] as Snapshot);
+  for (const [position, record] of children.entries())
+    fitting.child(actors.get(record.key) as Actor, record, data.children?.[position] as Snapshot);
   for (const actor of actors.values()) if (!fitting.ended.has(actor)) actor.start();
   live.phase = 'stepping';
   for (const [actor, node] of fitting.entered) enter(live, actor, node);
@@ -246,21 +249,21 @@ class Fitting {
     const machine = xstate.machineOf(logic) as AnyStateMachine;
     const { version, chain } = actor === live.root ? live.type : live.types.versionsOf(machine);
     const isOutdated = (record.version ?? '') !== version;
-    let fitted = { value: record.value as unknown, context: data.context };
+    let current = { value: record.value as unknown, context: data.context };
     if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
-      fitted = migrated(chain, fitted, record.version ?? '', version);
+      current = migrated(chain, current, record.version ?? '', version);
       this.hasMigrated = true;
     }
-    if (replacement !== undefined) fitted = { ...fitted, ...replacement };
+    if (replacement !== undefined) current = { ...current, ...replacement };
     const isMoved = replacement?.value !== undefined;
-    const resolved = resolve(machine, isMoved ? checkedValue(machine.root, fitted.value) : fitted.value);
+    const resolved = resolve(machine, isMoved ? checkedValue(machine.root, current.value) : current.value);
     const status = data.status === 'active' ? resolved.status : data.status;
     const historyValue = historyIn(machine, record, isOutdated || replacement !== undefined);
     const { output, error } = data;
     const snapshot = {
       ...resolved,
       status,
-      context: fitted.context,
+      context: current.context,
       output,
       error,
       children: {},

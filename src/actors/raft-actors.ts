@@ -64,7 +64,7 @@ export class RaftActors implements ActorHooks {
     this.#replica = replica;
     this.#host = host;
     this.#nonce = nonce;
-    replica.registers.actors = this;
+    replica.state.actors = this;
     listen(streams.leaderChanges, ({ leader, term }) => this.#lead(leader === id ? term : null));
     listen(replica.failures, () => this.#lead(null));
     listen(streams.applied, () => this.#answer());
@@ -92,7 +92,7 @@ export class RaftActors implements ActorHooks {
       this.#closing = this.#closing.filter(({ hasWork }) => hasWork);
       this.#host.wake();
     }
-    const { appliedTerm, isRestoring } = this.#replica.registers;
+    const { appliedTerm, isRestoring } = this.#replica.state;
     if (this.#ownership === null && this.#ledTerm === appliedTerm && !isRestoring) this.#own(appliedTerm);
     const ownership = this.#ownership;
     if (ownership === null) return;
@@ -150,18 +150,18 @@ export class RaftActors implements ActorHooks {
     show = (name: string, row: ActorRow) => showAsStored(this.#host.types, name, row),
   ): Outcome | null {
     const name = nameOf(actor, id);
-    const stored = this.#replica.registers.tables.get(name);
+    const stored = this.#replica.state.tables.get(name);
     if (stored === null) return ABSENT;
     const shown = show(name, stored.row);
     return shown && lookOf(shown, stored, this.#host.wallMs());
   }
 
   #stepLog({ from, to, nowMs }: StepLogOperation): StepLogPage {
-    const { registers } = this.#replica;
-    const through = Math.min(to, registers.appliedIndex);
+    const { state } = this.#replica;
+    const through = Math.min(to, state.appliedIndex);
     const entries: string[] = [];
     for (let index = from; index <= through; index += 1) {
-      const stored = registers.items.get<readonly [number, string]>(STEP_LOG + index);
+      const stored = state.items.get<readonly [number, string]>(STEP_LOG + index);
       if (stored !== undefined) entries.push(stored[1]);
     }
     return { entries, through, nowMs };
@@ -201,10 +201,10 @@ export class RaftActors implements ActorHooks {
 
   /** A read that meets damaged data never calls back, because the node has stopped. */
   #storeFor(term: number, timers: DueTimers<string>): ActorStore {
-    const { registers } = this.#replica;
-    const { tables } = registers;
+    const { state } = this.#replica;
+    const { tables } = state;
     const firstOf = (name: string, once: Once | null): Loaded['first'] => {
-      const found = once && registers.idempotency.find(once);
+      const found = once && state.idempotency.find(once);
       if (found === null || found === 'expired') return found;
       const [index, outcome, hash] = found;
       if (outcome.type !== 'send_ok' || outcome.view !== '') return { index, outcome, hash };

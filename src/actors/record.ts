@@ -172,9 +172,9 @@ export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): st
   return JSON.stringify({
     version,
     since: sinceMs || null,
-    timers: timers.map(({ key, id, dueMs, from }, place) => ({
+    timers: timers.map(({ key, id, dueMs, from }, position) => ({
       key,
-      event: (events?.[place] as { type?: string } | undefined)?.type ?? id ?? null,
+      event: (events?.[position] as { type?: string } | undefined)?.type ?? id ?? null,
       due: dueMs,
       child: idOf(from),
     })),
@@ -184,10 +184,10 @@ export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): st
       const ageMs = Math.max(0, Math.round(nowMs - since));
       return { id, src, kind, key, since, ageMs, attempts, waiting: isWaiting, error, retryAt: retryMs };
     }),
-    children: children.flatMap(({ id, src, value, parent, hasEnded = false }, place) =>
+    children: children.flatMap(({ id, src, value, parent, hasEnded = false }, position) =>
       value === undefined
         ? []
-        : { id, src, value, context: contexts[place], parent: idOf(parent), ended: hasEnded },
+        : { id, src, value, context: contexts[position], parent: idOf(parent), ended: hasEnded },
     ),
     error: status === 'error' ? { message: suspended ?? viewOf(row).output, stack } : null,
   }).slice(1, -1);

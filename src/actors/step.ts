@@ -92,7 +92,7 @@ export type StepResult = {
 };
 
 /** The end of the user's code, as an event of the chart. */
-type Ran = Pick<
+type MachineRun = Pick<
   StepResult,
   'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'ignoredIn' | 'childStates'
 > & {
@@ -135,7 +135,7 @@ export function step(
     before,
     cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
   );
-  let ran: Ran | null = null;
+  let ran: MachineRun | null = null;
   if (effects[0]?.type === 'run') {
     const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
     const seed = () => `${name} ${context.token} ${row?.[0]}`;
@@ -147,7 +147,7 @@ export function step(
   if (ran?.ignoredIn !== undefined) result.ignoredIn = ran.ignoredIn;
   if (ran?.childStates !== undefined) result.childStates = ran.childStates;
   for (const effect of effects) {
-    if (effect.type === 'write') write(result, ran as Ran);
+    if (effect.type === 'write') write(result, ran as MachineRun);
     else if (effect.type === 'hold') result.isHeld = true;
     else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
     else if (effect.type === 'suspend')
@@ -159,7 +159,7 @@ export function step(
   return result;
 }
 
-function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: Ran): void {
+function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: MachineRun): void {
   result.row = row as ActorRow;
   result.emitted = emitted as string;
   result.sent = sent as readonly OutboxMessage[];
@@ -206,12 +206,12 @@ function runMachine(
   cause: Cause,
   context: StepContext,
   fault: string | null,
-): Ran {
+): MachineRun {
   const instances: LiveActor[] = [];
   const begin = (own: StepContext) =>
     instances[instances.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
   let event: AnyEventObject | undefined;
-  let childStates: Ran['childStates'];
+  let childStates: MachineRun['childStates'];
   let isReading = false;
   try {
     if (fault !== null) throw new Error(fault);
@@ -251,7 +251,7 @@ function runMachine(
     const both = <T>(listOf: (live: LiveActor) => T[]) =>
       instances.length === 1 ? listOf(last) : instances.flatMap(listOf);
     const emitted = both((live) => live.emitted);
-    const ran: Ran = {
+    const ran: MachineRun = {
       ended: { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active' },
       row,
       event,
@@ -348,13 +348,13 @@ function messagesOf(
   if (instances.every(({ outgoing }) => outgoing.length === 0)) return [];
   return instances
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
-    .map(([live, [to, child], event], place) => {
+    .map(([live, [to, child], event], position) => {
       // The receiver would fail on it at each retry.
       if (!hasType(event)) throw new Unstorable(`its event for ${to} has no type`);
       if (new TextEncoder().encode(partsOf(to)[1]).length > MAX_ID_BYTES)
         throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
       return {
-        id: `${token}.${place}`,
+        id: `${token}.${position}`,
         from: live.name,
         to,
         ...(child === undefined ? {} : { child }),
@@ -391,7 +391,7 @@ function refusalOf(
   name: string,
   row: ActorRow | null,
   cause: CauseType,
-  ran: Ran | null,
+  ran: MachineRun | null,
 ): Extract<Outcome, { type: 'error' }> {
   const title = titleOf(name);
   const shown = row ?? ran?.row;
@@ -448,8 +448,8 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   const live = new LiveActor(types, type, name, context);
   try {
     const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
-    const fitted = load(live, row) ? save(live) : row;
-    const shown = isHalted ? row : fitted;
+    const migrated = load(live, row) ? save(live) : row;
+    const shown = isHalted ? row : migrated;
     const { value, status } = headOf(shown[0]);
     return { row: shown, takes: status === 'active' ? takenBy(type.machine, value) : [] };
   } catch (error) {
@@ -477,12 +477,12 @@ export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expir
     const invocation = child.invocation && edit.invocations.get(child.key);
     return invocation === undefined ? child : { ...child, invocation };
   });
-  if (counted.every((child, place) => child === children[place])) return {};
+  if (counted.every((child, position) => child === children[position])) return {};
   return { row: rowOf(row[0], { ...details, children: counted }) };
 }
 
 /** @throws Unstorable if no follower could receive the step */
-function checkSize(row: ActorRow, { emitted = '', sent = [] }: Ran): void {
+function checkSize(row: ActorRow, { emitted = '', sent = [] }: MachineRun): void {
   let length = emitted.length;
   for (const { from, to, event } of sent) length += 200 + from.length + to.length + event.length;
   if (length > MAX_ROW_LENGTH)

@@ -39,15 +39,15 @@ export class Table {
   /** @returns the number of rows that are not taken yet */
   add(given: readonly string[]): number {
     const row = given.map((cell) => printable(cell).replaceAll('\n', '\\n'));
-    for (const [place, { length }] of row.entries())
-      this.#widths[place] = Math.max(this.#widths[place] ?? 0, Math.min(length, 60));
+    for (const [index, { length }] of row.entries())
+      this.#widths[index] = Math.max(this.#widths[index] ?? 0, Math.min(length, 60));
     return this.#rows.push(row);
   }
 
   take(): string {
     const line = (row: readonly string[]) =>
       row
-        .map((cell, place) => cell.padEnd(this.#widths[place] ?? 0))
+        .map((cell, index) => cell.padEnd(this.#widths[index] ?? 0))
         .join('  ')
         .trimEnd();
     return this.#rows.splice(0).map(line).join('\n');
@@ -130,7 +130,7 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
     ],
   ];
   const lines = sections.flatMap(([name, all]) =>
-    all.map((line, place) => `  ${(place === 0 ? name : '').padEnd(14)}${line}`),
+    all.map((line, index) => `  ${(index === 0 ? name : '').padEnd(14)}${line}`),
   );
   return [headline(title, snapshot), ...lines].join('\n');
 }

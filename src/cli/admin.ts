@@ -143,7 +143,7 @@ function changeOf(action: Action, names: readonly string[], asLearners: boolean)
   }
   const all = names.flatMap((name) => (action === 'replace' ? name.split(',') : [name]));
   if (all.includes('')) throw new UsageError('one of the names is empty', HINT);
-  const twice = all.find((name, place) => all.indexOf(name) !== place);
+  const twice = all.find((name, index) => all.indexOf(name) !== index);
   if (twice !== undefined) throw new UsageError(`${twice} is named twice`, HINT);
   switch (action) {
     case 'add':

@@ -138,8 +138,8 @@ class Check {
       }
     }
     this.checked += problems.length;
-    for (const [place, problem] of problems.entries())
-      if (problem !== undefined) this.#add(type, page[place] as Stored, problem);
+    for (const [index, problem] of problems.entries())
+      if (problem !== undefined) this.#add(type, page[index] as Stored, problem);
   }
 
   #add(type: string, { id, version }: Stored, problem: string): void {

@@ -57,9 +57,9 @@ Exit status: 0 all properties hold, 1 one does not, 2 the search was cut off, or
 );
 
 /** More threads would mostly repeat each other's work. */
-const MOST_JOBS = 8;
+const MAX_JOBS = 8;
 /** Without another limit. They take about 1.5 GB. */
-const MOST_STATES = 50_000_000;
+const MAX_STATES = 50_000_000;
 
 /** A system to check, with the code that makes its model in a test. */
 type Subject = {
@@ -97,12 +97,12 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     ? await systemsIn(name, [...bounds.keys()])
     : [protocolNamed(name, known, bounds)];
   const watched = readObservers(given);
-  const { seconds = Number.POSITIVE_INFINITY, maxStates = MOST_STATES } = given;
+  const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES } = given;
   let worst = 0;
   for (const subject of subjects) {
     const began = monotonicMs();
     const passed = () => (monotonicMs() - began) / 1000;
-    const jobs = given.jobs ?? Math.min(availableParallelism(), MOST_JOBS);
+    const jobs = given.jobs ?? Math.min(availableParallelism(), MAX_JOBS);
     const threads = threadsFor(subject.recipe, jobs, maxStates);
     const progress = new Progress();
     let result: CheckResult;

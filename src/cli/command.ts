@@ -82,10 +82,10 @@ export function parse<Operands extends unknown[], Options extends OptionValues>(
   const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
   const isHelp = (arg: string) => arg === '-h' || arg === '--help';
   const wantsHelp = own.some((arg) => isHelp(arg) || arg === '--help-all');
-  own.forEach((arg, place) => {
+  own.forEach((arg, index) => {
     refuseTypographic(arg);
     // Commander would take the next option as the value.
-    if (optionNamed(definition, arg)?.required && optionNamed(definition, own[place + 1]) !== undefined)
+    if (optionNamed(definition, arg)?.required && optionNamed(definition, own[index + 1]) !== undefined)
       throw new UsageError(`${arg} needs a value`, helpHint(definition));
   });
   try {

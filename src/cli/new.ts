@@ -145,9 +145,9 @@ function createApp(directory: string): string {
 /** How a project in `directory` depends on this very package: on its clone, on the file that it came from, or on its version. */
 function ownSpecifier(root: string, directory: string): string {
   const local = (path: string) => `file:${relative(directory, path).replaceAll(sep, '/')}`;
-  const place = root.indexOf(`${sep}node_modules${sep}`);
-  if (place < 0) return local(root);
-  const project = join(root.slice(0, place), 'package.json');
+  const index = root.indexOf(`${sep}node_modules${sep}`);
+  if (index < 0) return local(root);
+  const project = join(root.slice(0, index), 'package.json');
   const { dependencies, devDependencies } = JSON.parse(
     existsSync(project) ? readFileSync(project, 'utf8') : '{}',
   );

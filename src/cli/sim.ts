@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
-import { eventsHeard } from '../host/clock.ts';
+import { yieldToEventLoop } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
@@ -191,7 +191,7 @@ function taskOf({ isStock, verbose, tail, json, runs }: SimArguments, options: S
 const THIS_PROCESS: WorkerPool = {
   async run(task) {
     // The reader of the output may have closed it. This process can notice that only between two runs.
-    await eventsHeard();
+    await yieldToEventLoop();
     return replyTo(task, { observe: print });
   },
   close: async () => {},

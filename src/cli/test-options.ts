@@ -40,7 +40,7 @@ type TestArguments = Given<typeof TEST> & {
   readonly named: readonly Option[];
 };
 
-const MOST_NODES = 99;
+const MAX_NODES = 99;
 const INIT_TIMEOUT_MS = 10_000;
 /** With `--actors`, each node first compiles the user's module. */
 const ACTORS_INIT_TIMEOUT_MS = 60_000;
@@ -65,7 +65,7 @@ const TEST = command(
     ).conflicts(['workload', 'mode', 'bin']),
   )
   .option('--nodes <a,b,…>', 'names of the nodes (default: n1,n2,n3,n4,n5)')
-  .option('--node-count <n>', 'so many nodes instead: n0, n1, …', integer(1, MOST_NODES))
+  .option('--node-count <n>', 'so many nodes instead: n0, n1, …', integer(1, MAX_NODES))
   .option('--concurrency <n>', 'clients; 2n means two for each node', '1n')
   .option(
     '--rate <r>',
@@ -295,7 +295,7 @@ function readWorkloads(name: string, mode: string | undefined): readonly Workloa
 
 /** Unused names for nodes. */
 function freshNames(nodes: readonly string[], count: number): string[] {
-  const all = Array.from({ length: nodes.length + count }, (_, place) => `n${place + 1}`);
+  const all = Array.from({ length: nodes.length + count }, (_, index) => `n${index + 1}`);
   return all.filter((name) => !nodes.includes(name)).slice(0, count);
 }
 
@@ -304,7 +304,7 @@ function freshNames(nodes: readonly string[], count: number): string[] {
  * @throws UsageError that says which option, its value and what is allowed
  */
 function readNodes({ nodeCount, nodes, node = [], nodesFile: file }: TestArguments): string[] {
-  if (nodeCount !== undefined) return Array.from({ length: nodeCount }, (_, place) => `n${place}`);
+  if (nodeCount !== undefined) return Array.from({ length: nodeCount }, (_, index) => `n${index}`);
   if (nodes !== undefined && /^\d+$/.test(nodes)) {
     throw new UsageError(
       `--nodes is "${nodes}"`,
@@ -313,15 +313,15 @@ function readNodes({ nodeCount, nodes, node = [], nodesFile: file }: TestArgumen
   }
   const list = [...linesOf(file), ...(nodes?.split(',') ?? []), ...node].map((name) => name.trim());
   if (list.length === 0) return ['n1', 'n2', 'n3', 'n4', 'n5'];
-  const isBad = (name: string, place: number): boolean =>
+  const isBad = (name: string, index: number): boolean =>
     !/^[\w.-]+$/.test(name) ||
     /^c\d+$/.test(name) ||
     SERVICE_NAMES.includes(name) ||
-    list.indexOf(name) !== place;
-  if (!list.some(isBad) && list.length <= MOST_NODES) return list;
+    list.indexOf(name) !== index;
+  if (!list.some(isBad) && list.length <= MAX_NODES) return list;
   throw new UsageError(
     list.join() === nodes ? `--nodes is "${nodes}"` : `the nodes are "${list.join()}"`,
-    `there can be up to ${MOST_NODES} different names of letters and digits, such as n1,n2,n3; c1, c2, … are clients, and lin-kv is a service`,
+    `there can be up to ${MAX_NODES} different names of letters and digits, such as n1,n2,n3; c1, c2, … are clients, and lin-kv is a service`,
   );
 }
 
@@ -352,7 +352,7 @@ function readMix(text: string, { name, mix }: Workload): Mix {
   const weights = text.split(':').map((weight) => (/^\d+(\.\d+)?$/.test(weight) ? Number(weight) : -1));
   const sum = weights.reduce((total, weight) => total + weight, 0);
   if (weights.length === kinds.length && !weights.includes(-1) && sum > 0) {
-    return Object.fromEntries(kinds.map((kind, place) => [kind, weights[place] as number]));
+    return Object.fromEntries(kinds.map((kind, index) => [kind, weights[index] as number]));
   }
   throw new UsageError(
     `--mix is "${text}"`,

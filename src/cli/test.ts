@@ -251,10 +251,10 @@ async function report(
 function commandOf(argv: readonly string[], seed: number): string {
   const end = argv.indexOf('--');
   const own = end < 0 ? argv : argv.slice(0, end);
-  const isReplaced = (arg: string, place: number) =>
-    /^--(seed|test-count)(=|$)/.test(arg) || /^--(seed|test-count)$/.test(own[place - 1] ?? '');
+  const isReplaced = (arg: string, index: number) =>
+    /^--(seed|test-count)(=|$)/.test(arg) || /^--(seed|test-count)$/.test(own[index - 1] ?? '');
   const more = end < 0 ? [] : argv.slice(end);
-  const args = [...own.filter((arg, place) => !isReplaced(arg, place)), '--seed', String(seed), ...more];
+  const args = [...own.filter((arg, index) => !isReplaced(arg, index)), '--seed', String(seed), ...more];
   return commandLine('test', args);
 }
 

@@ -266,9 +266,9 @@ class HistoryFile {
   /** The text of an error, with its line. A checker names only the event (`placeOf`). */
   explain({ message }: HistoryError): string {
     const index = Number(/^event (\d+) \(process /.exec(message)?.[1]);
-    for (let place = this.#indexes.length - 1; index >= 0 && place >= 0; place -= 1)
-      if (this.#indexes.get(place) === index)
-        return `${this.#file} line ${this.#lines.get(place)}: ${message}`;
+    for (let position = this.#indexes.length - 1; index >= 0 && position >= 0; position -= 1)
+      if (this.#indexes.get(position) === index)
+        return `${this.#file} line ${this.#lines.get(position)}: ${message}`;
     return message;
   }
 

@@ -79,8 +79,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    */
   async ref({ input, create, ...call }: RefOptions<M> = {}): Promise<ClusterActorRef<M>> {
     const [connection, target] = [this.#connection, this.#target];
-    const look = () => readActor<M>(connection, target, { ...call, consistency: 'linearizable' });
-    let found = await look();
+    const read = () => readActor<M>(connection, target, { ...call, consistency: 'linearizable' });
+    let found = await read();
     if (found.snapshot === undefined && (create ?? (input !== undefined || !found.isExplicit))) {
       let failure: unknown;
       await this.create({ ...call, ...(input !== undefined && { input }) }).catch((error) => {
@@ -88,7 +88,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
         if (error?.status !== 409) throw error;
         failure = error;
       });
-      found = await look();
+      found = await read();
       if (found.snapshot === undefined && failure !== undefined) throw failure;
     }
     const { snapshot, index } = found;
@@ -196,7 +196,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     return new List(async function* () {
       const pages = pagesOf<never>(connection, request, {}, { ...options, after: after?.toString() });
       for await (const { items, truncated = false } of pages)
-        yield* items.map((item, place) => new HistoryStep<M>(item, truncated && place === 0));
+        yield* items.map((item, position) => new HistoryStep<M>(item, truncated && position === 0));
     });
   }
 

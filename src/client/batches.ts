@@ -105,8 +105,8 @@ export class Batches {
     this.#open -= 1;
     const results = calls.length > 1 ? resultsIn(result, calls.length) : [result];
     if (results === null) this.#refusedUntilMs = nowMs() + REFUSED_MS;
-    for (const [place, call] of calls.entries()) {
-      if (results !== null) call.done?.(results[place] as Exchanged);
+    for (const [position, call] of calls.entries()) {
+      if (results !== null) call.done?.(results[position] as Exchanged);
       else if (call.done !== null) void this.#transmit([call]);
     }
     if (this.#waiting.length > 0) this.#schedule();

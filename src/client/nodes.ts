@@ -36,8 +36,8 @@ export class Nodes {
   /** The current node, while it answers. If all have failed, it is the one that may be asked first. */
   choose(now: number): ClusterNode {
     if (this.#current.readyAtMs <= now) return this.#current;
-    const place = this.all.indexOf(this.#current);
-    const inOrder = [...this.all.slice(place), ...this.all.slice(0, place)];
+    const position = this.all.indexOf(this.#current);
+    const inOrder = [...this.all.slice(position), ...this.all.slice(0, position)];
     const readyAt = (node: ClusterNode) => Math.max(now, node.readyAtMs);
     this.#current = inOrder.reduce((best, node) => (readyAt(node) < readyAt(best) ? node : best));
     return this.#current;

@@ -132,7 +132,7 @@ export function afterThisTurn(act: () => void): void {
 }
 
 /** Resolves when Node has delivered all events that have happened by now, such as the end of a pipe or a signal. */
-export function eventsHeard(): Promise<void> {
+export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);
   });

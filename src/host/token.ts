@@ -21,11 +21,11 @@ export function readClientTokens(file: string): readonly ClientToken[] {
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '' && !line.startsWith('#'))
-    .map((line, place) => {
+    .map((line, index) => {
       const [text = '', word = 'admin', ...more] = line.split(/\s+/);
       const rights = RIGHTS.find((one) => one === word);
       if (rights !== undefined && more.length === 0) return { text, rights };
-      throw new Error(`token ${place + 1} in ${file} must be followed by ${RIGHTS.join(', ')} or nothing`);
+      throw new Error(`token ${index + 1} in ${file} must be followed by ${RIGHTS.join(', ')} or nothing`);
     });
   if (tokens.length === 0) throw new Error(`the token file ${file} is empty; write a secret into it`);
   return tokens;

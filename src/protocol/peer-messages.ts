@@ -52,7 +52,10 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: (body: Fields, src: str
     isListOf(body.reads, (read) => isQueuedRead(read, src)) &&
     isListOf(body.actors ?? [], (request) => isOwnerRequest(request, src)),
   'admin.request': (body) =>
-    isCount(body.incarnation) && isCount(body.floor) && isCount(body.number) && isOnceOperation(body.op),
+    isCount(body.incarnation) &&
+    isCount(body.floor) &&
+    isCount(body.number) &&
+    isAtMostOnceOperation(body.op),
   'forward.refusal': (body) => isCount(body.incarnation) && isCount(body.index),
   'forward.response': (body) => isCount(body.incarnation) && isListOf(body.outcomes, isForwardedOutcome),
 };
@@ -199,7 +202,7 @@ function isLoggedOperation(value: unknown): boolean {
 }
 
 function hasValidConditions({ ifIndex, once }: Fields): boolean {
-  return isOptionalCount(ifIndex) && (once === undefined || isOnce(once));
+  return isOptionalCount(ifIndex) && (once === undefined || isIdempotencyKey(once));
 }
 
 /** A request for a durable actor, from a client of the sending node. */
@@ -226,7 +229,7 @@ function isActorChange({ name, timeMs, row, emitted, step, sent, taken, request,
     (taken === undefined || isListOf(taken, isText)) &&
     (request === undefined ||
       (isFields(request) &&
-        isOnce(request.once) &&
+        isIdempotencyKey(request.once) &&
         isCount(request.hash) &&
         (request.outcome === undefined || isOutcome(request.outcome))))
   );
@@ -240,7 +243,7 @@ function isClock(value: unknown): boolean {
   return typeof value === 'number' && Number.isFinite(value);
 }
 
-function isOnce(value: unknown): boolean {
+function isIdempotencyKey(value: unknown): boolean {
   return isFields(value) && isText(value.series) && isCount(value.number) && isCount(value.floor);
 }
 
@@ -251,7 +254,7 @@ function isUnloggedOperation(value: unknown): boolean {
   return value.type === 'read' ? isStorable(value.key) : value.type === 'members' && isFlag(value.local);
 }
 
-function isOnceOperation(value: unknown): boolean {
+function isAtMostOnceOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'transfer_leadership') return typeof value.to === 'string';
   return (

@@ -44,7 +44,7 @@ export const OPERATION_LIMIT_BYTES = LINE_LIMIT_BYTES - CHUNK_ENVELOPE_BYTES;
  * A key or value can become this many times longer when it is written again: `1e20` becomes 21 digits. So only
  * operations that may exceed a limit are measured.
  */
-const MOST_GROWTH = 5.25;
+const MAX_GROWTH = 5.25;
 
 export type Receiver = {
   /** Returns the events for a batch of lines, in the order in which the chart must take them. */
@@ -135,7 +135,7 @@ export function createReceiver(
     const { client, msgId } = request;
     // A node of a log may get further members later, so its limits hold even while it is alone.
     const staysHere = peers === null || (isStore && peers.size === 0);
-    if (request.bytes * MOST_GROWTH <= KEY_LIMIT_BYTES || staysHere) {
+    if (request.bytes * MAX_GROWTH <= KEY_LIMIT_BYTES || staysHere) {
       batch.requests.push(request);
       return;
     }
@@ -147,7 +147,7 @@ export function createReceiver(
       return;
     }
     const limit = isStore ? STORE_OPERATION_LIMIT_BYTES : OPERATION_LIMIT_BYTES;
-    const bytes = request.bytes * MOST_GROWTH <= limit ? request.bytes : largestPart(request.op);
+    const bytes = request.bytes * MAX_GROWTH <= limit ? request.bytes : largestPart(request.op);
     if (bytes <= limit) {
       batch.requests.push({ ...request, bytes: Math.max(bytes, request.bytes) });
       return;

@@ -12,7 +12,7 @@ import type { Json } from '../../machines/json.ts';
 import type { CallOperation, CallOutcome, JsonEvent } from '../../machines/operations.ts';
 import { type ActorStep, emit } from '../runtime/chart-actor.ts';
 import { createStepper, type Stepper } from '../runtime/step.ts';
-import type { ActorStore, ActorType } from './actor-type.ts';
+import type { RegisterStore, RegisterType } from './register-type.ts';
 
 /**
  * How a node serves one of Maelstrom's workloads (`src/maelstrom/handlers/`). The node provides the protocol, the disk and the
@@ -78,17 +78,17 @@ export const VALUE = 'value/';
 /** Applies the calls in the log by a handler. */
 export function handlerActors(
   handler: WorkloadHandler | undefined,
-  store: ActorStore,
+  store: RegisterStore,
   steps?: Subject<ActorStep>,
-): ActorType<CallOperation> {
+): RegisterType<CallOperation> {
   const charts = new Charts(steps);
   return {
     operations: ['call'],
     perform({ body }, index) {
       invariant(handler?.replication === 'log', 'the log has only calls of its workload', () => body.type);
       const state: Values = {
-        get: (name) => store.get(VALUE + name)?.[1],
-        set: (name, value) => store.set(VALUE + name, [index, value]),
+        get: (name) => store.get(VALUE + name)?.value,
+        set: (name, value) => store.set(VALUE + name, { written: index, value }),
       };
       return handler.apply(body, state, charts);
     },

@@ -103,9 +103,9 @@ export class PersistFirst<T> {
     this.#isReleasing = true;
     for (;;) {
       // Search again each time: a released item may cause a write, a sync, other items or a failure.
-      const place = this.#waiting.findIndex(({ sync }) => sync <= this.#durableSync);
-      if (place < 0) break;
-      for (const { item } of this.#waiting.splice(place, 1)) this.#host.release(item);
+      const position = this.#waiting.findIndex(({ sync }) => sync <= this.#durableSync);
+      if (position < 0) break;
+      for (const { item } of this.#waiting.splice(position, 1)) this.#host.release(item);
     }
     this.#isReleasing = false;
     if (!this.#hasFailed) this.#host.onSync();

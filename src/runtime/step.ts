@@ -35,7 +35,7 @@ const FEW = 4;
 
 /** Joins two lists of together at most four elements. Writing a new list is several times as fast as extending one. */
 function joined<T>(some: readonly T[], more: readonly T[]): readonly T[] {
-  const at = (place: number) => (place < some.length ? some[place] : more[place - some.length]) as T;
+  const at = (index: number) => (index < some.length ? some[index] : more[index - some.length]) as T;
   const count = some.length + more.length;
   if (count === 2) return [at(0), at(1)];
   return count === 3 ? [at(0), at(1), at(2)] : [at(0), at(1), at(2), at(3)];

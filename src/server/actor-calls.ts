@@ -55,7 +55,7 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   checkKey(given.id, 'id');
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
-  let call = type.schemas === null ? given : await fitted(actors, type.schemas, given);
+  let call = type.schemas === null ? given : await validateCall(actors, type.schemas, given);
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encoded(actors, call[field as keyof ActorCall], field) : null;
   let limited = ask === null ? null : (await ask(questionOf(call))).limited;
@@ -148,7 +148,7 @@ export async function readActor(
   seen: number | null,
 ): Promise<{ readonly text: string | null; readonly written: number; readonly index: number }> {
   const { audience, dependsOnActor } = await admit(caller, { action: 'read', type, id });
-  const { view, takes, details, written = 0, index } = await look(caller.actors, type, id, seen);
+  const { view, takes, details, written = 0, index } = await readOrFail(caller.actors, type, id, seen);
   if (view === null) return { text: null, written, index };
   // The actor may have changed since the hook has looked at it.
   const { limited } = dependsOnActor
@@ -165,18 +165,22 @@ export async function snapshotOf(
   type: string,
   id: string,
 ): Promise<AuthorizedSnapshot | undefined> {
-  const { view } = await look(actors, type, id, null);
+  const { view } = await readOrFail(actors, type, id, null);
   return view === null ? undefined : revive(JSON.parse(view));
 }
 
-async function look(actors: ActorService, type: string, id: string, seen: number | null) {
+async function readOrFail(actors: ActorService, type: string, id: string, seen: number | null) {
   const { outcome, index } = await actors.read(type, id, seen);
   if (outcome.type !== 'look_ok') throw failure(outcome);
   return { ...outcome, index: index ?? 0 };
 }
 
 /** The call with the event or the input that its schema returns. @throws HttpError 400; 503 during a deploy */
-async function fitted(actors: ActorService, { input, events }: Schemas, call: ActorCall): Promise<ActorCall> {
+async function validateCall(
+  actors: ActorService,
+  { input, events }: Schemas,
+  call: ActorCall,
+): Promise<ActorCall> {
   if (call.type === 'create' && input !== undefined)
     return {
       ...call,
@@ -199,7 +203,7 @@ async function checkImplicitInput(
   { actor, id }: ActorCall,
 ): Promise<void> {
   const result = await validated(schema, { id });
-  if (result.issues !== undefined && (await look(actors, actor, id, null)).view === null)
+  if (result.issues !== undefined && (await readOrFail(actors, actor, id, null)).view === null)
     accepted(result, 'input', `${actor} ${id} does not exist; create it with PUT and an input, because `);
 }
 

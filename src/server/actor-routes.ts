@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../machines/operations.ts';
 import { historyText } from '../actors/history.ts';
 import { RICH_JSON, revive } from '../client/values.ts';
-import { eventsHeard, wallMs } from '../host/clock.ts';
+import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { shownTo } from './actor-answers.ts';
@@ -200,8 +200,8 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const grants = dependsOnActor
     ? await Promise.all(items.map(({ step }) => grantFor(caller, question, step[1])))
     : items.map(() => audience);
-  const texts = items.flatMap(({ index: at, step }, place) => {
-    const grant = grants[place];
+  const texts = items.flatMap(({ index: at, step }, position) => {
+    const grant = grants[position];
     return grant ? shownTo({ ...audience, limited: grant.limited }, historyText(at, step), step[1]) : [];
   });
   return pageText(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
@@ -264,12 +264,12 @@ async function readablePage(
   for (let { after, limit } = options; ; limit = SCANNED) {
     const page = await actors.list(type, filter, { ...options, after, limit }, seen);
     const verdicts = await Promise.all(page.items.map(isReadable));
-    items.push(...page.items.filter((_, place) => verdicts[place]));
+    items.push(...page.items.filter((_, position) => verdicts[position]));
     const hasMore = page.hasMore || items.length > options.limit;
     if (!page.hasMore || items.length >= options.limit || (options.withRows && items.length > 0))
       return { items: items.slice(0, options.limit), hasMore, index: page.index };
     after = page.items.at(-1)?.position ?? null;
-    await eventsHeard();
+    await yieldToEventLoop();
     // A client that times out asks again, and the scans would pile up.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
   }
@@ -337,11 +337,11 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
       ),
     ),
   );
-  const refused = results.flatMap((result, place) => {
+  const refused = results.flatMap((result, position) => {
     if (result.status === 'fulfilled') return [];
     if (!(result.reason instanceof HttpError)) throw result.reason;
     const { status, message } = result.reason;
-    const id = page[place]?.id;
+    const id = page[position]?.id;
     if (status === 412)
       return { id, text: `${actor} ${id} took a step after its selection; select it again` };
     if (status < 429) return { id, text: message };

@@ -200,11 +200,11 @@ function watchedIn(request: FastifyRequest): readonly { type: string; id: string
     throw malformed(
       `the body must be {"actors": [{"type", "id", "since"}]} with 1 to ${MAX_WATCHED} actors; an event needs a type and an id in the path`,
     );
-  for (const [place, one] of actors.entries()) {
+  for (const [position, one] of actors.entries()) {
     const { type, id, since = 0 } = isFields(one) ? one : { type: null, id: null };
     if (typeof type !== 'string' || typeof id !== 'string' || !isCount(since))
       throw malformed(
-        `actors[${place}] must have the strings "type" and "id", and may have the index "since"`,
+        `actors[${position}] must have the strings "type" and "id", and may have the index "since"`,
       );
   }
   return actors;

@@ -2,7 +2,7 @@ import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../machines/json.ts';
 import type { RestoreOperation } from '../../machines/operations.ts';
-import { eventsHeard, wallMs } from '../host/clock.ts';
+import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isRestoreOperation } from '../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../protocol/values.ts';
 import type { Answer } from './actor-service.ts';
@@ -59,7 +59,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
           if (request.method === 'HEAD') return;
           for await (const piece of backupText({ ...header, time: wallMs() }, pages)) {
             yield piece;
-            await eventsHeard();
+            await yieldToEventLoop();
           }
         }
         reply.hijack();

@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { parseJson } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { RICH_JSON } from '../client/values.ts';
-import { eventsHeard } from '../host/clock.ts';
+import { yieldToEventLoop } from '../host/clock.ts';
 import { isFields, nestsTooDeep } from '../protocol/values.ts';
 import { HttpError, malformed } from './errors.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from './route-context.ts';
@@ -125,7 +125,7 @@ function inGroupsOf(size: number): (task: () => Promise<unknown>) => Promise<unk
   let before: Promise<void> | null = null;
   const group: Promise<unknown>[] = [];
   return (task) => {
-    if (group.length === size) before = Promise.allSettled(group.splice(0)).then(eventsHeard);
+    if (group.length === size) before = Promise.allSettled(group.splice(0)).then(yieldToEventLoop);
     const result = before === null ? task() : before.then(task);
     group.push(result);
     return result;

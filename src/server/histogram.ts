@@ -21,8 +21,8 @@ export function addHistogram(
   const values = () =>
     [...series.values()].flatMap(({ labels, counts, sum }) => {
       let total = 0;
-      const below = [...buckets, '+Inf'].map((le, place) => {
-        total += counts[place] as number;
+      const below = [...buckets, '+Inf'].map((le, position) => {
+        total += counts[position] as number;
         return { metricName: `${name}_bucket`, labels: { le, ...labels }, value: total };
       });
       return [
@@ -43,9 +43,9 @@ export function addHistogram(
     const one = series.get(key) ?? { labels, counts: Array<number>(buckets.length + 1).fill(0), sum: 0 };
     series.set(key, one);
     return (seconds) => {
-      let place = 0;
-      while (place < buckets.length && seconds > (buckets[place] as number)) place += 1;
-      one.counts[place] = (one.counts[place] as number) + 1;
+      let position = 0;
+      while (position < buckets.length && seconds > (buckets[position] as number)) position += 1;
+      one.counts[position] = (one.counts[position] as number) + 1;
       one.sum += seconds;
     };
   };

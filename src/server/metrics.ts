@@ -204,8 +204,8 @@ export function addActorMetrics(
     addHistogram(registry, `actorum_${name}`, help, buckets);
   gauge(named('actors', 'Stored actors', 'type', 'status'), async (self) => {
     const all = await Promise.all(types.names.map((type) => counts(type).catch(() => null)));
-    for (const [place, type] of types.names.entries()) {
-      const groups = all[place];
+    for (const [position, type] of types.names.entries()) {
+      const groups = all[position];
       if (groups == null) continue;
       for (const status of STATUSES) self.set({ type, status }, 0);
       for (const { status, count } of groups) self.inc({ type, status }, count);

@@ -105,7 +105,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.measurements = monitor.measurements.asObservable();
     this.applied = streams.applied.asObservable();
     listen(streams.applied, () => {
-      const index = this.replica.registers.revision;
+      const index = this.replica.state.revision;
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
     });
@@ -153,7 +153,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
-    if (this.replica.registers.revision >= index) return Promise.resolve(true);
+    if (this.replica.state.revision >= index) return Promise.resolve(true);
     return new Promise((resolve) => {
       const waiting = { index, resolve };
       this.#waiting.add(waiting);

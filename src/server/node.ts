@@ -8,7 +8,6 @@ import type { ActorTypes } from '../actors/actor-types.ts';
 import type { OwnerHost, Sandbox } from '../actors/ports.ts';
 import { RaftActors } from '../actors/raft-actors.ts';
 import { titleOf } from '../actors/step.ts';
-import type { Stored } from '../replica/actor-type.ts';
 import { Member } from '../replica/member.ts';
 import type { Notice } from '../replica/notices.ts';
 import { ABORTED_ITEMS, RESTORING, type RestoreStatus } from '../replica/raft/backup.ts';
@@ -17,6 +16,7 @@ import { keyOf, nameOfKey, STRING_KEYS, sortable } from '../replica/raft/key-reg
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
 import { type FrozenItems, unlessDamaged } from '../replica/raft/state-items.ts';
 import type { RegisterChange } from '../replica/raft/state-machine.ts';
+import type { RegisterItem } from '../replica/register-type.ts';
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
@@ -129,24 +129,24 @@ export class ClusterNode implements NodeCore {
       filter((change) => change === null || keyOf(change.name) !== null),
       map(
         (change) =>
-          change && { key: keyOf(change.name) ?? '', index: change.index, value: change.stored?.[1] },
+          change && { key: keyOf(change.name) ?? '', index: change.index, value: change.stored?.value },
       ),
     );
     const snapshots = this.#changes.pipe(filter((change) => change === null));
-    this.actors = new NodeActors(types, replica.registers.tables, this.#durable, snapshots);
-    replica.registers.onChange = (change) => {
+    this.actors = new NodeActors(types, replica.state.tables, this.#durable, snapshots);
+    replica.state.onChange = (change) => {
       if (this.#changes.observed) emit(this.#changes, change);
     };
-    this.#restore = replica.registers.restoreStatus;
+    this.#restore = replica.state.restoreStatus;
     listen(streams.applied, ({ entries }) => {
-      const [before, restore] = [this.#restore, replica.registers.restoreStatus];
+      const [before, restore] = [this.#restore, replica.state.restoreStatus];
       if (entries.length === 0 || restore.floor !== before.floor) emit(this.#changes, null);
       if (restore !== before) this.#watchRestore();
       if (this.#linger === 'on') this.#endTurnSoon();
     });
     // The client of a restore can make no progress during an election.
     listen(streams.leaderChanges, () => {
-      if (replica.registers.isRestoring) this.#watchRestore();
+      if (replica.state.isRestoring) this.#watchRestore();
     });
     listen(replica.answers, (answers) => this.#answer(answers));
     listen(replica.failures, ({ text }) => {
@@ -173,7 +173,7 @@ export class ClusterNode implements NodeCore {
   /** Carries out an operation of this process on the cluster. Calls back exactly once, with the outcome or an error. */
   ask(op: ClientOperation, bytes: number, done: (answer: Answer) => void): void {
     if (this.failure !== null) return done(this.#refusal());
-    if (this.replica.registers.isRestoring && !DURING_RESTORE.has(op.type))
+    if (this.replica.state.isRestoring && !DURING_RESTORE.has(op.type))
       return done({ outcome: RESTORING, index: null });
     this.#lastId += 1;
     this.#open.set(this.#lastId, done);
@@ -201,7 +201,7 @@ export class ClusterNode implements NodeCore {
     const isWithin = after !== null && last.startsWith(start);
     if (!isWithin && last > start) return;
     let left = limit;
-    for (const [name, [index, value]] of this.replica.registers.items.scan<Stored>(
+    for (const [name, [index, value]] of this.replica.state.items.scan<RegisterItem>(
       start,
       isWithin ? last.slice(start.length) : null,
     )) {
@@ -211,12 +211,12 @@ export class ClusterNode implements NodeCore {
   }
 
   get(key: string): StoredItem | null {
-    const stored = this.replica.registers.items.get<Stored>(nameOfKey(key));
-    return stored === undefined ? null : { key, index: stored[0], value: stored[1] };
+    const stored = this.replica.state.register(nameOfKey(key));
+    return stored === undefined ? null : { key, index: stored.written, value: stored.value };
   }
 
   snapshot(): { readonly index: number; readonly items: FrozenItems } {
-    const { idempotency, items, appliedIndex, revision } = this.replica.registers;
+    const { idempotency, items, appliedIndex, revision } = this.replica.state;
     const checkpoint = this.#disk.openSnapshot();
     if (checkpoint !== null && checkpoint.checkpoint.index > appliedIndex) {
       checkpoint.close();
@@ -227,7 +227,7 @@ export class ClusterNode implements NodeCore {
   }
 
   status(): NodeStatus {
-    const { registers, raft } = this.replica;
+    const { state, raft } = this.replica;
     const { context, value } = raft.snapshot;
     const { leader, term, membership, log, commitIndex } = context;
     const name = typeof value === 'string' ? value : Object.keys(value)[0];
@@ -241,10 +241,10 @@ export class ClusterNode implements NodeCore {
       match: matchOf(context),
       lastIndex: lastIndex(log),
       commitIndex,
-      appliedIndex: registers.appliedIndex,
-      revision: registers.revision,
-      restoredAt: registers.restoreStatus.floor,
-      isRestoring: registers.isRestoring,
+      appliedIndex: state.appliedIndex,
+      revision: state.revision,
+      restoredAt: state.restoreStatus.floor,
+      isRestoring: state.isRestoring,
       failure: this.failure,
     };
   }
@@ -359,7 +359,7 @@ export class ClusterNode implements NodeCore {
 
   /** The leader aborts a restore whose client has gone, and completes an abort. Each change of the restore calls this. */
   #watchRestore(): void {
-    this.#restore = this.replica.registers.restoreStatus;
+    this.#restore = this.replica.state.restoreStatus;
     const { id, phase } = this.#restore;
     const { timers } = this.#ports;
     if (phase === 'over') return timers.clear('restore');
@@ -376,7 +376,7 @@ export class ClusterNode implements NodeCore {
     const { timers, nowMs } = this.#ports;
     const expire = () => {
       this.#expireRecords();
-      const { idempotency } = this.replica.registers;
+      const { idempotency } = this.replica.state;
       const { minute, isSweeping } = idempotency.clock;
       if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
       const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !idempotency.isEmpty;

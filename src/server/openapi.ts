@@ -29,8 +29,8 @@ export function documentOf(
       add(path + (operation.suffix ?? ''), method, operation);
       if (url !== '/actors/:type/*') continue;
       // OpenAPI prefers a concrete path to one with a placeholder, so each type needs all its operations.
-      for (const [place, type] of types.all.entries()) {
-        const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${place}`;
+      for (const [position, type] of types.all.entries()) {
+        const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${position}`;
         const body = bodyOf(operation.id, type, (part, schema) =>
           component(schemas, `${name}.${part}`, schema),
         );
@@ -103,9 +103,9 @@ function bodyOf(
       ? undefined
       : fields({ type: { enum: names } });
   }
-  const anyOf = Object.entries(events).map(([type, schema], place) => {
+  const anyOf = Object.entries(events).map(([type, schema], position) => {
     const { properties, required = [], ...rest } = jsonSchemaOf(schema);
-    return register(`event.${/^[\w.-]+$/.test(type) ? type : place}`, {
+    return register(`event.${/^[\w.-]+$/.test(type) ? type : position}`, {
       ...rest,
       type: 'object',
       properties: { ...(properties as object), type: { const: type } },

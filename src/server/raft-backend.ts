@@ -1,5 +1,5 @@
 import { nameOf } from '../actors/record.ts';
-import { eventsHeard } from '../host/clock.ts';
+import { yieldToEventLoop } from '../host/clock.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import { type ActorService, firstPage } from './actor-service.ts';
 import { addBackupRoutes, type BackupStore } from './backup-routes.ts';
@@ -91,7 +91,7 @@ function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
       const groups =
         beforeMs === undefined
           ? actors.counts(type, filter)
-          : await actors.countOlder(type, { ...filter, beforeMs }, eventsHeard);
+          : await actors.countOlder(type, { ...filter, beforeMs }, yieldToEventLoop);
       return { groups, index: revision() };
     },
     watch: (type, id, after) => prepareStream(node, streams, { key: nameOf(type, id) }, after),

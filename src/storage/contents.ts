@@ -19,7 +19,7 @@ const SLICE_BYTES = 256 * 1024;
 
 /** Under load, a checkpoint is written so many times as fast as the log brings changes for the next one. */
 const PACE = 3;
-const LEAST_SLICE = 1 / 8;
+const MIN_SLICE = 1 / 8;
 
 /** A checkpoint that is being written. Each commit contains the next slice of it. */
 type CheckpointJob<V> = {
@@ -88,7 +88,7 @@ export class Contents<V> {
    * a batch with entries, so it gets no more than that.
    */
   slicesIn({ entries }: Draft<V>): number {
-    return entries === 0 ? 1 : Math.max(LEAST_SLICE, (PACE * this.#itemsPerEntry * entries) / SLICE_ITEMS);
+    return entries === 0 ? 1 : Math.max(MIN_SLICE, (PACE * this.#itemsPerEntry * entries) / SLICE_ITEMS);
   }
 
   /**

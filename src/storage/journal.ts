@@ -28,23 +28,23 @@ export function serializeFrame({ number, batch }: Frame): Uint8Array {
   for (const [key, value] of batch) bodyBytes += PUT_HEAD_BYTES + key.length + (value?.length ?? 0);
   const bytes = new Uint8Array(Math.ceil((HEAD_BYTES + bodyBytes) / PAGE_BYTES) * PAGE_BYTES);
   const view = new DataView(bytes.buffer);
-  let place = HEAD_BYTES;
+  let position = HEAD_BYTES;
   for (const [key, value] of batch) {
-    view.setUint16(place, key.length);
-    view.setUint32(place + 2, value === null ? 0 : value.length + 1);
-    place += PUT_HEAD_BYTES;
-    for (let i = 0; i < key.length; i += 1) bytes[place + i] = key.charCodeAt(i);
-    place += key.length;
+    view.setUint16(position, key.length);
+    view.setUint32(position + 2, value === null ? 0 : value.length + 1);
+    position += PUT_HEAD_BYTES;
+    for (let i = 0; i < key.length; i += 1) bytes[position + i] = key.charCodeAt(i);
+    position += key.length;
     if (value === null) continue;
-    bytes.set(value, place);
-    place += value.length;
+    bytes.set(value, position);
+    position += value.length;
   }
-  bytes.fill(FILLING, place);
+  bytes.fill(FILLING, position);
   view.setUint32(0, MARK);
   view.setUint32(4, Math.floor(number / 2 ** 32));
   view.setUint32(8, number >>> 0);
   view.setUint32(12, bodyBytes);
-  view.setUint32(16, crc32c(bytes, HEAD_BYTES, place));
+  view.setUint32(16, crc32c(bytes, HEAD_BYTES, position));
   view.setUint32(CHECKED_HEAD_BYTES, crc32c(bytes, 0, CHECKED_HEAD_BYTES));
   return bytes;
 }
@@ -62,19 +62,19 @@ export function serializeFrame({ number, batch }: Frame): Uint8Array {
 export function readFrames(bytes: Uint8Array, name: string): Frame[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const frames: Frame[] = [];
-  let place = 0;
+  let position = 0;
   for (;;) {
-    const head = readHead(bytes, view, place);
+    const head = readHead(bytes, view, position);
     const before = frames.at(-1)?.number;
     const isNext = head !== null && (before === undefined || head.number === before + 1);
-    const batch = isNext ? readBody(bytes, view, place, head) : null;
+    const batch = isNext ? readBody(bytes, view, position, head) : null;
     if (head === null || batch === null) {
-      const end = head === null ? place + PAGE_BYTES : place + head.frameBytes;
-      if (!isUnfinished(bytes, view, place, end)) throw damagedFrame(name, place, before);
+      const end = head === null ? position + PAGE_BYTES : position + head.frameBytes;
+      if (!isUnfinished(bytes, view, position, end)) throw damagedFrame(name, position, before);
       return frames;
     }
     frames.push({ number: head.number, batch });
-    place += head.frameBytes;
+    position += head.frameBytes;
   }
 }
 
@@ -85,54 +85,56 @@ type Head = {
   readonly crc: number;
 };
 
-function readHead(bytes: Uint8Array, view: DataView, place: number): Head | null {
-  if (place + HEAD_BYTES > bytes.length || view.getUint32(place) !== MARK) return null;
-  if (crc32c(bytes, place, place + CHECKED_HEAD_BYTES) !== view.getUint32(place + CHECKED_HEAD_BYTES))
+function readHead(bytes: Uint8Array, view: DataView, position: number): Head | null {
+  if (position + HEAD_BYTES > bytes.length || view.getUint32(position) !== MARK) return null;
+  if (
+    crc32c(bytes, position, position + CHECKED_HEAD_BYTES) !== view.getUint32(position + CHECKED_HEAD_BYTES)
+  )
     return null;
-  const bodyBytes = view.getUint32(place + 12);
+  const bodyBytes = view.getUint32(position + 12);
   return {
-    number: view.getUint32(place + 4) * 2 ** 32 + view.getUint32(place + 8),
+    number: view.getUint32(position + 4) * 2 ** 32 + view.getUint32(position + 8),
     bodyBytes,
     frameBytes: Math.ceil((HEAD_BYTES + bodyBytes) / PAGE_BYTES) * PAGE_BYTES,
-    crc: view.getUint32(place + 16),
+    crc: view.getUint32(position + 16),
   };
 }
 
 function readBody(bytes: Uint8Array, view: DataView, start: number, head: Head): Put<Uint8Array>[] | null {
-  let place = start + HEAD_BYTES;
-  const end = place + head.bodyBytes;
-  if (end > bytes.length || crc32c(bytes, place, end) !== head.crc) return null;
+  let position = start + HEAD_BYTES;
+  const end = position + head.bodyBytes;
+  if (end > bytes.length || crc32c(bytes, position, end) !== head.crc) return null;
   const batch: Put<Uint8Array>[] = [];
-  while (place < end) {
-    const keyBytes = view.getUint16(place);
-    const valueBytes = view.getUint32(place + 2) - 1;
-    place += PUT_HEAD_BYTES;
+  while (position < end) {
+    const keyBytes = view.getUint16(position);
+    const valueBytes = view.getUint32(position + 2) - 1;
+    position += PUT_HEAD_BYTES;
     let key = '';
-    for (let i = 0; i < keyBytes; i += 1) key += String.fromCharCode(bytes[place + i] as number);
-    place += keyBytes;
-    batch.push([key, valueBytes < 0 ? null : bytes.subarray(place, place + valueBytes)]);
-    place += Math.max(0, valueBytes);
+    for (let i = 0; i < keyBytes; i += 1) key += String.fromCharCode(bytes[position + i] as number);
+    position += keyBytes;
+    batch.push([key, valueBytes < 0 ? null : bytes.subarray(position, position + valueBytes)]);
+    position += Math.max(0, valueBytes);
   }
   return batch;
 }
 
 /** Whether the bytes at this place can be an unfinished frame, or unused space. */
-function isUnfinished(bytes: Uint8Array, view: DataView, place: number, end: number): boolean {
+function isUnfinished(bytes: Uint8Array, view: DataView, position: number, end: number): boolean {
   for (let later = end; later + HEAD_BYTES <= bytes.length; later += PAGE_BYTES) {
     if (readHead(bytes, view, later) !== null) return false;
   }
   if (end > bytes.length) return true;
-  for (let sector = place; sector < end; sector += SECTOR_BYTES) {
+  for (let sector = position; sector < end; sector += SECTOR_BYTES) {
     if (bytes.subarray(sector, sector + SECTOR_BYTES).every((byte) => byte === 0)) return true;
   }
   return false;
 }
 
-function damagedFrame(name: string, place: number, before: number | undefined): StorageError {
+function damagedFrame(name: string, position: number, before: number | undefined): StorageError {
   const which = before === undefined ? 'the first batch' : `batch ${before + 1}`;
   return new StorageError(
     'damaged',
-    `${which} of the journal (${name}, byte ${place}) is damaged`,
+    `${which} of the journal (${name}, byte ${position}) is damaged`,
     `acknowledged data is lost; ${RESTORE}`,
   );
 }

@@ -52,9 +52,9 @@ export function numberField(value: number): string {
   );
 }
 
-function numberAt(key: Key, place: number): number {
+function numberAt(key: Key, position: number): number {
   let value = 0;
-  for (let i = place; i < place + DIGITS; i += 1) value = value * 128 + (key.charCodeAt(i) & 0x7f);
+  for (let i = position; i < position + DIGITS; i += 1) value = value * 128 + (key.charCodeAt(i) & 0x7f);
   return value;
 }
 

@@ -125,10 +125,10 @@ const SLAB_BYTES = 64 * 1024;
 function sealLong(key: Key, content: Json): Uint8Array {
   const pieces = serializeInPieces(content) ?? [new TextEncoder().encode(JSON.stringify(content))];
   const record = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, HEAD_BYTES));
-  let place = HEAD_BYTES;
+  let position = HEAD_BYTES;
   for (const piece of pieces) {
-    record.set(piece, place);
-    place += piece.length;
+    record.set(piece, position);
+    position += piece.length;
   }
   return withChecksum(key, record);
 }

@@ -71,8 +71,8 @@ type Known = {
 };
 
 /** Charts beyond this number are not drawn. */
-const MOST_CHARTS = 1000;
-const MOST_FINISHED = 20;
+const MAX_CHARTS = 1000;
+const MAX_FINISHED = 20;
 
 /**
  * Records what the actors of XState systems do. Understands XState's inspection events, and those of
@@ -202,7 +202,7 @@ export class ActorRecorder {
       this.#names.delete(name);
     } else if (status !== 'active') {
       this.#finished.push(sessionId);
-      const [oldest = ''] = this.#finished.length > MOST_FINISHED ? this.#finished.splice(0, 1) : [];
+      const [oldest = ''] = this.#finished.length > MAX_FINISHED ? this.#finished.splice(0, 1) : [];
       this.#step(oldest, { type: 'xstate.stop' }, { status: 'stopped' });
     }
   }
@@ -222,7 +222,7 @@ export class ActorRecorder {
   /** The id of a chart. Different charts may have the same id, so later ones get a number. */
   #chartOf(definition: string): string {
     const known = this.#charts.get(definition);
-    if (known !== undefined || this.#charts.size === MOST_CHARTS) return known ?? '';
+    if (known !== undefined || this.#charts.size === MAX_CHARTS) return known ?? '';
     const { id = 'machine' } = JSON.parse(definition) as { readonly id?: string };
     const taken = new Set(this.#charts.values());
     let chart = id;

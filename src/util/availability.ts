@@ -30,9 +30,9 @@ export type Service = {
   readonly rows: readonly ServiceRow[];
 };
 
-/** The width of a window. It is doubled until there are at most MOST_WINDOWS. */
+/** The width of a window. It is doubled until there are at most MAX_WINDOWS. */
 const WIDTH_MS = 200;
-const MOST_WINDOWS = 6000;
+const MAX_WINDOWS = 6000;
 
 /**
  * Computes when a cluster served its clients, in windows of time.
@@ -46,7 +46,7 @@ export function serviceOf(
   load: { readonly fromMs: number; readonly toMs: number },
 ): Service {
   let widthMs = WIDTH_MS;
-  while (endMs / widthMs > MOST_WINDOWS) widthMs *= 2;
+  while (endMs / widthMs > MAX_WINDOWS) widthMs *= 2;
   const size = Math.max(1, Math.ceil(endMs / widthMs));
   const rowOf = (name: string, asked: readonly Asked[]): ServiceRow => {
     const states = statesOf(asked, widthMs, size);

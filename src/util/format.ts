@@ -46,13 +46,13 @@ export function formatMoment(ms: number): string {
 /** Aligns columns: the first one to the left, the others to the right. */
 export function formatTable(rows: readonly (readonly string[])[]): string[] {
   const widths = rows.reduce<number[]>(
-    (wide, row) => row.map((cell, place) => Math.max(wide[place] ?? 0, cell.length)),
+    (wide, row) => row.map((cell, index) => Math.max(wide[index] ?? 0, cell.length)),
     [],
   );
   return rows.map((row) =>
     row
-      .map((cell, place) =>
-        place === 0 ? cell.padEnd(widths[place] as number) : cell.padStart(widths[place] as number),
+      .map((cell, index) =>
+        index === 0 ? cell.padEnd(widths[index] as number) : cell.padStart(widths[index] as number),
       )
       .join('  ')
       .trimEnd(),

@@ -14,7 +14,7 @@ export type LoggedMessage = {
   readonly lost: string | null;
 };
 
-const MOST_LETTERS = 240;
+const MAX_LETTERS = 240;
 /** The places of a message's fields in its row of numbers. */
 const [SRC, DEST, TYPE, SENT, ENDED, LOST, ROW] = [0, 1, 2, 3, 4, 5, 6];
 
@@ -58,7 +58,7 @@ export class MessageLog {
     rows[id * ROW + ENDED] = Number.NaN;
     // In V8 a slice keeps its whole string alive. The slice of a concatenation is a copy.
     if (id < this.#mostTexts)
-      this.#texts.push(text.length > MOST_LETTERS ? ` ${text.slice(0, MOST_LETTERS)}`.slice(1) : text);
+      this.#texts.push(text.length > MAX_LETTERS ? ` ${text.slice(0, MAX_LETTERS)}`.slice(1) : text);
     return id;
   }
 

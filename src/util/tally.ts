@@ -1,5 +1,5 @@
 /** The most windows. When there are more, each two are merged into one. */
-const MOST_WINDOWS = 2048;
+const MAX_WINDOWS = 2048;
 const FIRST_WIDTH_MS = 100;
 
 /** The number of events of each kind, in windows of time with the same width. */
@@ -22,7 +22,7 @@ export class Tally implements Tallied {
 
   /** @param timeMs the time of the event, in milliseconds since the run began */
   count(kind: string, timeMs: number): void {
-    while (timeMs >= this.widthMs * MOST_WINDOWS) this.#widen();
+    while (timeMs >= this.widthMs * MAX_WINDOWS) this.#widen();
     const window = Math.floor(Math.max(0, timeMs) / this.widthMs);
     let counts = this.counts.get(kind);
     if (counts === undefined) {

@@ -20,7 +20,7 @@ import { EVENTS, randomSystem, VALUES, World } from './random-system.ts';
 const NAME = 'm0/a';
 const MOVES = 25;
 /** More events than this at once are an endless loop, which would block the stock actor. */
-const MOST_EVENTS = 300;
+const MAX_EVENTS = 300;
 
 type Ref = newest.AnyActorRef & { readonly _processingStatus: number };
 
@@ -74,7 +74,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
   const { _relay } = system;
   system._relay = (source, target, event) => {
     // XState ignores an event for a stopped actor, too, but its development build warns.
-    if (++events <= MOST_EVENTS && target._processingStatus !== 2) _relay(source, target, event);
+    if (++events <= MAX_EVENTS && target._processingStatus !== 2) _relay(source, target, event);
   };
   const emitted: unknown[] = [];
   stock.on('*', (event) => emitted.push(event));
@@ -87,7 +87,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
       const make = prng.pick(VALUES);
       story.push(event.type);
       stock.send({ ...event, value: make() });
-      return events > MOST_EVENTS ? null : owner.send(NAME, { ...event, value: make() });
+      return events > MAX_EVENTS ? null : owner.send(NAME, { ...event, value: make() });
     },
     () => {
       const dueMs = Math.min(owner.wallMs + 50, ...timers.map((timer) => timer.dueMs));
@@ -98,7 +98,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
         clock.clearTimeout(timer);
         timer.fire();
       }
-      return events > MOST_EVENTS ? null : owner.settle();
+      return events > MAX_EVENTS ? null : owner.settle();
     },
     async () => {
       if (stockWorld.open.size === 0) return;
@@ -110,13 +110,13 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
       story.push(`${label} ${flag}`);
       stockWorld.open.get(label)?.end(make(), flag);
       await new Promise(setImmediate);
-      if (events > MOST_EVENTS) return;
+      if (events > MAX_EVENTS) return;
       world.open.get(label)?.end(make(), flag);
       await owner.settle();
     },
   ];
   stock.start();
-  if (events > MOST_EVENTS) return 0;
+  if (events > MAX_EVENTS) return 0;
   let answer: unknown = await owner.create(NAME);
   for (let move = 0; move < MOVES; move += 1) {
     const where = `seed ${seed}, after ${story.join(', ')}`;
@@ -143,7 +143,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
     expect(openIn(world), where).toEqual(openIn(stockWorld));
     events = 0;
     answer = await prng.pick(moves)();
-    if (events > MOST_EVENTS) return move;
+    if (events > MAX_EVENTS) return move;
   }
   return MOVES;
 }

@@ -63,8 +63,8 @@ export function randomSystem(x: typeof XState, tape: Tape, world: World, depth =
   const event = () => ({ type: tape.pick(EVENTS) });
   /** An input whose label no other child has. */
   const input = () => {
-    const place = ++places;
-    return ({ context, self }: Any) => ({ label: `${context.label}/${place}.${context.n}`, parent: self });
+    const index = ++places;
+    return ({ context, self }: Any) => ({ label: `${context.label}/${index}.${context.n}`, parent: self });
   };
   const count = x.assign({ n: ({ context }: Any) => context.n + 1 });
   const note = x.assign({

@@ -65,8 +65,8 @@ async function fillDatabase(writes: number): Promise<string> {
 function damage(file: string, found: string): void {
   const bytes = readFileSync(file);
   let places = 0;
-  for (let place = bytes.indexOf(found); place >= 0; place = bytes.indexOf(found, place + 1)) {
-    bytes[place] = 'V'.charCodeAt(0);
+  for (let index = bytes.indexOf(found); index >= 0; index = bytes.indexOf(found, index + 1)) {
+    bytes[index] = 'V'.charCodeAt(0);
     places += 1;
   }
   expect(places).toBeGreaterThan(0);

@@ -20,10 +20,10 @@ const from = (client: string, body: object): string => JSON.stringify({ src: cli
 /** Sends requests of c1 to a node that has answered init. Returns the replies without their numbers. */
 async function ask(node: NodeProcess, ...bodies: readonly object[]): Promise<Body[]> {
   const first = node.output.length + 100;
-  node.send(...bodies.map((body, place) => ({ ...body, msg_id: first + place })));
+  node.send(...bodies.map((body, index) => ({ ...body, msg_id: first + index })));
   await node.reply(first + bodies.length - 1);
-  return bodies.map((_, place) => {
-    const { body } = node.messages().find((message) => message.body.in_reply_to === first + place) ?? {};
+  return bodies.map((_, index) => {
+    const { body } = node.messages().find((message) => message.body.in_reply_to === first + index) ?? {};
     const { in_reply_to: _in, msg_id: _id, ...rest } = body as Body;
     return rest as Body;
   });
@@ -233,24 +233,24 @@ describe('a node of the conflict store', () => {
       '[]',
     ];
     const line = (body: string): string => `{"src":"__proto__","dest":"n1","body":${body}}`;
-    keys.forEach((key, place) => {
+    keys.forEach((key, index) => {
       node.sendLines(
-        line(`{"type":"vv_write","msg_id":${100 + place},"key":${key},"value":${place}}`),
-        line(`{"type":"write","msg_id":${200 + place},"key":${key},"value":${place}}`),
+        line(`{"type":"vv_write","msg_id":${100 + index},"key":${key},"value":${index}}`),
+        line(`{"type":"write","msg_id":${200 + index},"key":${key},"value":${index}}`),
       );
     });
-    keys.forEach((key, place) => {
+    keys.forEach((key, index) => {
       node.sendLines(
-        line(`{"type":"vv_read","msg_id":${300 + place},"key":${key}}`),
-        line(`{"type":"kv_read","msg_id":${400 + place},"key":${key}}`),
+        line(`{"type":"vv_read","msg_id":${300 + index},"key":${key}}`),
+        line(`{"type":"kv_read","msg_id":${400 + index},"key":${key}}`),
       );
     });
     await node.reply(400 + keys.length - 1);
-    for (const [place, key] of keys.entries()) {
-      const text = node.output.find((one) => one.includes(`"in_reply_to":${300 + place},`));
-      expect(text).toContain(`"values":[{"value":${place},"vc":{"__proto__":1}}]`);
-      const body = (await node.reply(400 + place)).body;
-      expect(body).toMatchObject({ type: 'kv_read_ok', value: place });
+    for (const [index, key] of keys.entries()) {
+      const text = node.output.find((one) => one.includes(`"in_reply_to":${300 + index},`));
+      expect(text).toContain(`"values":[{"value":${index},"vc":{"__proto__":1}}]`);
+      const body = (await node.reply(400 + index)).body;
+      expect(body).toMatchObject({ type: 'kv_read_ok', value: index });
       expect(body.key).toEqual(JSON.parse(key));
     }
     node.sendLines(line('{"type":"kv_read","msg_id":500,"key":{"a":[2],"b":1}}'));

@@ -71,31 +71,31 @@ async function startCluster(app: string, store: 'raft' | 'postgres', count = 3) 
   const [web, ...ports] = await freePorts(7);
   const origin = `http://127.0.0.1:${web}`;
   const urls = ports.slice(0, count).map((port) => `http://127.0.0.1:${port}`);
-  const members = urls.map((_, place) => `n${place}=127.0.0.1:${ports[3 + place]}`);
+  const members = urls.map((_, index) => `n${index}=127.0.0.1:${ports[3 + index]}`);
   const database = store === 'postgres' ? await newSchema() : null;
   const nodes: ReturnType<typeof start>[] = [];
-  const launch = (place: number) => {
+  const launch = (index: number) => {
     // The long times are for a busy machine.
     const own = database
       ? [`--store=${database.store}`, `--store-schema=${database.storeSchema}`, '--lease-ms=6000']
       : [`--cluster=${members}`, '--election-timeout-ms=1500'];
-    const http = `--http=127.0.0.1:${ports[place]}`;
-    const options = ['--actors=src/list.ts', `--id=n${place}`, http, `--allow-origin=${origin}`, ...own];
+    const http = `--http=127.0.0.1:${ports[index]}`;
+    const options = ['--actors=src/list.ts', `--id=n${index}`, http, `--allow-origin=${origin}`, ...own];
     const node = start(app, ['node_modules/.bin/actorum', 'serve', ...options]);
-    nodes[place] = node;
+    nodes[index] = node;
     return expect.poll(() => node.log, PATIENT).toContain('is ready');
   };
   const vite = ['node_modules/.bin/vite', '--host=127.0.0.1', `--port=${web}`];
   start(app, vite, { VITE_ACTORUM_URLS: urls.join() });
   await Promise.all([
-    ...urls.map((_, place) => launch(place)),
+    ...urls.map((_, index) => launch(index)),
     expect.poll(() => answers(origin), PATIENT).toBe(true),
   ]);
   return {
     origin,
     urls,
     launch,
-    stop: (place: number, signal: NodeJS.Signals) => stop(nodes[place] as ChildProcess, signal),
+    stop: (index: number, signal: NodeJS.Signals) => stop(nodes[index] as ChildProcess, signal),
   };
 }
 
@@ -121,7 +121,7 @@ export async function loseNothing(app: string, browser: Browser, store: 'raft' |
   const { leader } = (await (await fetch(`${cluster.urls[0]}/members`)).json()) as { leader?: string };
   const victims = store === 'raft' ? [Number(leader?.slice(1))] : [0, 1, 2];
   await ann.getByLabel('New item').pressSequentially('bre');
-  const killed = Promise.all(victims.map((place) => cluster.stop(place, 'SIGKILL')));
+  const killed = Promise.all(victims.map((index) => cluster.stop(index, 'SIGKILL')));
   for (const text of ['ad', 'eggs', 'tea']) await add(ann, text);
   await killed;
 
@@ -133,13 +133,13 @@ export async function loseNothing(app: string, browser: Browser, store: 'raft' |
     ['import {', "import { readFileSync } from 'node:fs';\nimport {"],
   );
   await Promise.all(victims.map(cluster.launch));
-  for (const place of [0, 1, 2].filter((one) => !victims.includes(one))) {
-    await Promise.all([cluster.stop(place, 'SIGTERM'), add(ann, `RICE ${place}`)]);
-    await cluster.launch(place);
+  for (const index of [0, 1, 2].filter((one) => !victims.includes(one))) {
+    await Promise.all([cluster.stop(index, 'SIGTERM'), add(ann, `RICE ${index}`)]);
+    await cluster.launch(index);
   }
   await ann.getByRole('status').getByText('Saved').waitFor();
   await add(ben, 'jam');
-  const rice = [0, 1, 2].flatMap((place) => (victims.includes(place) ? [] : `RICE ${place}`));
+  const rice = [0, 1, 2].flatMap((index) => (victims.includes(index) ? [] : `RICE ${index}`));
   // Either code may have taken the events of the outage.
   const typed = ['bread', 'eggs', 'tea'].map((text) => expect.stringMatching(new RegExp(`^${text}$`, 'i')));
   const all = ['<b>milk', ...typed, ...rice, 'JAM'];

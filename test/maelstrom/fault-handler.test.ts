@@ -49,7 +49,7 @@ describe('the channel for injected faults', () => {
       '{"src":3,"dest":"n1","body":{"type":"inject","msg_id":2}}',
       '{"src":"n2","dest":"n1","body":{"type":"append.request"}}',
     ].map((text) => ({ text }));
-    expect(handler.take(lines)).toEqual(lines.filter((_, place) => place !== 3));
+    expect(handler.take(lines)).toEqual(lines.filter((_, index) => index !== 3));
     expect(said).toHaveLength(1);
   });
 });

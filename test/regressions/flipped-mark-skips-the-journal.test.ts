@@ -43,8 +43,8 @@ it('flipped bits in the number of the last applied batch never lose an acknowled
 
   const bytes = readFileSync(join(stopped, 'data.mdb'));
   const seen = { told: 0 };
-  for (let place = bytes.indexOf('\0applied'); place >= 0; place = bytes.indexOf('\0applied', place + 1)) {
-    const value = place + '\0applied'.length;
+  for (let index = bytes.indexOf('\0applied'); index >= 0; index = bytes.indexOf('\0applied', index + 1)) {
+    const value = index + '\0applied'.length;
     const end = Math.min(value + 5, Math.ceil(value / 4096) * 4096);
     for (let bit = value * 8; bit < end * 8; bit += 1) {
       const at = bit >> 3;

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ERROR } from '../../machines/operations.ts';
-import { eventsHeard } from '../../src/host/clock.ts';
+import { yieldToEventLoop } from '../../src/host/clock.ts';
 import { loneNode } from '../server/lone-node.ts';
 
 /**
@@ -18,11 +18,11 @@ it('a node that closes refuses the requests that wait for a commit', async () =>
   const outcomes: unknown[] = [];
   for (const value of [1, 2]) {
     node.ask({ type: 'write', key: 'a', value }, 100, ({ outcome }) => outcomes.push(outcome));
-    await eventsHeard();
+    await yieldToEventLoop();
   }
   const closed = node.close();
   sync.mock.calls[0]?.[0](null);
   await closed;
-  await eventsHeard();
+  await yieldToEventLoop();
   expect(outcomes).toMatchObject([{ type: 'write_ok' }, { code: ERROR.temporarilyUnavailable }]);
 });

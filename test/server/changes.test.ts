@@ -155,7 +155,7 @@ describe('watching keys', () => {
     })().catch(() => {});
     const text = Buffer.concat(chunks).toString();
     const ids = [...text.matchAll(/^id: (\d+)\ndata: .*\n\n/gm)].map(([, id]) => Number(id));
-    expect(ids).toEqual(ids.map((_, place) => place + 1));
+    expect(ids).toEqual(ids.map((_, position) => position + 1));
     expect(ids.length).toBeGreaterThan(0);
     expect(ids.length).toBeLessThan(2000);
   });

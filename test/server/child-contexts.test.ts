@@ -7,7 +7,12 @@ import { shownTo } from '../../src/server/actor-answers.ts';
 function answerOf(...contexts: unknown[]): string {
   const view = viewText('open', 'active', '{}');
   const data = new Codec().encode({ children: contexts.map((context) => ({ context })) }, String);
-  const children = contexts.map((_, place) => ({ key: `k${place}`, id: `c${place}`, src: 's', value: 'on' }));
+  const children = contexts.map((_, position) => ({
+    key: `k${position}`,
+    id: `c${position}`,
+    src: 's',
+    value: 'on',
+  }));
   return `{"index":1,${view.slice(1, -1)},${explanationOf(rowOf(view, { children, data }), 0, 0)}}`;
 }
 

@@ -17,7 +17,8 @@ const counterWith = (more: object = {}) =>
 const ADD = { type: 'ADD' };
 const countsOf = (steps: readonly { context: { count: number } }[]) =>
   steps.map(({ context }) => context.count);
-const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, place) => from + place);
+const range = (from: number, to: number) =>
+  Array.from({ length: to - from + 1 }, (_, position) => from + position);
 
 it('keeps the latest steps up to the limit of the type, in pages and across restarts', async () => {
   const limited = (history: number) => counterWith({ meta: { history } });
@@ -34,7 +35,7 @@ it('keeps the latest steps up to the limit of the type, in pages and across rest
   const [plain = [], long = [], none] = await Promise.all(actors.map((actor) => actor.history()));
   expect([countsOf(plain), countsOf(long), none]).toEqual([range(11, 110), range(1, 110), []]);
   expect(
-    [plain, long].map((steps) => steps.flatMap(({ followsGap }, place) => (followsGap ? place : []))),
+    [plain, long].map((steps) => steps.flatMap(({ followsGap }, position) => (followsGap ? position : []))),
   ).toEqual([[0], []]);
   expect(long[0]).toMatchObject({
     cause: 'send',

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ERROR } from '../../machines/operations.ts';
-import { eventsHeard } from '../../src/host/clock.ts';
+import { yieldToEventLoop } from '../../src/host/clock.ts';
 import type { DiskFailure } from '../../src/runtime/ports.ts';
 import { loneNode } from './lone-node.ts';
 
@@ -22,7 +22,7 @@ async function committing() {
   const before = node.status().lastIndex;
   const write = () => node.request({ type: 'write', key: 'a', value: 1 }, 100);
   const appended = async () => {
-    await eventsHeard();
+    await yieldToEventLoop();
     return node.status().lastIndex - before;
   };
   void write();

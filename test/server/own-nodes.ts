@@ -40,25 +40,25 @@ export async function ownNodes(
 ): Promise<OwnNodes> {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-own-'));
   const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
-  const ids = Array.from({ length: count }, (_, place) => `n${place}`);
-  const cluster = Object.fromEntries(ids.map((id, place) => [id, addresses[count + place] as string]));
+  const ids = Array.from({ length: count }, (_, position) => `n${position}`);
+  const cluster = Object.fromEntries(ids.map((id, position) => [id, addresses[count + position] as string]));
   const { store, storeSchema } =
     more.store !== undefined ? more : onPostgres() ? await newSchema() : ({} as NodeOptions);
   // A busy machine must not interrupt a step.
-  const storeOf = (place: number) =>
+  const storeOf = (position: number) =>
     store === undefined
-      ? { dataDir: join(directory, `n${place}`), cluster, ...(count === 1 && { electionTimeoutMs: 8000 }) }
+      ? { dataDir: join(directory, `n${position}`), cluster, ...(count === 1 && { electionTimeoutMs: 8000 }) }
       : { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
-  const start = (place: number, code: NodeOptions['actors']) =>
+  const start = (position: number, code: NodeOptions['actors']) =>
     startNode({
-      id: ids[place],
-      http: addresses[place],
+      id: ids[position],
+      http: addresses[position],
       logLevel: 'error',
       actors: code,
-      ...storeOf(place),
+      ...storeOf(position),
       ...more,
     });
-  const nodes: EmbeddedNode[] = await Promise.all(ids.map((_, place) => start(place, actors)));
+  const nodes: EmbeddedNode[] = await Promise.all(ids.map((_, position) => start(position, actors)));
   const urls = nodes.map(({ url }) => url);
   const client = connect(urls, { deadlineMs: 100_000, timeoutMs: 20_000 });
   onTestFinished(async () => {
@@ -88,9 +88,9 @@ export async function ownNodes(
     },
     async restart(code = actors) {
       const { leader } = (await ask('GET', '/members')).body;
-      for (const place of store === undefined ? [Math.max(0, ids.indexOf(leader))] : ids.keys()) {
-        await nodes[place]?.stop();
-        nodes[place] = await start(place, code);
+      for (const position of store === undefined ? [Math.max(0, ids.indexOf(leader))] : ids.keys()) {
+        await nodes[position]?.stop();
+        nodes[position] = await start(position, code);
       }
     },
   };

@@ -360,7 +360,7 @@ it('changes all that match a filter, page by page, and reports those that refuse
   const { client, ask } = await ownNodes({ job: fixture().job });
   const ids = Array.from({ length: 230 }, (_, id) => `j${id}`);
   await Promise.all(
-    ids.map((id, place) => client.actor('job', id).send({ type: place < 3 ? 'END' : 'WAIT' })),
+    ids.map((id, position) => client.actor('job', id).send({ type: position < 3 ? 'END' : 'WAIT' })),
   );
   const all = client.actors('job');
   await expect(all.delete()).rejects.toThrow('400 this would delete every job');

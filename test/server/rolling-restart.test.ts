@@ -57,7 +57,7 @@ it.runIf(SOAK)(
     };
     const { headers } = await fetch(`${cluster.url('n1')}/kv/none`);
     const watching = watch(headers.get('actorum-index') ?? '');
-    const writers = NODES.map((name, place) => write(name, place));
+    const writers = NODES.map((name, position) => write(name, position));
     for (const id of NODES) {
       expect(await cluster.stop(id)).toBe(0);
       cluster.run(id);

@@ -15,10 +15,10 @@ const put = fc.tuple(key, fc.option(value));
 
 function file(frames: readonly Uint8Array[], pages: number): Uint8Array {
   const bytes = new Uint8Array(pages * PAGE_BYTES);
-  let place = 0;
+  let index = 0;
   for (const frame of frames) {
-    bytes.set(frame, place);
-    place += frame.length;
+    bytes.set(frame, index);
+    index += frame.length;
   }
   return bytes;
 }
@@ -119,16 +119,16 @@ describe('a journal', () => {
     const seen = { told: 0, harmless: 0 };
     const flipped = whole.slice();
     // A part of the padding is enough, because it is never read.
-    for (let place = 0; place < used; place += whole[place] === 0xff ? 16 : 1) {
-      flipped[place] = (whole[place] as number) ^ (1 << ((place * 3) % 8));
+    for (let index = 0; index < used; index += whole[index] === 0xff ? 16 : 1) {
+      flipped[index] = (whole[index] as number) ^ (1 << ((index * 3) % 8));
       const found = outcome(flipped);
-      flipped[place] = whole[place] as number;
+      flipped[index] = whole[index] as number;
       if (found instanceof StorageError) {
         seen.told += 1;
         if (seen.told % 100 === 0)
           expect(found.fault).toMatch(/of the journal \(journal\.0, byte \d+\) is damaged$/);
       } else {
-        expect(whole[place], `byte ${place}`).toBe(0xff);
+        expect(whole[index], `byte ${index}`).toBe(0xff);
         seen.harmless += 1;
       }
     }

@@ -12,8 +12,8 @@ export function collidingIds(doublings: number): { readonly range: string; reado
     const [a, b] = collidingPair(ids[0] as string);
     ids = ids.flatMap((id) => [id + a, id + b]);
   }
-  const place = placeOf(ids[0] as string) >>> 0;
-  return { range: place.toString(16).padStart(8, '0'), ids };
+  const index = placeOf(ids[0] as string) >>> 0;
+  return { range: index.toString(16).padStart(8, '0'), ids };
 }
 
 /** Finds two suffixes with the same hash. By the birthday paradox, about ten thousand attempts are enough. */
@@ -22,9 +22,9 @@ function collidingPair(beginning: string): readonly [string, string] {
   // The texts are random, because the hash distinguishes all consecutive numbers.
   for (let n = nextRandom(0); ; n = nextRandom(n)) {
     const text = fraction(n).toString(36).slice(2, 10);
-    const place = placeOf(beginning + text);
-    const other = byPlace.get(place);
+    const index = placeOf(beginning + text);
+    const other = byPlace.get(index);
     if (other !== undefined && other !== text) return [other, text];
-    byPlace.set(place, text);
+    byPlace.set(index, text);
   }
 }

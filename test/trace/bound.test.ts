@@ -4,7 +4,7 @@ import { append, compact, emptyLog, keepThrough } from '../../machines/raft/log.
 import { bounded, boundedFields } from '../../src/trace/bound.ts';
 
 /** 200 values of at most 200 characters, with their names and punctuation. */
-const MOST_CHARACTERS = 200 * 500;
+const MAX_CHARACTERS = 200 * 500;
 
 describe('bounded', () => {
   it('returns small values unchanged', () => {
@@ -28,7 +28,7 @@ describe('bounded', () => {
     fc.assert(
       fc.property(fc.anything({ maxDepth: 9, maxKeys: 60, withBigInt: true, withMap: true }), (value) => {
         const text = JSON.stringify(bounded(value));
-        expect(text.length).toBeLessThan(MOST_CHARACTERS);
+        expect(text.length).toBeLessThan(MAX_CHARACTERS);
         expect(bounded(value)).toEqual(JSON.parse(text));
       }),
       { numRuns: 300 },
@@ -47,7 +47,7 @@ describe('bounded', () => {
       depth === 0
         ? 'leaf'
         : Object.fromEntries(Array.from({ length: 30 }, (_, i) => [`f${i}`, grow(depth - 1)]));
-    expect(JSON.stringify(bounded(grow(3))).length).toBeLessThan(MOST_CHARACTERS);
+    expect(JSON.stringify(bounded(grow(3))).length).toBeLessThan(MAX_CHARACTERS);
   });
 
   it('shows the length and the last entries of a log, without entries that only other versions of the log have', () => {

@@ -92,7 +92,7 @@ type TrieNode = Leaf | Branch;
 type Delta = { high: number; low: number; count: number };
 
 /** One item with its place. */
-type Entry = readonly [place: number, id: string, text: string];
+type Entry = readonly [position: number, id: string, text: string];
 
 export class DigestTrie {
   #root: TrieNode | null = null;
@@ -103,13 +103,13 @@ export class DigestTrie {
 
   /** The item's text; null when there is none. */
   get(id: string): string | null {
-    const place = placeOf(id);
+    const position = placeOf(id);
     let node = this.#root;
     for (let depth = 0; node !== null && !node.isLeaf; depth += 1) {
-      node = node.children[digitOf(place, depth)] ?? null;
+      node = node.children[digitOf(position, depth)] ?? null;
     }
     if (node === null) return null;
-    const at = indexIn(node, place, id);
+    const at = indexIn(node, position, id);
     return at < 0 ? null : textAt(node, at);
   }
 
@@ -182,8 +182,8 @@ function isWhole({ rest }: Found): boolean {
   return rest === '';
 }
 
-function digitOf(place: number, depth: number): number {
-  return (place >>> (28 - 4 * depth)) & 15;
+function digitOf(position: number, depth: number): number {
+  return (position >>> (28 - 4 * depth)) & 15;
 }
 
 function countOf(node: TrieNode | null): number {
@@ -192,9 +192,9 @@ function countOf(node: TrieNode | null): number {
 }
 
 /** The first slot of an item; -1 if it is not in this leaf. */
-function indexIn({ slots }: Leaf, place: number, id: string): number {
+function indexIn({ slots }: Leaf, position: number, id: string): number {
   for (let at = 0; at < slots.length; at += WIDTH) {
-    if (slots[at] === place && slots[at + ID] === id) return at;
+    if (slots[at] === position && slots[at + ID] === id) return at;
   }
   return -1;
 }
@@ -216,10 +216,10 @@ function put(node: TrieNode | null, depth: number, entry: Entry, delta: Delta): 
   return node;
 }
 
-function putIntoLeaf(leaf: Leaf, [place, id, text]: Entry, delta: Delta): void {
-  const at = indexIn(leaf, place, id);
+function putIntoLeaf(leaf: Leaf, [position, id, text]: Entry, delta: Delta): void {
+  const at = indexIn(leaf, position, id);
   if (at < 0) {
-    leaf.slots.push(place, id, text);
+    leaf.slots.push(position, id, text);
   } else {
     add(delta, hashItem(id, textAt(leaf, at)), -1);
     leaf.slots[at + TEXT] = text;
@@ -234,21 +234,21 @@ function putIntoLeaf(leaf: Leaf, [place, id, text]: Entry, delta: Delta): void {
 function remove(
   node: TrieNode | null,
   depth: number,
-  place: number,
+  position: number,
   id: string,
   delta: Delta,
 ): TrieNode | null {
   if (node === null) return null;
   if (node.isLeaf) {
-    const at = indexIn(node, place, id);
+    const at = indexIn(node, position, id);
     if (at < 0) return node;
     add(delta, hashItem(id, textAt(node, at)), -1);
     node.slots.splice(at, WIDTH);
     change(node, delta);
     return node.slots.length === 0 ? null : node;
   }
-  const digit = digitOf(place, depth);
-  node.children[digit] = remove(node.children[digit] ?? null, depth + 1, place, id, delta);
+  const digit = digitOf(position, depth);
+  node.children[digit] = remove(node.children[digit] ?? null, depth + 1, position, id, delta);
   change(node, delta);
   return node.count > JOIN_AT ? node : createLeaf([...entriesOf(node)]);
 }

@@ -88,7 +88,7 @@ export type HistoryEntry = { readonly index: number; readonly step: StoredStep }
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
 
 type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
-type OutboxItem = readonly [number, readonly [place: number, OutboxMessage]];
+type OutboxItem = readonly [number, readonly [position: number, OutboxMessage]];
 type ActorItem = readonly [
   number,
   (
@@ -117,8 +117,8 @@ export class ActorTables {
 
   /** Copies the result of a step. */
   apply({ name, timeMs, row, emitted, step, sent = [], taken = [] }: ActorChange, revision: number): void {
-    for (const [place, message] of sent.entries())
-      this.#items.add(OUTBOX + message.id, [revision, [place, message]]);
+    for (const [position, message] of sent.entries())
+      this.#items.add(OUTBOX + message.id, [revision, [position, message]]);
     for (const id of taken) this.#items.set(OUTBOX + id, undefined);
     if (row === undefined) return;
     const before = this.get(name);
@@ -359,8 +359,8 @@ export function groupKey(type: string, { status, value, version }: ActorSummary)
  */
 export function actorRecordsOf(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
   if (name.startsWith(OUTBOX)) {
-    const [index, [place, message]] = item as OutboxItem;
-    return [{ message, index, place }];
+    const [index, [position, message]] = item as OutboxItem;
+    return [{ message, index, place: position }];
   }
   if (name.startsWith(ACTORS)) {
     const { row, index, sinceMs: since, firstStep, nextStep, open } = actorIn(item as ActorItem);

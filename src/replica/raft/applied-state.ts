@@ -30,7 +30,7 @@ const MAX_EMPTY_CHUNKS = 25;
 
 /** The registers and their checkpoints: writes checkpoints, restores them, and reads chunks of them for followers. */
 export class AppliedState {
-  readonly registers: ReplicatedState;
+  readonly state: ReplicatedState;
   readonly #disk: Disk;
   readonly #host: AppliedStateHost;
   /**
@@ -46,11 +46,11 @@ export class AppliedState {
   /** The index of the checkpoint that the registers were last restored from; 0 for none. */
   #restoredIndex = 0;
 
-  constructor(registers: ReplicatedState, disk: Disk, host: AppliedStateHost) {
-    this.registers = registers;
+  constructor(state: ReplicatedState, disk: Disk, host: AppliedStateHost) {
+    this.state = state;
     this.#disk = disk;
     this.#host = host;
-    registers.items.onDamage = host.onFailure;
+    state.items.onDamage = host.onFailure;
   }
 
   /** How many followers have an open snapshot. */
@@ -65,22 +65,22 @@ export class AppliedState {
   apply(firstIndex: number, entries: readonly Entry[]): readonly Result[] {
     // These entries waited for the disk while a later checkpoint was installed. The checkpoint contains them.
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return [];
-    return unlessDamaged(() => this.registers.apply(firstIndex, entries)) ?? [];
+    return unlessDamaged(() => this.state.apply(firstIndex, entries)) ?? [];
   }
 
   /** Writes a checkpoint in the background. It consists of the items that have changed since the last one. */
   checkpoint(checkpoint: Checkpoint): void {
-    const { appliedIndex } = this.registers;
+    const { appliedIndex } = this.state;
     invariant(appliedIndex === checkpoint.index, 'a checkpoint is what is applied', () => ({
       appliedIndex,
       checkpoint,
     }));
     let isLate = false;
-    this.#disk.checkpoint(checkpoint, this.registers.takeChanges(), (failure) => {
+    this.#disk.checkpoint(checkpoint, this.state.takeChanges(), (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
       const reader = this.#disk.openSnapshot();
       // A later checkpoint comes from the leader, and `restore` follows.
-      if (reader?.checkpoint.index === checkpoint.index) this.registers.items.settle(reader);
+      if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
       else reader?.close();
       this.#host.onCheckpoint(checkpoint.index);
       if (isLate) this.#host.endTurn();
@@ -100,7 +100,7 @@ export class AppliedState {
         () => ({ checkpoint, holds: reader?.checkpoint }),
       );
       reader.read(null, VERIFIED_BYTES);
-      unlessDamaged(() => this.registers.restore(reader));
+      unlessDamaged(() => this.state.restore(reader));
       this.#restoredIndex = reader.checkpoint.index;
     });
   }

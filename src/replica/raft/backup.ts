@@ -2,7 +2,7 @@ import type { BackupRecord } from '../../../machines/backup.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
-import type { Stored } from '../actor-type.ts';
+import type { RegisterItem } from '../register-type.ts';
 import { ACTOR_PREFIXES, ACTORS, type ActorTables, actorRecordsOf, OUTBOX } from './actor-tables.ts';
 import { ONCE } from './idempotency.ts';
 import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
@@ -49,7 +49,7 @@ function recordsOf([name, item]: StateItem, items: FrozenItems): readonly Backup
     return [{ requests: name.slice(ONCE.length), floor, results }];
   }
   if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return actorRecordsOf(name, item, items);
-  const [index, value] = item as Stored;
+  const [index, value] = item as RegisterItem;
   return [{ key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index }];
 }
 
@@ -135,10 +135,10 @@ function load(items: StateItems, tables: ActorTables, record: BackupRecord, revi
 /** Removes the next items of an aborted restore. @returns the name after which to continue; null at the end */
 function removeSome(items: StateItems, { after, began }: RestoreStatus): string | null {
   const first = after === null ? 0 : PREFIXES.findIndex((prefix) => after.startsWith(prefix));
-  for (const [place, prefix] of PREFIXES.slice(first).entries()) {
-    const page = items.page<Stored>(
+  for (const [position, prefix] of PREFIXES.slice(first).entries()) {
+    const page = items.page<RegisterItem>(
       prefix,
-      place === 0 ? (after?.slice(prefix.length) ?? null) : null,
+      position === 0 ? (after?.slice(prefix.length) ?? null) : null,
       ABORTED_ITEMS,
     );
     // An empty cluster may have idempotency records of its own.

@@ -209,9 +209,9 @@ type Results = readonly (readonly [number: number, first: First])[];
 export function seriesRecords(name: string, floor: number, results: Results): readonly SeriesRecord[] {
   const records: { requests: string; floor: number; results: Results }[] = [];
   const dropped = results.at(-MAX_NUMBERS - 1)?.[0] ?? -1;
-  const shared = results.slice(-MAX_NUMBERS).map(([number, [index, outcome, check]], place) => {
-    const first: First = [index, remembered(outcome, place), check];
-    if (lengthBesideState(outcome) <= SHARED_LENGTH[place === 0 ? 'first' : 'later'])
+  const shared = results.slice(-MAX_NUMBERS).map(([number, [index, outcome, check]], position) => {
+    const first: First = [index, remembered(outcome, position), check];
+    if (lengthBesideState(outcome) <= SHARED_LENGTH[position === 0 ? 'first' : 'later'])
       return [number, first] as const;
     records.push({
       requests: apartName(name, number).slice(ONCE.length),

@@ -5,7 +5,7 @@ import type { Operation, Outcome } from '../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
-import type { ActorStore, ActorType } from '../actor-type.ts';
+import type { RegisterStore, RegisterType } from '../register-type.ts';
 
 /** The prefixes of registers in the state. The names of string keys have the order of their UTF-8 bytes. */
 export const STRING_KEYS = 'kv/';
@@ -47,12 +47,12 @@ const present = stepper.machine.resolveState({
 });
 
 /** The key-value store: one actor of the chart `linear-register` for each key. */
-export class KeyRegisters implements ActorType<Operation> {
+export class KeyRegisters implements RegisterType<Operation> {
   readonly operations = ['read', 'write', 'cas', 'delete'] as const;
-  readonly #store: ActorStore;
+  readonly #store: RegisterStore;
   readonly #steps: Subject<ActorStep> | undefined;
 
-  constructor(store: ActorStore, steps?: Subject<ActorStep>) {
+  constructor(store: RegisterStore, steps?: Subject<ActorStep>) {
     this.#store = store;
     this.#steps = steps;
   }
@@ -63,7 +63,7 @@ export class KeyRegisters implements ActorType<Operation> {
     const before =
       stored === undefined
         ? stepper.at(absent, { value: null, written: 0, index })
-        : stepper.at(present, { value: stored[1], written: stored[0], index });
+        : stepper.at(present, { value: stored.value, written: stored.written, index });
     const { snapshot, effects } = stepper.step(before, op);
     if (this.#steps?.observed) {
       const actor = `register ${canonical(op.key)}`;
@@ -77,7 +77,7 @@ export class KeyRegisters implements ActorType<Operation> {
     );
     if (op.type !== 'read' && answer.outcome.type !== 'error') {
       const { written, value } = snapshot.context;
-      this.#store.set(name, snapshot.value === 'present' ? [written, value] : undefined);
+      this.#store.set(name, snapshot.value === 'present' ? { written, value } : undefined);
     }
     return answer.outcome;
   }

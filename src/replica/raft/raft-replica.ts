@@ -46,7 +46,7 @@ export class RaftReplica {
     readonly term: number;
     readonly requests: readonly OwnerRequest[];
   }>();
-  readonly registers: ReplicatedState;
+  readonly state: ReplicatedState;
   readonly sessions: Sessions;
   readonly readers: Readers;
   readonly requests: Requests;
@@ -83,8 +83,8 @@ export class RaftReplica {
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Replies of lin-kv contain no index, so there is nothing to remember for a client.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
-    this.registers = new ReplicatedState(steps, membershipOf(this.#input.voters), options.handler);
-    this.#state = new AppliedState(this.registers, ports.disk, {
+    this.state = new ReplicatedState(steps, membershipOf(this.#input.voters), options.handler);
+    this.#state = new AppliedState(this.state, ports.disk, {
       onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
       endTurn: () => this.endTurn(),
       onFailure: (failure) => this.#core.fail(failure),
@@ -96,10 +96,10 @@ export class RaftReplica {
         maxReaders: MAX_READERS,
         timers: ports.timers,
         nowMs: () => this.#nowMs(),
-        appliedIndex: () => this.registers.revision,
+        appliedIndex: () => this.state.revision,
         leads: () => this.raft.snapshot.matches('leader'),
         isMember: () => isMember(this.raft.snapshot.context.membership, id),
-        serve: (key) => unlessDamaged(() => this.registers.serve(key)),
+        serve: (key) => unlessDamaged(() => this.state.serve(key)),
         redirect: (submission) => this.#redirects.push(submission),
         endTurn: () => this.endTurn(),
         answer: (answer) => this.#readAnswers.push(answer),
@@ -127,7 +127,7 @@ export class RaftReplica {
       { ...options.requests, id, incarnation: firstIncarnation(options) },
       steps,
     );
-    listen(streams.applied, () => this.readers.advance(this.registers.revision));
+    listen(streams.applied, () => this.readers.advance(this.state.revision));
     listen(streams.leaderChanges, ({ leader }) => this.readers.changeLeader(leader === id));
   }
 
@@ -161,7 +161,7 @@ export class RaftReplica {
       if (op.type === 'ryw_read') {
         this.#beginRead({ ...request, op });
       } else if (op.type === 'members' && op.local) {
-        const outcome = membersReply(this.raft.snapshot.context, op, this.registers.appliedIndex);
+        const outcome = membersReply(this.raft.snapshot.context, op, this.state.appliedIndex);
         this.#readAnswers.push({ client, msgId, outcome, index: null });
       } else {
         invariant(isLeaders(op), 'a node accepts only operations of its workload', () => op.type);
@@ -261,8 +261,8 @@ export class RaftReplica {
 
   #take(message: PeerMessage): void {
     if (message.type === 'forward.request') {
-      const { registers } = this;
-      const refusal = refusalFor(message, registers.incarnationOf(message.from), registers.appliedIndex);
+      const { state } = this;
+      const refusal = refusalFor(message, state.incarnationOf(message.from), state.appliedIndex);
       if (refusal !== null && message.from !== this.#id) this.#send(message.from, refusal);
       const { term, actors, entries, reads } = message;
       if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
@@ -281,8 +281,8 @@ export class RaftReplica {
 
   /** Checks whether the log has accepted another incarnation of this node. */
   #followIncarnation(): void {
-    const { registers } = this;
-    this.requests.followIncarnation(registers.incarnationOf(this.#id), registers.appliedIndex, this.#nowMs());
+    const { state } = this;
+    this.requests.followIncarnation(state.incarnationOf(this.#id), state.appliedIndex, this.#nowMs());
   }
 
   /** Sends all answers of this turn at once, and passes all reads for the leader on at once. */
@@ -318,12 +318,10 @@ export class RaftReplica {
       case 'state.restore':
         this.#state.restore(effect.checkpoint);
         this.#followIncarnation();
-        return emit(this.#streams.applied, { index: this.registers.appliedIndex, entries: [] });
+        return emit(this.#streams.applied, { index: this.state.appliedIndex, entries: [] });
       case 'reads.confirmed': {
         const { context } = this.raft.snapshot;
-        return this.report(
-          unlessDamaged(() => this.registers.read(effect.index, effect.reads, context)) ?? [],
-        );
+        return this.report(unlessDamaged(() => this.state.read(effect.index, effect.reads, context)) ?? []);
       }
       case 'request.answered':
         return this.report([effect]);
@@ -343,10 +341,10 @@ export class RaftReplica {
   }
 
   #apply({ firstIndex, entries }: Extract<RaftEffect, { type: 'apply' }>): void {
-    const before = this.registers.appliedIndex;
+    const before = this.state.appliedIndex;
     this.report(this.#state.apply(firstIndex, entries));
     this.#followIncarnation();
-    const index = this.registers.appliedIndex;
+    const index = this.state.appliedIndex;
     if (index > before) emit(this.#streams.applied, { index, entries });
   }
 

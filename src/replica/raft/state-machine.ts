@@ -18,8 +18,15 @@ import type { Membership } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
-import type { ActorStore, ActorType, Stored } from '../actor-type.ts';
 import { handlerActors, VALUE, type WorkloadHandler } from '../handler.ts';
+import {
+  decodeRegister,
+  encodeRegister,
+  type RegisterItem,
+  type RegisterStore,
+  type RegisterType,
+  type StoredRegister,
+} from '../register-type.ts';
 import { ActorTables } from './actor-tables.ts';
 import { applyRestore, RESTORING, type RestoreStatus, restoreStatusIn } from './backup.ts';
 import { IdempotencyRecords } from './idempotency.ts';
@@ -42,7 +49,7 @@ const NO_ACTORS = {
 export type RegisterChange = {
   readonly name: string;
   readonly index: number;
-  readonly stored: Stored | undefined;
+  readonly stored: StoredRegister | undefined;
 };
 
 /** The part of a node that runs durable actors. `ReplicatedState` only copies their data. */
@@ -71,8 +78,8 @@ export class ReplicatedState {
   actors: ActorHooks | null = null;
   /** Called with each change of a key. */
   onChange: ((change: RegisterChange) => void) | null = null;
-  /** The types of actors, by the types of their operations. */
-  readonly #types: ReadonlyMap<string, ActorType>;
+  /** The kinds of registers, by the types of their operations. */
+  readonly #types: ReadonlyMap<string, RegisterType>;
   #appliedIndex = 0;
   #restore: RestoreStatus;
   #membership: Membership;
@@ -92,11 +99,14 @@ export class ReplicatedState {
     this.#restore = restoreStatusIn(this.items);
     this.tables = new ActorTables(this.items);
     this.idempotency = new IdempotencyRecords(this.items);
-    const store: ActorStore = {
-      get: (name) => this.items.get<Stored>(name),
+    const store: RegisterStore = {
+      get: (name) => this.register(name),
       set: (name, stored) => this.#set(name, stored),
     };
-    const all: readonly ActorType[] = [new KeyRegisters(store, steps), handlerActors(handler, store, steps)];
+    const all: readonly RegisterType[] = [
+      new KeyRegisters(store, steps),
+      handlerActors(handler, store, steps),
+    ];
     this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
   }
 
@@ -223,11 +233,17 @@ export class ReplicatedState {
     upgrade(this.items, this.tables);
   }
 
-  /** The registers and the values of a workload's handler, by their names. It reads them all, so it is only for tests. */
-  values(): ReadonlyMap<string, Stored> {
+  /** The items of all registers, by their names. It reads them all, so it is only for tests. */
+  values(): ReadonlyMap<string, RegisterItem> {
     return new Map(
-      [STRING_KEYS, OTHER_KEYS, VALUE].flatMap((prefix) => [...this.items.scan<Stored>(prefix)]),
+      [STRING_KEYS, OTHER_KEYS, VALUE].flatMap((prefix) => [...this.items.scan<RegisterItem>(prefix)]),
     );
+  }
+
+  /** A register by its name in the state; undefined if it does not exist. */
+  register(name: string): StoredRegister | undefined {
+    const item = this.items.get<RegisterItem>(name);
+    return item && decodeRegister(item);
   }
 
   #change(op: LoggedOperation): { readonly index: number; readonly outcome: Outcome } {
@@ -269,9 +285,10 @@ export class ReplicatedState {
   }
 
   /** @param stored undefined deletes it */
-  #set(name: string, stored: Stored | undefined): void {
-    if (this.items.get(name) !== undefined) this.items.set(name, stored);
-    else if (stored !== undefined) this.items.add(name, stored);
+  #set(name: string, stored: StoredRegister | undefined): void {
+    const item = stored && encodeRegister(stored);
+    if (this.items.get(name) !== undefined) this.items.set(name, item);
+    else if (item !== undefined) this.items.add(name, item);
     else return;
     this.onChange?.({ name, index: this.revision, stored });
   }

@@ -1,5 +1,5 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
-import type { Stored } from '../actor-type.ts';
+import type { RegisterItem } from '../register-type.ts';
 import type { ActorTables } from './actor-tables.ts';
 import { nameOfKey } from './key-registers.ts';
 import type { StateItems } from './state-items.ts';
@@ -13,7 +13,7 @@ export function upgrade(items: StateItems, actors: ActorTables): void {
     items.set(name, undefined);
     items.add(nameOfKey(JSON.parse(name.slice('key/'.length))), stored);
   }
-  for (const [name, [index, row]] of [...items.scan<Stored>('actor/')]) {
+  for (const [name, [index, row]] of [...items.scan<RegisterItem>('actor/')]) {
     items.set(name, undefined);
     const actor = { row: row as ActorRow, index, sinceMs: 0, firstStep: 0, nextStep: 0 };
     actors.adopt(name.slice('actor/'.length), actor);

@@ -42,10 +42,10 @@ export type Fallbacks = {
 };
 
 /** The most predicates and microsteps in one program. Beyond that it calls a `Run`. */
-const MOST_CHOICES = 64;
-const MOST_PLANS = 32;
+const MAX_CHOICES = 64;
+const MAX_PLANS = 32;
 /** The most eventless microsteps in a row. */
-const MOST_EVENTLESS = 3;
+const MAX_EVENTLESS = 3;
 
 /**
  * Compiles the program for a decision tree.
@@ -101,7 +101,7 @@ class CodeWriter {
       return;
     }
     this.#choices += 1;
-    if (this.#choices > MOST_CHOICES || !isPlain(test)) {
+    if (this.#choices > MAX_CHOICES || !isPlain(test)) {
       this.#fallBack(this.#source.constant(choice), progress);
       return;
     }
@@ -145,9 +145,9 @@ class CodeWriter {
       else this.#settle(configuration, { ...progress, microsteps: 1 });
     } else if (
       isStraight(plan) &&
-      microsteps <= MOST_EVENTLESS &&
+      microsteps <= MAX_EVENTLESS &&
       microsteps < this.#limit &&
-      this.#plans < MOST_PLANS
+      this.#plans < MAX_PLANS
     ) {
       this.#perform(plan, { ...progress, microsteps: microsteps + 1 });
     } else {

@@ -43,15 +43,15 @@ export const canCompile: boolean = (() => {
  */
 
 /** The most shapes of patches for one update. Most updates return one or two. */
-const MOST_SHAPES = 3;
-const MOST_KEYS = 100;
+const MAX_SHAPES = 3;
+const MAX_KEYS = 100;
 
 /**
  * Adds the shape of a patch.
  * @returns whether it is new
  */
 export function noteShape(shapes: (readonly string[])[], patch: unknown): boolean {
-  if (shapes.length >= MOST_SHAPES || typeof patch !== 'object' || patch === null) return false;
+  if (shapes.length >= MAX_SHAPES || typeof patch !== 'object' || patch === null) return false;
   const keys = Object.keys(patch);
   if (!isOrdinary(keys) || shapes.some((shape) => isEqual(shape, keys))) return false;
   shapes.push(keys);
@@ -112,7 +112,7 @@ function union(keys: readonly string[], more: readonly string[]): readonly strin
  * prototype.
  */
 function isOrdinary(keys: readonly string[]): boolean {
-  return keys.length <= MOST_KEYS && keys.every((key) => key !== '__proto__' && !/^\d/.test(key));
+  return keys.length <= MAX_KEYS && keys.every((key) => key !== '__proto__' && !/^\d/.test(key));
 }
 
 function isEqual(a: readonly string[], b: readonly string[]): boolean {

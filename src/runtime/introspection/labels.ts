@@ -127,8 +127,8 @@ export function eventText(node: AnyStateNode, type: string): string {
   const [, outcome = '', owner = ''] =
     /^xstate\.(done|error|snapshot)(?:\.(?:actor|state))?\.(.*)$/s.exec(type) ?? [];
   if (outcome === '') return type;
-  const place = node.invoke.findIndex(({ id }) => id === owner);
-  const invoked = [node.config.invoke].flat()[place];
+  const index = node.invoke.findIndex(({ id }) => id === owner);
+  const invoked = [node.config.invoke].flat()[index];
   const isOnly = node.invoke.length + (node.config.onDone === undefined ? 0 : 1) === 1;
   if (owner === node.id || (invoked !== undefined && isOnly)) return outcome;
   return `${invoked === undefined ? owner : invokedText(invoked)} ${outcome}`;

@@ -90,7 +90,7 @@ export type TransitionModel = {
   /** The event as people call it: `after 5 s`, `done`, `always`, or its type. */
   readonly label: string;
   /** The index among the state's transitions for the event. The first one whose guard holds is taken. */
-  readonly place: number;
+  readonly index: number;
   readonly guard: string | null;
   /** The paths of the target states; empty when the transition does not change the state. */
   readonly targets: readonly string[];
@@ -148,7 +148,7 @@ function stateOf(node: AnyStateNode): StateModel {
     transitions: [
       ...historyDefaultOf(node),
       ...transitionListsOf(node).flatMap((list) =>
-        list.map((transition, place) => transitionOf(node, transition, place)),
+        list.map((transition, index) => transitionOf(node, transition, index)),
       ),
     ],
     children: Object.values(node.states).map(stateOf),
@@ -163,10 +163,10 @@ function transitionListsOf(node: AnyStateNode): (readonly AnyTransitionDefinitio
 function transitionOf(
   node: AnyStateNode,
   { eventType, guard, target, actions, description }: AnyTransitionDefinition,
-  place: number,
+  index: number,
 ): TransitionModel {
   return {
-    place,
+    index,
     event: eventType === '' ? null : eventType,
     label: eventText(node, eventType),
     guard: guard === undefined ? null : guardText(guard),
@@ -190,7 +190,7 @@ function historyDefaultOf(node: AnyStateNode): TransitionModel[] {
     {
       event: null,
       label: 'the first time',
-      place: 0,
+      index: 0,
       guard: null,
       targets: [pathOf(state)],
       targetIds: [idOf(state)],

@@ -389,7 +389,7 @@ function signOf(error: unknown): string {
 }
 
 function callOf(name: string, values: readonly unknown[]): string {
-  return `$schema.${name}(${values.map((_, place) => `$${place + 1}`).join()})`;
+  return `$schema.${name}(${values.map((_, position) => `$${position + 1}`).join()})`;
 }
 
 function ignore(): void {}

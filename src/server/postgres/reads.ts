@@ -156,9 +156,9 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
         groups.map(({ summary }) => summary),
         filter.beforeMs,
       );
-      const counts = groups.map((group, place) => ({
-        ...shown(group, rows[place]?.since_ms ?? 0),
-        count: rows[place]?.older ?? group.count,
+      const counts = groups.map((group, position) => ({
+        ...shown(group, rows[position]?.since_ms ?? 0),
+        count: rows[position]?.older ?? group.count,
       }));
       return { groups: counts.filter(({ count }) => count > 0), index: 0 };
     },
@@ -177,7 +177,7 @@ function inBatches<T, R>(all: (items: readonly T[]) => Promise<readonly R[]>): (
       });
       batch = { items, results };
     }
-    const place = batch.items.push(item) - 1;
-    return (await batch.results)[place] ?? one(item);
+    const position = batch.items.push(item) - 1;
+    return (await batch.results)[position] ?? one(item);
   };
 }

@@ -140,7 +140,8 @@ export class Writes {
   /** Adds a change. @returns the actor after it */
   apply(change: ActorChange, index: number, before: Stored | null): Stored | null {
     const { name, row, sent, taken, request } = change;
-    if (sent !== undefined) for (const [place, message] of sent.entries()) this.#send(message, index, place);
+    if (sent !== undefined)
+      for (const [position, message] of sent.entries()) this.#send(message, index, position);
     if (taken !== undefined) for (const id of taken) this.#taken.push(toText(id));
     if (request !== undefined) {
       const { series, number } = request.once;
@@ -282,7 +283,7 @@ export class Writes {
     this.#requests.push(key, series, number, index, hash, outcome);
   }
 
-  #send(message: OutboxMessage, index: number, place: number): void {
-    this.#sent.push(toText(message.id), partitionOf(message.to), index, place, JSON.stringify(message));
+  #send(message: OutboxMessage, index: number, position: number): void {
+    this.#sent.push(toText(message.id), partitionOf(message.to), index, position, JSON.stringify(message));
   }
 }

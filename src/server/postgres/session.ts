@@ -74,7 +74,7 @@ export class Session {
   }
 
   /** Repeats a statement until it succeeds. After the length of a lease, the session is lost. Only for use within `run`. */
-  async insist<T>(statement: () => Promise<T>, onFailure?: (failure: DatabaseFailure) => void): Promise<T> {
+  async retry<T>(statement: () => Promise<T>, onFailure?: (failure: DatabaseFailure) => void): Promise<T> {
     const endMs = monotonicMs() + this.#host.leaseMs;
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {
       const result = await this.attempt(statement, onFailure);
@@ -91,7 +91,7 @@ export class Session {
     onFailure?: (failure: DatabaseFailure) => void,
   ): Promise<T> {
     let sentMs = 0;
-    const result = await this.insist(() => {
+    const result = await this.retry(() => {
       sentMs = monotonicMs();
       return call();
     }, onFailure);

@@ -320,7 +320,8 @@ export class PostgresStore implements ActorStore {
     const rows = await this.#rows<{ highest: number }>('highest_numbers', [
       unread.map(([series]) => keyOf(series).key),
     ]);
-    for (const [place, [, known]] of unread.entries()) known.highest = rows[place]?.highest ?? known.highest;
+    for (const [position, [, known]] of unread.entries())
+      known.highest = rows[position]?.highest ?? known.highest;
   }
 
   #note({ series, number, floor }: Once): void {
@@ -337,7 +338,7 @@ export class PostgresStore implements ActorStore {
   }
 
   #rows<Row>(name: string, values: readonly unknown[]): Promise<Row[]> {
-    return this.#session.insist(() => this.#session.database.rows<Row>(name, values));
+    return this.#session.retry(() => this.#session.database.rows<Row>(name, values));
   }
 
   #inTurn(work: () => Promise<void>): void {
@@ -373,12 +374,12 @@ export class PostgresStore implements ActorStore {
     const ms = monotonicMs() - beganMs;
     this.#batches.shift();
     const receivers = new Set<number>();
-    for (const [place, { name, row, sent, request }] of changes.entries()) {
+    for (const [position, { name, row, sent, request }] of changes.entries()) {
       if (row !== undefined) this.#timers.follow(name, row?.[2] ?? null);
       if (sent !== undefined) for (const { to } of sent) receivers.add(partitionOf(to));
       if (request !== undefined && request.once.floor > (this.floors.get(request.once.series) ?? 0))
         this.floors.set(request.once.series, request.once.floor);
-      callbacks[place]?.(firstIndex + place);
+      callbacks[position]?.(firstIndex + position);
     }
     for (const number of receivers) {
       if (!this.#partitions.has(number)) continue;
@@ -442,7 +443,7 @@ export class PostgresStore implements ActorStore {
   async #withView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
     if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
     const text = 'select view from $schema.steps where name = $1 and index = $2';
-    const [step] = await this.#session.insist(() =>
+    const [step] = await this.#session.retry(() =>
       this.#session.database.query<{ view: string }>(text, [toText(name), index]),
     );
     return { ...outcome, view: fromText(step?.view ?? '') };

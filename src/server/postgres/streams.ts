@@ -179,8 +179,8 @@ export class StepStreams {
       for (let start = 0; start < all.length; start += CHUNK) {
         const chunk = all.slice(start, start + CHUNK).map((stream) => ({ ...stream, stream }));
         const checks = await this.#check(chunk).catch(orNothing);
-        for (const [place, { stream, index }] of chunk.entries()) {
-          const check = checks[place];
+        for (const [position, { stream, index }] of chunk.entries()) {
+          const check = checks[position];
           if (stream.isStuck || !check?.is_complete) this.#end(stream);
           else if (stream.isBehind) stream.isStuck = true;
           else if (this.#isReady(stream)) {

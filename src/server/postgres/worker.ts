@@ -321,7 +321,7 @@ export class Worker {
 
   async #acquire({ session, store }: Ownership, share: number): Promise<void> {
     const { database, log } = this.#options;
-    const answer = await session.insist(() =>
+    const answer = await session.retry(() =>
       database.call<{ index: number; claims: Claim[] } | null>('acquire', session.id, share),
     );
     if (answer === null) return session.refused();
@@ -346,7 +346,7 @@ export class Worker {
     const { database, log } = this.#options;
     owner.drop();
     store.drop();
-    await session.insist(() =>
+    await session.retry(() =>
       isLast
         ? database.call('end_sessions', [session.id])
         : database.call('release', session.id, ...columnsOf(claims)),

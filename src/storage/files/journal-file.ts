@@ -134,8 +134,8 @@ class DirectoryJournal implements JournalFiles {
 async function prepare(path: string): Promise<void> {
   const fd = await promisify(open)(path, 'w');
   try {
-    for (let place = 0; place < PREPARED_BYTES; place += ZEROS.length) {
-      const { bytesWritten } = await promisify(write)(fd, ZEROS, 0, ZEROS.length, place);
+    for (let position = 0; position < PREPARED_BYTES; position += ZEROS.length) {
+      const { bytesWritten } = await promisify(write)(fd, ZEROS, 0, ZEROS.length, position);
       if (bytesWritten < ZEROS.length) break;
     }
   } catch (error) {

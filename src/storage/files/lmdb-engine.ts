@@ -81,15 +81,15 @@ class Walk {
     for (const root of roots) if (root < NOWHERE) this.#tree(root, this.#fileBytes <= wholeBytes);
   }
 
-  #meta(place: number) {
+  #meta(position: number) {
     const page = Buffer.alloc(META_BYTES);
-    const read = readSync(this.#fd, page, 0, META_BYTES, place);
+    const read = readSync(this.#fd, page, 0, META_BYTES, position);
     const meta = page.subarray(HEADER_BYTES);
     const isOne = meta.readUInt32LE(META.magic) === MAGIC && (page.readUInt16LE(PAGE.flags) & P_META) !== 0;
     const pageBytes = meta.readUInt32LE(META.pageBytes);
     const isSize = pageBytes >= 512 && pageBytes <= 65_536 && (pageBytes & (pageBytes - 1)) === 0;
     if (read < META_BYTES || !isOne || !isSize) {
-      throw this.#damaged(`is not an LMDB database, or its header at byte ${place} is damaged`);
+      throw this.#damaged(`is not an LMDB database, or its header at byte ${position} is damaged`);
     }
     return {
       pageBytes,
@@ -117,9 +117,9 @@ class Walk {
       if (lower % 2 !== 0 || lower > upper || HEADER_BYTES + upper > this.#pageBytes)
         throw this.#badPage(number);
       for (let at = 0; at < lower; at += 2) {
-        const place = page.readUInt16LE(HEADER_BYTES + at);
-        const node = HEADER_BYTES + place;
-        if (place < upper || node + NODE_BYTES > this.#pageBytes) throw this.#badPage(number);
+        const position = page.readUInt16LE(HEADER_BYTES + at);
+        const node = HEADER_BYTES + position;
+        if (position < upper || node + NODE_BYTES > this.#pageBytes) throw this.#badPage(number);
         if (flags === P_BRANCH) due.push([this.#child(page, node, number), depth + 1]);
         else this.#leaf(page, node, number);
       }
@@ -174,8 +174,8 @@ class Walk {
   }
 }
 
-function number64(bytes: Buffer, place: number): number {
-  return bytes.readUInt32LE(place) + bytes.readUInt32LE(place + 4) * 2 ** 32;
+function number64(bytes: Buffer, position: number): number {
+  return bytes.readUInt32LE(position) + bytes.readUInt32LE(position + 4) * 2 ** 32;
 }
 
 type Bytes = Uint8Array;

@@ -34,7 +34,7 @@ type Open = {
   readonly nodes: readonly string[];
   readonly cuts: readonly Cut[];
   readonly end: () => void;
-  readonly place: number;
+  readonly index: number;
 };
 
 type Cut = NonNullable<Circumstances['cuts']>[number];
@@ -194,12 +194,12 @@ export class FaultScheduler {
     const { nodes, end } = injected;
     const text = describe(injected, leader);
     const fromMs = clock.nowMs;
-    const place = this.bands.length;
+    const index = this.bands.length;
     this.bands.push({ fault: fault.name, nodes, text, fromMs, toMs: end === undefined ? fromMs : null });
     this.#watchClocks();
     this.#tell(fault, fault.name, nodes, text);
     if (end === undefined) return;
-    const open = { fault, nodes, cuts: this.circumstances.cuts.slice(cutBefore), end, place };
+    const open = { fault, nodes, cuts: this.circumstances.cuts.slice(cutBefore), end, index };
     this.#open.add(open);
     if (lasts !== null)
       clock.after(
@@ -211,9 +211,9 @@ export class FaultScheduler {
 
   #end(open: Open): void {
     if (!this.#open.delete(open)) return;
-    const { fault, nodes, end, place } = open;
+    const { fault, nodes, end, index } = open;
     end();
-    this.bands[place] = { ...(this.bands[place] as FaultBand), toMs: this.#options.clock.nowMs };
+    this.bands[index] = { ...(this.bands[index] as FaultBand), toMs: this.#options.clock.nowMs };
     this.#watchClocks();
     this.#tell(fault, `${fault.name}-end`, nodes, '');
   }
@@ -306,14 +306,14 @@ const LONG_SHARE = { alone: 1 / 3, among: 0.45 };
  * - The last of several turns lasts until the load ends. No later request then hides a missing repair.
  *
  * The other lengths are random, so that several faults overlap in different ways.
- * @param place the place of this fault among those of the run, which selects the long turn
+ * @param index the position of this fault among those of the run, which selects the long turn
  */
-export function turnsOf({ loadMs, intervalMs }: Load, place: number, prng: Prng): Turn[] {
+export function turnsOf({ loadMs, intervalMs }: Load, index: number, prng: Prng): Turn[] {
   const sure = Math.min(SURE_TURNS, Math.floor(loadMs / MS_PER_SURE_TURN));
   const count = Math.max(1, sure, Math.round(loadMs / (2 * intervalMs)));
   const longMs = Math.min(intervalMs, loadMs * (count === 1 ? LONG_SHARE.alone : LONG_SHARE.among));
   // The periods are off, on, off, on, and so on.
-  const long = 2 * (place % Math.max(1, count - 1)) + 1;
+  const long = 2 * (index % Math.max(1, count - 1)) + 1;
   const weights = Array.from({ length: Math.max(3, 2 * count) }, (_, period) =>
     period === long ? 0 : prng.between(0.6, 1.4),
   );

@@ -20,18 +20,18 @@ export class Column {
 
   /** @returns the place of the new number */
   push(value: number): number {
-    const place = this.length;
-    if (place % CHUNK_LENGTH === 0) this.#chunks.push(new this.#Chunk(CHUNK_LENGTH));
+    const position = this.length;
+    if (position % CHUNK_LENGTH === 0) this.#chunks.push(new this.#Chunk(CHUNK_LENGTH));
     this.length += 1;
-    this.set(place, value);
-    return place;
+    this.set(position, value);
+    return position;
   }
 
-  get(place: number): number {
-    return (this.#chunks[place >> CHUNK_BITS] as Numbers)[place & (CHUNK_LENGTH - 1)] as number;
+  get(position: number): number {
+    return (this.#chunks[position >> CHUNK_BITS] as Numbers)[position & (CHUNK_LENGTH - 1)] as number;
   }
 
-  set(place: number, value: number): void {
-    (this.#chunks[place >> CHUNK_BITS] as Numbers)[place & (CHUNK_LENGTH - 1)] = value;
+  set(position: number, value: number): void {
+    (this.#chunks[position >> CHUNK_BITS] as Numbers)[position & (CHUNK_LENGTH - 1)] = value;
   }
 }

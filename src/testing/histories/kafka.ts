@@ -133,7 +133,7 @@ function orderOf(claims: readonly Claim[], report: Report): Map<number, Claim | 
       );
   }
   const sorted = [...byOffset.values()].sort((a, b) => a.offset - b.offset);
-  return new Map(sorted.map(({ offset }, place) => [offset, sorted[place - 1]]));
+  return new Map(sorted.map(({ offset }, position) => [offset, sorted[position - 1]]));
 }
 
 /** Checks that polls returned all acknowledged messages, and none that cannot exist. */
@@ -173,8 +173,8 @@ function checkPoll(
   before: ReadonlyMap<number, Claim | undefined>,
   report: Report,
 ): void {
-  for (const [place, claim] of claims.entries()) {
-    const previous = claims[place - 1];
+  for (const [position, claim] of claims.entries()) {
+    const previous = claims[position - 1];
     // As in Maelstrom, the first poll of a key may begin anywhere.
     if (previous === undefined && from === 0) continue;
     const [prefix, least] = previous === undefined ? ['', from] : ['int-', previous.offset + 1];
@@ -213,9 +213,9 @@ function evidenceOf(operation: Operation, key: string, near: number): Evidence {
   if (f !== 'send') {
     const entries = (completion as { value?: Polled }).value?.[key] ?? [];
     const exact = entries.findLastIndex(([offset]) => offset === near);
-    const place = exact >= 0 ? exact : entries.filter(([offset]) => offset < near).length;
-    const some = entries.slice(Math.max(0, place - 1), place + 2).map(show);
-    const list = `[${place > 1 ? '…,' : ''}${some.join(',')}${place + 2 < entries.length ? ',…' : ''}]`;
+    const position = exact >= 0 ? exact : entries.filter(([offset]) => offset < near).length;
+    const some = entries.slice(Math.max(0, position - 1), position + 2).map(show);
+    const list = `[${position > 1 ? '…,' : ''}${some.join(',')}${position + 2 < entries.length ? ',…' : ''}]`;
     return [operation, `poll from ${startOf(operation, key)} → ${list}`];
   }
   const offset = outcome === 'ok' ? ` → offset ${claimOf(completion?.value, operation).offset}` : '';

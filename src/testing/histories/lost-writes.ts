@@ -43,7 +43,7 @@ export type Loss = {
 const REASONS: readonly LossReason[] = ['clock', 'partition', 'unread', 'unknown'];
 
 /** For how many losses of each reason a `witness` is searched. */
-const MOST_WITNESSED = 60;
+const MAX_WITNESSED = 60;
 
 /** Timestamps and wall clocks have whole milliseconds, so a known offset may seem to be off by this much. */
 const ROUNDING_MS = 2;
@@ -222,9 +222,9 @@ function duration(ms: number): string {
 
 /** Sorts losses of one reason. Among the first ones, those with a `witness` come first. */
 function shownFirst(losses: readonly Loss[], reads: readonly StoreRead[]): Loss[] {
-  const some = losses.slice(0, MOST_WITNESSED).map((loss) => witnessed(loss, reads));
+  const some = losses.slice(0, MAX_WITNESSED).map((loss) => witnessed(loss, reads));
   const isShown = ({ witness }: Loss) => witness !== undefined;
-  return [...some.filter(isShown), ...some.filter((loss) => !isShown(loss)), ...losses.slice(MOST_WITNESSED)];
+  return [...some.filter(isShown), ...some.filter((loss) => !isShown(loss)), ...losses.slice(MAX_WITNESSED)];
 }
 
 function witnessed(loss: Loss, reads: readonly StoreRead[]): Loss {

@@ -12,9 +12,9 @@ export type Operation = {
   readonly completion?: HistoryEvent;
 };
 
-/** An invocation, its place among all invocations, and its completion as soon as that is known. */
+/** An invocation, its position among all invocations, and its completion as soon as that is known. */
 type Pair = {
-  readonly place: number;
+  readonly position: number;
   readonly invocation: HistoryEvent;
   completion: HistoryEvent | undefined;
 };
@@ -30,14 +30,14 @@ type Pair = {
  */
 export function operations(events: readonly HistoryEvent[], haveKeys = true): readonly Operation[] {
   const found: Pair[] = [];
-  for (const pair of pairings(events, haveKeys)) found[pair.place] = pair;
+  for (const pair of pairings(events, haveKeys)) found[pair.position] = pair;
   return found.map(toOperation);
 }
 
 /** As {@link operations}, for a stream. Yields each pair at its invocation, and again at its completion. */
 export function* pairings(events: Iterable<HistoryEvent>, haveKeys: boolean): Iterable<Pair> {
   const open = new Map<number, Pair>();
-  let place = 0;
+  let position = 0;
   let previous: HistoryEvent | undefined;
   for (const event of events) {
     checkPlace(event, previous);
@@ -48,8 +48,8 @@ export function* pairings(events: Iterable<HistoryEvent>, haveKeys: boolean): It
       if (haveKeys && event.key === undefined)
         throw new HistoryError(placeOf(event), 'key', 'is missing; an invocation names its register');
       checkInvocation(event, current);
-      const pair: Pair = { place, invocation: event, completion: undefined };
-      place += 1;
+      const pair: Pair = { position, invocation: event, completion: undefined };
+      position += 1;
       open.set(event.process, pair);
       yield pair;
     } else {
@@ -62,7 +62,7 @@ export function* pairings(events: Iterable<HistoryEvent>, haveKeys: boolean): It
   }
 }
 
-export function toOperation({ invocation, completion }: Omit<Pair, 'place'>): Operation {
+export function toOperation({ invocation, completion }: Omit<Pair, 'position'>): Operation {
   const { f, key = null } = invocation;
   const process = invocation.process as number;
   return completion === undefined

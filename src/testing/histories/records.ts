@@ -13,8 +13,8 @@ import { show } from './json.ts';
 export type HistoryRecord = { readonly fields: { readonly [name: string]: Json }; readonly line: number };
 
 /** A record that is longer has lost a closing bracket. */
-const MOST_CHARACTERS = 2 ** 27;
-const MOST_LEVELS = 1000;
+const MAX_CHARACTERS = 2 ** 27;
+const MAX_LEVELS = 1000;
 const CLOSERS: { readonly [opener: string]: string } = { '(': ')', '[': ']', '{': '}' };
 
 const GAP = /(?:[\s,]+|;[^\n]*)*/y;
@@ -108,8 +108,8 @@ class Scanner {
       if (first <= ' ' || first === ',' || (isJson && first === ':')) continue;
       if (first === '{' || first === '[' || first === '(') {
         level = { at, isMap: first === '{' && !isJson && text[at - 1] !== '#', count: 0, discards: 0 };
-        if (levels.push(level) > MOST_LEVELS)
-          throw this.#error(at, `is nested more than ${MOST_LEVELS} levels deep`);
+        if (levels.push(level) > MAX_LEVELS)
+          throw this.#error(at, `is nested more than ${MAX_LEVELS} levels deep`);
         continue;
       }
       let token: string | undefined;
@@ -133,7 +133,7 @@ class Scanner {
       if (level === outer && level.discards === 0)
         return { text: rewritten + text.slice(copied, end), end, isJson };
     }
-    if (!isLast && text.length - start < MOST_CHARACTERS) return undefined;
+    if (!isLast && text.length - start < MAX_CHARACTERS) return undefined;
     const problem = 'the operation that begins here never ends; a closing bracket or quote is missing';
     throw this.#error(start, `is not ${isJson ? 'JSON' : 'EDN'}: ${problem}`);
   }

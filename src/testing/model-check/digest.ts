@@ -18,8 +18,8 @@ let a = 0;
 let b = 0;
 let renamed: Names | null = null;
 
-/** Writes the hash of `value` into `words`, at `place` and the place after it. */
-export function digest(value: unknown, names: Names | null, words: Int32Array, place: number): void {
+/** Writes the hash of `value` into `words`, at `index` and `index + 1`. */
+export function digest(value: unknown, names: Names | null, words: Int32Array, index: number): void {
   a = SEED_A;
   b = SEED_B;
   renamed = names;
@@ -33,8 +33,8 @@ export function digest(value: unknown, names: Names | null, words: Int32Array, p
       'refer to the other part by a name or an id',
     );
   }
-  words[place] = finish(a, b);
-  words[place + 1] = finish(b, a);
+  words[index] = finish(a, b);
+  words[index + 1] = finish(b, a);
 }
 
 /** Whether two values have the same hash, after an exchange of names in the second one. */

@@ -21,19 +21,19 @@ class Interner<T> {
   /** @param data what identifies the value */
   idOf(value: T, data: unknown): number {
     const id = this.values.length;
-    const place = id * this.width;
-    if (place + this.width > this.hashes.length) {
+    const index = id * this.width;
+    if (index + this.width > this.hashes.length) {
       const more = new Int32Array(this.hashes.length * 2);
       more.set(this.hashes);
       this.hashes = more;
     }
     const { hashes } = this;
-    digest(data, null, hashes, place);
-    const known = this.#ids.get(hashes[place] as number, hashes[place + 1] as number);
+    digest(data, null, hashes, index);
+    const known = this.#ids.get(hashes[index] as number, hashes[index + 1] as number);
     if (known >= 0) return known;
     for (const [i, names] of this.#symmetries.entries())
-      if (i > 0) digest(data, names, hashes, place + 2 * i);
-    this.#ids.add(hashes[place] as number, hashes[place + 1] as number, id);
+      if (i > 0) digest(data, names, hashes, index + 2 * i);
+    this.#ids.add(hashes[index] as number, hashes[index + 1] as number, id);
     this.values.push(value);
     return id;
   }

@@ -46,14 +46,14 @@ export class Origins {
   }
 
   add(before: number, step: number): void {
-    const place = this.#size % BLOCK;
-    if (place === 0) {
+    const index = this.#size % BLOCK;
+    if (index === 0) {
       this.#before.push(new Uint32Array(BLOCK));
       this.#steps.push(new Uint16Array(BLOCK));
     }
     const last = this.#before.length - 1;
-    (this.#before[last] as Uint32Array)[place] = before;
-    (this.#steps[last] as Uint16Array)[place] = step;
+    (this.#before[last] as Uint32Array)[index] = before;
+    (this.#steps[last] as Uint16Array)[index] = step;
     this.#size += 1;
   }
 

@@ -70,8 +70,8 @@ export class PropertyChecker<L, E, S> {
     const first = at + HEADER + this.#names.length + 1;
     const ids = block.slice(first, first + ((block[at] as number) & MAX_MESSAGES));
     const actors: { [name: string]: L } = {};
-    for (const [place, name] of this.#names.entries()) {
-      actors[name] = locals.values[block[at + HEADER + place] as number] as L;
+    for (const [index, name] of this.#names.entries()) {
+      actors[name] = locals.values[block[at + HEADER + index] as number] as L;
     }
     const read = () => {
       this.#readsMessages = true;

@@ -57,9 +57,9 @@ function placeOf(state: StateConfig, event: string | null): readonly [holder: Fi
     const delay = delays.sort((a, b) => b.length - a.length)[0];
     if (after !== undefined && delay !== undefined) return [after, delay];
   }
-  const invoked = listOf(state.invoke).find((one, place) => {
+  const invoked = listOf(state.invoke).find((one, index) => {
     const { id } = one as Fields;
-    return id === undefined ? owner.startsWith(`${place}.`) : id === owner;
+    return id === undefined ? owner.startsWith(`${index}.`) : id === owner;
   });
   const field = { 'done.actor': 'onDone', 'error.actor': 'onError', snapshot: 'onSnapshot' }[kind];
   if (invoked !== undefined && field !== undefined) return [invoked as Fields, field];

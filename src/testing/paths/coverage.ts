@@ -97,10 +97,10 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     const config = configOf(machine);
     const known = machine.implementations.guards as { readonly [name: string]: GuardFunction };
     const guards: { [name: string]: GuardFunction } = { ...known };
-    for (const { name, node, event, place } of transitionsOf(machine.root)) {
+    for (const { name, node, event, index } of transitionsOf(machine.root)) {
       const state = stateConfig(config, node);
       const list = transitionList(state, event);
-      const transition = list[place];
+      const transition = list[index];
       if (transition === undefined) continue;
       const written = transition.guard;
       // A function in the config itself, but none of XState's own, such as `and`.
@@ -108,7 +108,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
       const guard = isInline ? 'inline guard' : typeName(written);
       if (guard === null) continue;
       const params = typeof written === 'object' ? written : {};
-      list[place] = { ...transition, guard: { ...params, type: `${guard}${AT}${name}` } };
+      list[index] = { ...transition, guard: { ...params, type: `${guard}${AT}${name}` } };
       guards[`${guard}${AT}${name}`] = this.#listen(
         name,
         isInline ? (written as GuardFunction) : known[guard],
@@ -118,11 +118,11 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     return build(config, machine, guards);
   }
 
-  #listen(place: string, guard: GuardFunction | undefined): GuardFunction {
+  #listen(location: string, guard: GuardFunction | undefined): GuardFunction {
     const results = new Set<boolean>();
-    this.#guardResults.set(place, results);
+    this.#guardResults.set(location, results);
     return (args, params) => {
-      if (guard === undefined) throw new Error(`the guard of ${place} has no implementation`);
+      if (guard === undefined) throw new Error(`the guard of ${location} has no implementation`);
       const answer = guard(args, params);
       results.add(answer);
       return answer;

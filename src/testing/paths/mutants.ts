@@ -49,7 +49,7 @@ function ofTransition<M extends AnyStateMachine>(
   named: NamedTransition,
   leaves: readonly AnyStateNode[],
 ): Mutant<M>[] {
-  const { name, node, event, place, transition } = named;
+  const { name, node, event, index, transition } = named;
   const mutant = (
     kind: MutantKind,
     fault: string,
@@ -58,12 +58,12 @@ function ofTransition<M extends AnyStateMachine>(
     kind,
     name: `${name}: ${fault}`,
     machine: changed(machine, node, (state) => {
-      const list = transitionList(state, event).flatMap((one, i) => (i === place ? change(one) : [one]));
+      const list = transitionList(state, event).flatMap((one, i) => (i === index ? change(one) : [one]));
       setTransitions(state, event, list);
     }),
   });
   const removed = mutant('removed', 'removed', () => []);
-  const written = transitionList(stateConfig(configOf(machine), node), event)[place] as TransitionConfig;
+  const written = transitionList(stateConfig(configOf(machine), node), event)[index] as TransitionConfig;
   return [
     ...(hidesNothing(machine, named, removed.machine) ? [] : [removed]),
     ...leaves
@@ -134,11 +134,11 @@ function destination({ node, transition }: NamedTransition): AnyStateNode {
 /** Whether removing this transition changes nothing, because it does nothing and hides no other transition. */
 function hidesNothing(
   machine: AnyStateMachine,
-  { node, event, place, transition }: NamedTransition,
+  { node, event, index, transition }: NamedTransition,
   without: AnyStateMachine,
 ): boolean {
   if (event === null || !isIdle(transition) || without.events.length < machine.events.length) return false;
-  if ((node.transitions.get(event)?.length ?? 0) > place + 1) return false;
+  if ((node.transitions.get(event)?.length ?? 0) > index + 1) return false;
   for (let outer = node.parent; outer !== undefined; outer = outer.parent) {
     if (outer.transitions.has(event)) return false;
   }

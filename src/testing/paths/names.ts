@@ -4,14 +4,14 @@ import { eventText } from '../../runtime/introspection/labels.ts';
 /** The type of transitions in the nodes of a chart. */
 export type Transition = AnyStateNode['transitions'] extends Map<string, (infer T)[]> ? T : never;
 
-/** A transition, its name in reports, and its place in the config. */
+/** A transition, its name in reports, and its index in the config. */
 export type NamedTransition = {
   /** The state, the event, the number among the transitions for this event, and the guard. */
   readonly name: string;
   readonly node: AnyStateNode;
   /** Null for an eventless transition. */
   readonly event: string | null;
-  readonly place: number;
+  readonly index: number;
   readonly transition: Transition;
 };
 
@@ -34,12 +34,12 @@ export function transitionsOf(root: AnyStateNode): NamedTransition[] {
 }
 
 function named(node: AnyStateNode, event: string | null, list: readonly Transition[]): NamedTransition[] {
-  return list.map((transition, place) => {
-    const number = list.length === 1 ? '' : ` #${place + 1}`;
+  return list.map((transition, index) => {
+    const number = list.length === 1 ? '' : ` #${index + 1}`;
     const guard = typeName(transition.guard);
     const said = event?.startsWith('xstate.') ? eventText(node, event) : (event ?? '(always)');
     const name = `${stateName(node)} ${said}${number}${guard === null ? '' : ` [${guard}]`}`;
-    return { name, node, event, place, transition };
+    return { name, node, event, index, transition };
   });
 }
 

@@ -62,8 +62,8 @@ export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>)
       for (const { id } of (state as AnyMachineSnapshot)._nodes) reached.add(id);
       const possible = eventsIn(model, state);
       const texts = eventNames(model, state, possible);
-      for (const [place, event] of possible.entries()) {
-        const text = texts[place] as string;
+      for (const [index, event] of possible.entries()) {
+        const text = texts[index] as string;
         const here = name === '' ? text : `${name}, ${text}`;
         const next = {
           events: [...events, event],
@@ -255,8 +255,8 @@ function eventNames<M extends AnyStateMachine>(
   });
   // A function may yield thousands of events with much data.
   if (typeof events === 'function') return names;
-  return possible.map((event, place) => {
-    const name = names[place] as string;
+  return possible.map((event, index) => {
+    const name = names[index] as string;
     return names.indexOf(name) === names.lastIndexOf(name) ? name : `${name} ${dataText(event)}`;
   });
 }

@@ -13,7 +13,7 @@ export type Body = {
 };
 
 /** Checkers and reports walk values recursively. */
-const MOST_LEVELS = 1000;
+const MAX_LEVELS = 1000;
 
 /** A string, or a bracket outside of strings. */
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/gs;
@@ -30,8 +30,8 @@ export function readMessage(line: string): Read | { readonly problem: string } {
   if (value === undefined)
     return { problem: `wrote a line that is not JSON: ${truncated(line)} (write logs to stderr)` };
   const problem =
-    line.length > 2 * MOST_LEVELS && isDeeper(value, MOST_LEVELS)
-      ? `wrote JSON that is nested deeper than ${MOST_LEVELS} levels`
+    line.length > 2 * MAX_LEVELS && isDeeper(value, MAX_LEVELS)
+      ? `wrote JSON that is nested deeper than ${MAX_LEVELS} levels`
       : problemOf(value);
   if (problem !== undefined) return { problem: `${problem}: ${truncated(line)}` };
   const message = value as Message;

@@ -38,7 +38,7 @@ const INJECT_TIMEOUT_MS = 10_000;
 const CHANGE_TIMEOUT_MS = 10_000;
 const RETRY_MS = 100;
 /** The size of the smallest cluster that can lose a node and still serve. */
-const LEAST_MEMBERS = 3;
+const MIN_MEMBERS = 3;
 
 /** Injects faults into a cluster of real processes. Slow actions run in the background; `settled` waits for them. */
 export class FaultyProcesses {
@@ -151,7 +151,7 @@ export class FaultyProcesses {
   #changeMembers({ add, learners, remove }: MemberChange): string | null {
     const after = new Set([...this.#members.filter((name) => !remove.includes(name)), ...add]);
     // Learners serve no clients here, so the history would show nothing of them.
-    if (learners.length > 0 || after.size < LEAST_MEMBERS) return null;
+    if (learners.length > 0 || after.size < MIN_MEMBERS) return null;
     const change = async (): Promise<void> => {
       this.#isChanging = true;
       try {

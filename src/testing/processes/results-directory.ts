@@ -89,8 +89,8 @@ export class ResultsDirectory {
 
 const TITLE = 'Runs of actorum test';
 /** Each run reads the results of so many others. */
-const MOST_RUNS = 200;
-const MOST_LETTERS = 240;
+const MAX_RUNS = 200;
+const MAX_LETTERS = 240;
 /** The name of a run's directory: its start in UTC. */
 const RUN_NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)\.\d+Z$/;
 
@@ -123,7 +123,7 @@ export function writeIndex(root: string): string | null {
   try {
     if (existsSync(file) && !readFileSync(file, 'utf8').includes(`<title>${TITLE}</title>`)) return null;
     const names = readdirSync(root).filter((name) => RUN_NAME.test(name));
-    const shown = names.sort().reverse().slice(0, MOST_RUNS);
+    const shown = names.sort().reverse().slice(0, MAX_RUNS);
     const some = shown.length < names.length ? `The newest ${shown.length} of ` : '';
     const body = `<h1>${TITLE}</h1>
 <p class="facts">${some}${counted(names.length, 'run')}. Each test writes this page again.</p>
@@ -149,7 +149,7 @@ function entry(root: string, name: string): string {
   const time = name.replace(RUN_NAME, '$1-$2-$3 $4:$5:$6 UTC');
   return `<li class="${kind}"><p class="head"><b class="${kind}">${verdict}</b><span>${escaped(workload)}</span>
 <time>${time}</time><span class="files">${links.join('')}</span></p>
-${lines.map((line) => `<p>${escaped(shortened(line, MOST_LETTERS))}.</p>`).join('')}
+${lines.map((line) => `<p>${escaped(shortened(line, MAX_LETTERS))}.</p>`).join('')}
 <p><code>${escaped(command)}</code></p></li>`;
 }
 

@@ -101,7 +101,7 @@ export function notExercised({
     const hasVariants = nemesis.some((other) => other.fault === fault && other.parameter !== parameter);
     const name = hasVariants && parameter !== null ? `${fault}:${parameter}` : fault;
     const loaded = faults
-      .filter((band, place) => band.fault === fault && faultParameters[place] === parameter)
+      .filter((band, index) => band.fault === fault && faultParameters[index] === parameter)
       .filter((band) => band.fromMs < lastMs && hadLoad(band));
     if (loaded.length === 0) return [`no ${name} began under load`];
     return loaded.some(({ toMs }) => toMs !== null && toMs < lastMs) ? [] : [`no ${name} ended under load`];

@@ -68,16 +68,16 @@ export type ShownOperation = Asked & {
 };
 
 /** The most operations, faults and leaderships that a page contains. */
-export const MOST_OPERATIONS = 60_000;
-const MOST_FAULTS = 2000;
-const MOST_LEADERSHIPS = 5000;
+export const MAX_OPERATIONS = 60_000;
+const MAX_FAULTS = 2000;
+const MAX_LEADERSHIPS = 5000;
 /** The most types of messages that are drawn separately. All others are combined. */
-const MOST_TYPES = 7;
+const MAX_TYPES = 7;
 /** A history may name any number of nodes. */
-const MOST_NODES = 32;
-const MOST_LETTERS = 24;
-const MOST_ERROR_LETTERS = 160;
-const MOST_FAULT_LETTERS = 120;
+const MAX_NODES = 32;
+const MAX_LETTERS = 24;
+const MAX_ERROR_LETTERS = 160;
+const MAX_FAULT_LETTERS = 120;
 /** The colour of events that are listed as faults without being one, such as a node that refuses to start. */
 const OTHER_COLOUR = '#6b7684';
 
@@ -90,28 +90,28 @@ export function dataOf(source: RunSource, share = 1): RunData {
   const endMs = endOf(source);
   const all = shownOperations(operations(history, false), endMs);
   const nodes = nodesOf(source, all);
-  const kept = keptOperations(all, Math.floor(MOST_OPERATIONS * share));
+  const kept = keptOperations(all, Math.floor(MAX_OPERATIONS * share));
   const leftOut = (some: number, every: number, what: string): string[] =>
     some >= every ? [] : [`Of ${formatNumber(every)} ${what}, ${formatNumber(some)} are shown.`];
   return {
     endMs,
     nodes,
     load,
-    faults: faults.slice(0, MOST_FAULTS).map((band) => shownFault(band, endMs)),
+    faults: faults.slice(0, MAX_FAULTS).map((band) => shownFault(band, endMs)),
     // The final reads all take place at the same time, and are not part of the load.
     levels: levelsOf(
       all.filter(({ action }) => !action.startsWith('final ')),
       endMs,
     ),
     service: serviceOf(all, nodes, endMs, load ?? { fromMs: 0, toMs: endMs }),
-    leaderships: leaderships.slice(0, MOST_LEADERSHIPS),
+    leaderships: leaderships.slice(0, MAX_LEADERSHIPS),
     messages: messagesOf(source.messages),
     operations: kept,
     lanes: all.reduce((most, { lane }) => Math.max(most, lane + 1), 0),
     leftOut: [
       ...leftOut(kept.length, all.length, 'operations in the timeline'),
-      ...leftOut(MOST_FAULTS, faults.length, 'faults'),
-      ...leftOut(MOST_LEADERSHIPS, leaderships.length, 'leaderships'),
+      ...leftOut(MAX_FAULTS, faults.length, 'faults'),
+      ...leftOut(MAX_LEADERSHIPS, leaderships.length, 'leaderships'),
     ],
   };
 }
@@ -137,8 +137,8 @@ function shownOperations(all: readonly Operation[], runEndMs: number): ShownOper
       outcome,
       served: outcome === 'ok' || outcome === 'refused',
       node: invocation.node ?? '',
-      error: shortened(error, MOST_ERROR_LETTERS),
-      key: invocation.key === undefined ? '' : shortened(textOf(key), MOST_LETTERS),
+      error: shortened(error, MAX_ERROR_LETTERS),
+      key: invocation.key === undefined ? '' : shortened(textOf(key), MAX_LETTERS),
       process,
       lane: laneOf.get(process) ?? 0,
       beganMs: invocation.timeMs,
@@ -187,13 +187,13 @@ export function actionOf({ f, outcome, invocation, completion }: Operation): str
   if (f.endsWith('read')) {
     const seen = completion?.value ?? null;
     return outcome === 'ok'
-      ? `${name} → ${seen === null ? 'nothing' : shortened(textOf(seen), MOST_LETTERS)}`
+      ? `${name} → ${seen === null ? 'nothing' : shortened(textOf(seen), MAX_LETTERS)}`
       : name;
   }
   const value = invocation.value ?? completion?.value;
   if (value === undefined) return name;
   const values = f === 'cas' && Array.isArray(value) ? value : [value];
-  return `${name} ${shortened(values.map(textOf).join(' → '), MOST_LETTERS)}`;
+  return `${name} ${shortened(values.map(textOf).join(' → '), MAX_LETTERS)}`;
 }
 
 function textOf(value: Json): string {
@@ -205,7 +205,7 @@ function nodesOf({ nodes, leaderships }: RunSource, all: readonly ShownOperation
   const named = new Set([...leaderships, ...all].map(({ node }) => node ?? ''));
   const others = [...named].filter((node) => node !== '' && !nodes.includes(node));
   others.sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
-  return [...nodes, ...others].slice(0, Math.max(nodes.length, MOST_NODES));
+  return [...nodes, ...others].slice(0, Math.max(nodes.length, MAX_NODES));
 }
 
 function shownFault({ fault, nodes, text, fromMs, toMs }: FaultBand, endMs: number): ShownFault {
@@ -215,7 +215,7 @@ function shownFault({ fault, nodes, text, fromMs, toMs }: FaultBand, endMs: numb
   return {
     name: fault,
     colour,
-    what: shortened(what, MOST_FAULT_LETTERS),
+    what: shortened(what, MAX_FAULT_LETTERS),
     fromMs,
     toMs: toMs ?? endMs,
     ended: toMs !== null,
@@ -227,7 +227,7 @@ function shownFault({ fault, nodes, text, fromMs, toMs }: FaultBand, endMs: numb
 function messagesOf({ widthMs, counts }: RunSource['messages']): RunData['messages'] {
   const types = [...counts].map(([name, some]) => ({ name, counts: some }));
   types.sort((a, b) => sum(b.counts) - sum(a.counts));
-  const rest = types.splice(types.length > MOST_TYPES + 1 ? MOST_TYPES : types.length);
+  const rest = types.splice(types.length > MAX_TYPES + 1 ? MAX_TYPES : types.length);
   if (rest.length === 0) return { widthMs, types };
   const windows = Array.from({ length: Math.max(...rest.map((type) => type.counts.length)) }, (_, i) =>
     sum(rest, (type) => type.counts[i]),
@@ -254,9 +254,9 @@ export function packed(run: RunData): PackedRun {
   const kinds = new Map<string, number>();
   const all = run.operations.map(({ beganMs, endedMs, process, lane, key, action, ...kind }) => {
     const name = JSON.stringify(kind);
-    const place = kinds.get(name) ?? kinds.size;
-    kinds.set(name, place);
-    return [place, tenth(beganMs), tenth(endedMs), process, lane, key, action] as const;
+    const index = kinds.get(name) ?? kinds.size;
+    kinds.set(name, index);
+    return [index, tenth(beganMs), tenth(endedMs), process, lane, key, action] as const;
   });
   return { ...run, kinds: [...kinds.keys()].map((kind) => JSON.parse(kind)), operations: all };
 }

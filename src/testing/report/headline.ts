@@ -4,9 +4,9 @@ import type { Headline } from '../workloads/workload.ts';
 import { headlineText } from '../workloads/workload.ts';
 import type { ReportedRun } from './tables.ts';
 
-const MOST_LETTERS = 160;
+const MAX_LETTERS = 160;
 /** With less time with service than this, a run shows too little to be called correct throughout. */
-const LEAST_SERVICE = 0.25;
+const MIN_SERVICE = 0.25;
 
 /** The result of one run in one sentence. */
 export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick<Headline, 'kind' | 'text'> {
@@ -33,7 +33,7 @@ export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick
     majorityShare === null || majorityShare === 1
       ? ''
       : ` (a majority was up and connected ${wholePercent(majorityShare)} of the time)`;
-  if (share !== null && share < LEAST_SERVICE) {
+  if (share !== null && share < MIN_SERVICE) {
     const text = `No wrong answer was found, but clients were served only ${wholePercent(share)} of the time${under}${most}.`;
     return { kind: 'fair', text };
   }
@@ -68,7 +68,7 @@ ${lines.map((line) => `<p>${line}</p>`).join('')}</div>`;
 function sentenceOf(headline: Headline | undefined): string {
   const [first = ''] = (headline?.text ?? '').split(/\.?\n|\. |: [{[]"/);
   const text = first.replace(/^[a-z]/, (letter) => letter.toUpperCase()).replace(/\.$/, '');
-  return `${shortened(text, MOST_LETTERS)}.`;
+  return `${shortened(text, MAX_LETTERS)}.`;
 }
 
 /** A share in whole percent. Only 1 becomes `100 %`, and only 0 becomes `0 %`. */

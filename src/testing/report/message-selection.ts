@@ -14,8 +14,8 @@ export type Excerpt = {
 };
 
 /** The approximate number of messages in a diagram. */
-const MOST_MESSAGES = 40;
-const MOST_OPERATIONS = 8;
+const MAX_MESSAGES = 40;
+const MAX_OPERATIONS = 8;
 /** Of the messages that repeat the fields of a request, so many first and last ones are shown. */
 const CARRIERS = 3;
 /** A node may still pass an operation on for this long after its reply. */
@@ -39,10 +39,10 @@ export function excerptOf({ verdict, load }: RunSource, log: MessageLog): Excerp
     .find((timeMs) => timeMs !== undefined);
   if (failedMs !== undefined) {
     const end = log.firstFrom(failedMs + ROUNDING_MS);
-    return { around: 'failure', messages: isLogged(failedMs) ? range(end - MOST_MESSAGES, end) : [], roles };
+    return { around: 'failure', messages: isLogged(failedMs) ? range(end - MAX_MESSAGES, end) : [], roles };
   }
-  const first = Math.max(0, Math.min(log.firstFrom(load?.fromMs ?? 0), log.size - MOST_MESSAGES));
-  return { around: 'load', messages: range(first, first + MOST_MESSAGES), roles };
+  const first = Math.max(0, Math.min(log.firstFrom(load?.fromMs ?? 0), log.size - MAX_MESSAGES));
+  return { around: 'load', messages: range(first, first + MAX_MESSAGES), roles };
 }
 
 /**
@@ -50,7 +50,7 @@ export function excerptOf({ verdict, load }: RunSource, log: MessageLog): Excerp
  * operation gets the first messages of its node, and those that carry its request to the nodes of the others.
  */
 function aroundContradiction({ operations, culprits }: Contradiction, log: MessageLog): Excerpt {
-  const some = [...new Set([...culprits, ...operations])].slice(0, MOST_OPERATIONS);
+  const some = [...new Set([...culprits, ...operations])].slice(0, MAX_OPERATIONS);
   const calls = some.flatMap((operation) => callOf(operation, log) ?? []);
   const roles = new Map<number, 'culprit' | 'witness'>();
   for (const { operation, request, reply } of calls)
@@ -59,9 +59,9 @@ function aroundContradiction({ operations, culprits }: Contradiction, log: Messa
   const ids = new Set(roles.keys());
   const [first, last] = [Math.min(...ids), Math.max(...ids)];
   const nodes = calls.map(({ request }) => request.dest);
-  if (last - first < MOST_MESSAGES) for (let id = first; id <= last; id += 1) ids.add(id);
+  if (last - first < MAX_MESSAGES) for (let id = first; id <= last; id += 1) ids.add(id);
   else {
-    const share = Math.max(2, Math.floor(MOST_MESSAGES / calls.length) - 2 - CARRIERS);
+    const share = Math.max(2, Math.floor(MAX_MESSAGES / calls.length) - 2 - CARRIERS);
     for (const { request, reply } of calls) {
       const end = log.firstFrom((reply?.sentMs ?? request.sentMs) + AFTERMATH_MS);
       const own = [...between(log, request.id, end)].filter(

@@ -6,7 +6,7 @@ import type { RunSource } from './source.ts';
 import type { Counts } from './summary.ts';
 
 /** The pictures of a report show at most this many events, so that a history of any length can be streamed. */
-const MOST_EVENTS = 120_000;
+const MAX_EVENTS = 120_000;
 
 type Tally = { -readonly [name in Exclude<keyof Counts, 'latencyMs'>]: number };
 const noCounts = (): Tally => ({ total: 0, ok: 0, refused: 0, fail: 0, info: 0 });
@@ -17,7 +17,7 @@ export class Recording {
   readonly #events: HistoryEvent[] = [];
 
   add(event: HistoryEvent): void {
-    if (this.#events.length < MOST_EVENTS) this.#events.push(event);
+    if (this.#events.length < MAX_EVENTS) this.#events.push(event);
     const { process, type, f } = event;
     if (process === 'nemesis') return;
     const { all, byType } = this.operations;

@@ -10,7 +10,7 @@ import { rowsOf, type Summary } from './summary.ts';
 export type ReportedRun = { readonly source: RunSource; readonly summary: Summary; readonly data: RunData };
 
 /** The most rows in a table. A note names the number of omitted rows. */
-const MOST_ROWS = 200;
+const MAX_ROWS = 200;
 /** A longer value is a sentence. In large type its words would not fit into a tile. */
 const LONGEST_NUMBER = 14;
 
@@ -59,7 +59,7 @@ export function levelTable({ levels }: RunData): string {
   const level = levels.at(-1);
   if (level === undefined) return '';
   const { counts, latency, widthMs } = level;
-  const rows = latency.slice(0, MOST_ROWS).map((one, i) => ({
+  const rows = latency.slice(0, MAX_ROWS).map((one, i) => ({
     cells: [
       timeText(i * widthMs, Math.max(widthMs * 10, 2001)),
       ...[counts.ok, counts.refused, counts.fail, counts.info].map((some) => formatNumber(some[i] ?? 0)),
@@ -74,7 +74,7 @@ ${table('throughput and latency', heads, rows, 'numbers')}</details>`;
 /** All faults with their times. The script turns the times into buttons. */
 export function faultTable({ faults }: RunData): string {
   if (faults.length === 0) return '';
-  const rows = faults.slice(0, MOST_ROWS).map(({ name, colour, what, fromMs, toMs, ended }) => ({
+  const rows = faults.slice(0, MAX_ROWS).map(({ name, colour, what, fromMs, toMs, ended }) => ({
     attributes: { 'data-from': fromMs, 'data-to': toMs },
     cells: [
       timeText(fromMs, 2001),

@@ -20,18 +20,18 @@ export type Level = {
 
 type Ended = Asked & { readonly outcome: Outcome };
 
-const LEAST_WIDTH_MS = 50;
-const MOST_WINDOWS = 1000;
+const MIN_WIDTH_MS = 50;
+const MAX_WINDOWS = 1000;
 /** The least average number of operations in a window. Fewer show neither a rate nor a quantile. */
-const LEAST_A_WINDOW = 5;
-const LEAST_WINDOWS = 24;
+const MIN_PER_WINDOW = 5;
+const MIN_WINDOWS = 24;
 
 /** The run in windows of several widths, from narrow ones for details to wide ones for an overview. */
 export function levelsOf(operations: readonly Ended[], endMs: number): Level[] {
-  const forOperations = Math.min((endMs * LEAST_A_WINDOW) / operations.length, endMs / LEAST_WINDOWS);
-  let widthMs = roundUp(Math.max(LEAST_WIDTH_MS, endMs / MOST_WINDOWS, forOperations));
+  const forOperations = Math.min((endMs * MIN_PER_WINDOW) / operations.length, endMs / MIN_WINDOWS);
+  let widthMs = roundUp(Math.max(MIN_WIDTH_MS, endMs / MAX_WINDOWS, forOperations));
   const levels = [levelOf(operations, endMs, widthMs)];
-  while (endMs / widthMs > LEAST_WINDOWS) {
+  while (endMs / widthMs > MIN_WINDOWS) {
     widthMs = roundUp(widthMs * 1.5);
     levels.push(levelOf(operations, endMs, widthMs));
   }

@@ -28,7 +28,7 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
   const reads = all.filter(({ f, outcome }) => f === 'step_log' && outcome === 'ok');
   const pages = reads.map(({ completion }) => completion?.value as StepLogPage);
   // The key of a read is the last index that it asked for.
-  const last = pages.find(({ through }, place) => through < Number(reads[place]?.key));
+  const last = pages.find(({ through }, position) => through < Number(reads[position]?.key));
   const nothing = { anomalies: [], contradictions: [], figures: [], details: {} };
   if (last === undefined) {
     return {
@@ -99,9 +99,9 @@ function checkOrder(replay: Replay, asked: readonly Operation[]): void {
   const ended = asked.filter(({ outcome }) => outcome === 'ok').sort((a, b) => endOf(a) - endOf(b));
   const unexplained = new Map(replay.requests);
   let latest: { readonly index: number; readonly operation?: Operation } = { index: 0 };
-  let place = 0;
+  let position = 0;
   for (const operation of asked) {
-    for (let one = ended[place]; one && endOf(one) < operation.invocation.index; one = ended[++place]) {
+    for (let one = ended[position]; one && endOf(one) < operation.invocation.index; one = ended[++position]) {
       const index = indexOf(one) ?? 0;
       if (index > latest.index) latest = { index, operation: one };
     }
@@ -147,11 +147,11 @@ function checkAnswer(replay: Replay, operation: Operation): void {
         `${formatOperation(operation)} was answered, but the cluster does not have it`,
       );
     }
-    const place = versions.findLastIndex(({ index }) => index === applied.index);
-    const own = versions[place];
+    const position = versions.findLastIndex(({ index }) => index === applied.index);
+    const own = versions[position];
     // A repeated event for a large actor is answered with a later state.
     const isLarge = own !== undefined && own.row[0].length > REPEATED_STATE_LENGTH;
-    const shown = versions.slice(place, isLarge ? undefined : place + 1);
+    const shown = versions.slice(position, isLarge ? undefined : position + 1);
     allowed =
       own === undefined
         ? ['refused']
@@ -178,12 +178,12 @@ function checkWatch(replay: Replay, { key, completion }: Operation, known: numbe
       ...viewOf(row),
       emitted: JSON.parse(withoutTypes(emitted)),
     }));
-  for (let place = 0; place < Math.max(got.length, wanted.length); place += 1) {
-    if (sameJson(got[place] ?? null, wanted[place] ?? null)) continue;
+  for (let position = 0; position < Math.max(got.length, wanted.length); position += 1) {
+    if (sameJson(got[position] ?? null, wanted[position] ?? null)) continue;
     throw new Finding(
       'missed-state',
       actor,
-      `a subscriber of ${actor} got ${excerpt(got[place])} in place of ${excerpt(wanted[place])}`,
+      `a subscriber of ${actor} got ${excerpt(got[position])} in place of ${excerpt(wanted[position])}`,
     );
   }
 }

@@ -23,7 +23,7 @@ const DEEP = {};
 const SAMPLES: readonly Json[] = [1, 2, 'a', 'b', [], {}, DEEP];
 /** The walk through a machine goes on from each state value with this many contexts, and from this many states in all. */
 const CONTEXTS = 20;
-const MOST_STATES = 1000;
+const MAX_STATES = 1000;
 
 type Fields = { [name: string]: Json };
 type Results = { [child: string]: InvocationResult[] };
@@ -100,7 +100,7 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
     const key = JSON.stringify([headOf(row[0]).value, children]);
     const count = visits.get(key) ?? 0;
     visits.set(key, count + 1);
-    if (count < CONTEXTS && rows.length < MOST_STATES) rows.push(row);
+    if (count < CONTEXTS && rows.length < MAX_STATES) rows.push(row);
     steps += 1;
     return true;
   };

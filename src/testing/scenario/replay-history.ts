@@ -119,7 +119,7 @@ function causesOf(
       const { events = [] } = (data === undefined ? {} : codec.decode(data, refs)) as {
         events?: AnyEventObject[];
       };
-      const timer = timers.find((_, place) => events[place]?.type === event.type);
+      const timer = timers.find((_, position) => events[position]?.type === event.type);
       return [timer === undefined ? send : { type: 'fire', timer: timer.key }];
     }
     case 'invocation': {

@@ -38,7 +38,7 @@ export type World = {
 export const STILL: StepContext = { nowMs: 0, epoch: '', token: '', log() {}, sendLater() {} };
 
 /** Counts stop here, so that an actor which emits for ever has a finite number of states. */
-const MOST_EMITTED = 3;
+const MAX_EMITTED = 3;
 
 export function typeOf({ types }: Scenario, name: string): ActorType {
   return types.get(partsOf(name)[0]) as ActorType;
@@ -74,7 +74,7 @@ export function observe(
   const visited = new Set([...earlier, ...pathsOf(nodesIn(scenario, name, row))]);
   const counts = { ...before?.emitted };
   for (const { type } of JSON.parse(emitted) as AnyEventObject[])
-    counts[type] = Math.min(MOST_EMITTED, (counts[type] ?? 0) + 1);
+    counts[type] = Math.min(MAX_EMITTED, (counts[type] ?? 0) + 1);
   return { row, visited: [...visited].sort(), emitted: counts };
 }
 

@@ -92,7 +92,7 @@ export class ActorRun extends LogRun {
   /** The checker sees the step log of one node. All nodes at the same index must have the same actors. */
   #compareNodes(): void {
     const all = this.cluster.hosts.flatMap(({ node, failure }) =>
-      failure === null ? (node?.raftReplica?.registers ?? []) : [],
+      failure === null ? (node?.raftReplica?.state ?? []) : [],
     );
     for (const one of all) {
       const first = all.find(({ appliedIndex }) => appliedIndex === one.appliedIndex) ?? one;
@@ -111,7 +111,7 @@ export class ActorRun extends LogRun {
 }
 
 function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {
-  const row = replica.registers.tables.get(name)?.row;
+  const row = replica.state.tables.get(name)?.row;
   const isCommitted = row?.[1].includes(JSON.stringify(key)) ?? false;
   invariant(isCommitted, 'an invocation starts after its commit', () => ({ node: id, key }));
 }

@@ -161,9 +161,9 @@ export class Availability {
     let found: readonly string[] | null = null;
     const grow = (group: readonly string[], rest: readonly string[]) => {
       if (group.length > (found?.length ?? 0) && this.#isMajority(group)) found = group;
-      for (const [place, name] of rest.entries()) {
+      for (const [position, name] of rest.entries()) {
         const linked = rest
-          .slice(place + 1)
+          .slice(position + 1)
           .filter((other) => isSince(this.#linkedMs.get(`${name} ${other}`)));
         grow([...group, name], linked);
       }

@@ -40,7 +40,7 @@ const REVIVAL_MS = 2500;
 
 /** The name of the operator on the network. */
 const OPERATOR = 'c-operator';
-const MOST_VOTERS = 7;
+const MAX_VOTERS = 7;
 
 /** The nodes of a simulation, and their faults. */
 export class Cluster {
@@ -306,8 +306,7 @@ export class Cluster {
     if (at === undefined) return null;
     const target = changed(at.membership, change);
     const { voters } = target;
-    if (voters.length === 0 || voters.length > MOST_VOTERS || !this.memberships.canBecome(target))
-      return null;
+    if (voters.length === 0 || voters.length > MAX_VOTERS || !this.memberships.canBecome(target)) return null;
     this.memberships.ask(target, schedule.nowMs);
     const joining = [...change.add, ...change.learners];
     for (const host of this.hosts) if (joining.includes(host.name) && !host.hasRun) this.#start(host);

@@ -80,18 +80,18 @@ export class Seeds {
   }
 
   /** The options of a run, by its place. The first requests for each place must come in order. */
-  optionsOf(place: number): SimulationOptions {
-    this.#chosen[place] ??= place < this.#ahead ? place : this.#choose(place);
-    return this.#optionsOf((this.#first + this.#chosen[place]) >>> 0);
+  optionsOf(position: number): SimulationOptions {
+    this.#chosen[position] ??= position < this.#ahead ? position : this.#choose(position);
+    return this.#optionsOf((this.#first + this.#chosen[position]) >>> 0);
   }
 
   /** Called when a run has ended. */
-  learn(place: number, points: readonly string[]): void {
-    this.#waiting.set(place, points);
+  learn(position: number, points: readonly string[]): void {
+    this.#waiting.set(position, points);
   }
 
-  #choose(place: number): number {
-    const known = place - this.#ahead;
+  #choose(position: number): number {
+    const known = position - this.#ahead;
     this.#count(this.optionsOf(known), this.#waiting.get(known) ?? []);
     this.#waiting.delete(known);
     const first = this.#ahead + known * CANDIDATES;

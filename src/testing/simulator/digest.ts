@@ -46,13 +46,13 @@ export class Digest {
   }
 
   text(text: string): void {
-    const place = placeOf(text);
-    if (TEXTS[place] === text) return this.#take(FIRST[place] as number, SECOND[place] as number);
+    const position = placeOf(text);
+    if (TEXTS[position] === text) return this.#take(FIRST[position] as number, SECOND[position] as number);
     const { a, b } = wordsOf(text);
     if (text.length <= KNOWN_LENGTH) {
-      TEXTS[place] = text;
-      FIRST[place] = a;
-      SECOND[place] = b;
+      TEXTS[position] = text;
+      FIRST[position] = a;
+      SECOND[position] = b;
     }
     this.#take(a, b);
   }

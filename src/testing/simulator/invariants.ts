@@ -254,13 +254,13 @@ export class MembershipInvariants {
 
   /** @param memberships those of one log, in order. @throws InvariantViolation if two successive ones are not safe */
   checkLog(node: string, memberships: readonly MembershipAt[]): void {
-    for (const [place, { index, membership }] of memberships.entries()) {
+    for (const [position, { index, membership }] of memberships.entries()) {
       const text = canonical(membership as never);
       this.#seen.add(text);
       const { voters, outgoing, learners } = membership;
       const twice = learners.filter((name) => voters.includes(name) || outgoing.includes(name));
       invariant(twice.length === 0, 'a learner is not a voter', () => ({ node, index, membership }));
-      const next = memberships[place + 1];
+      const next = memberships[position + 1];
       if (next === undefined) continue;
       const pair = `${text} ${canonical(next.membership as never)}`;
       if (this.#safe.has(pair)) continue;
@@ -289,8 +289,8 @@ export function disjointQuorums(
 ): readonly [readonly string[], readonly string[]] | null {
   const nodes = [...new Set([...a.voters, ...a.outgoing, ...b.voters, ...b.outgoing])];
   for (let set = 0; set < 2 ** nodes.length; set += 1) {
-    const these = nodes.filter((_, place) => (set >> place) % 2 === 1);
-    const others = nodes.filter((_, place) => (set >> place) % 2 === 0);
+    const these = nodes.filter((_, position) => (set >> position) % 2 === 1);
+    const others = nodes.filter((_, position) => (set >> position) % 2 === 0);
     if (decides(a, these) && decides(b, others)) return [these, others];
   }
   return null;

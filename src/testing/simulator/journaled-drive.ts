@@ -89,12 +89,12 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
     const path = this.prng.pick(PATHS);
     const frames = this.#files.get(path) ?? [];
     if (frames.length === 0) return super.flipBit();
-    const place = this.prng.below(frames.length);
-    const frame = (frames[place] as Bytes).slice();
+    const position = this.prng.below(frames.length);
+    const frame = (frames[position] as Bytes).slice();
     // Most of a frame is padding, which is never read.
     const usedBytes = frame.findLastIndex((byte) => byte !== FILLING) + 1;
     frame.set(CHECKED.flipped(frame.subarray(0, usedBytes), this.prng));
-    this.#files.set(path, frames.with(place, frame));
+    this.#files.set(path, frames.with(position, frame));
     return path;
   }
 
@@ -112,10 +112,10 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
     const frames = this.#files.get(path);
     if (frames === undefined) return null;
     const bytes = new Uint8Array(frames.reduce((sum, { length }) => sum + length, PAGE_BYTES));
-    let place = 0;
+    let position = 0;
     for (const frame of frames) {
-      bytes.set(frame, place);
-      place += frame.length;
+      bytes.set(frame, position);
+      position += frame.length;
     }
     return bytes;
   }
@@ -145,8 +145,8 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
   #torn(frame: Bytes): Bytes {
     const torn = frame.slice();
     const lostShare = this.prng.fraction();
-    for (let place = 0; place < torn.length; place += SECTOR_BYTES) {
-      if (this.prng.chance(lostShare)) torn.fill(0, place, place + SECTOR_BYTES);
+    for (let position = 0; position < torn.length; position += SECTOR_BYTES) {
+      if (this.prng.chance(lostShare)) torn.fill(0, position, position + SECTOR_BYTES);
     }
     return torn;
   }

@@ -159,7 +159,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   *#checkReplicas(): Phase {
     // A late request may still change the members, and a removed node gets no further entries.
     const applied = () =>
-      this.#members().map(({ raft, node }) => raft && node?.raftReplica?.registers.appliedIndex);
+      this.#members().map(({ raft, node }) => raft && node?.raftReplica?.state.appliedIndex);
     const isSame = () => typeof applied()[0] === 'number' && new Set(applied()).size === 1;
     // A write whose messages were late may have been committed a moment ago.
     yield until(this.schedule.nowMs + 1000, isSame);
@@ -212,11 +212,11 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 }
 
 function viewOf({ node }: SimulatedHost, { context, value }: RaftSnapshot): RaftView {
-  const registers = node?.raftReplica?.registers;
+  const state = node?.raftReplica?.state;
   return {
     context,
     isLeader: typeof value === 'object' && 'leader' in value,
-    appliedIndex: registers?.appliedIndex ?? 0,
-    values: () => registers?.values() ?? new Map(),
+    appliedIndex: state?.appliedIndex ?? 0,
+    values: () => state?.values() ?? new Map(),
   };
 }

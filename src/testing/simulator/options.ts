@@ -90,7 +90,7 @@ type NumberOption = {
   readonly only?: readonly Workload[];
 };
 
-export const MOST_CLIENTS = 1000;
+export const MAX_CLIENTS = 1000;
 
 /** The options that are numbers, by their names on the command line. The first five are Maelstrom's. */
 export const NUMBERS: { readonly [name: string]: NumberOption } = {
@@ -100,7 +100,7 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
   concurrency: {
     field: 'concurrency',
     min: 1,
-    max: MOST_CLIENTS,
+    max: MAX_CLIENTS,
     whole: true,
     help: 'clients; 2n means two for each node',
   },

@@ -7,7 +7,7 @@ import {
   drawOptions,
   faultsFor,
   givenOf,
-  MOST_CLIENTS,
+  MAX_CLIENTS,
   NUMBERS,
   readCrashPoint,
   type SimulationOptions,
@@ -100,7 +100,7 @@ export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): 
   const { crashRate, clientsPerNode, ...others } = fixed;
   const options = { ...drawOptions(seed, fixed.workload, fixed.actors !== undefined), ...others };
   if (clientsPerNode !== undefined)
-    options.concurrency = Math.min(clientsPerNode * options.nodes, MOST_CLIENTS);
+    options.concurrency = Math.min(clientsPerNode * options.nodes, MAX_CLIENTS);
   if (crashRate !== undefined) {
     const kills = crashRate === 0 ? [] : readNemesis(`kill@${crashRate}`);
     options.nemesis = [...kills, ...options.nemesis.filter(({ fault }) => fault !== 'kill')];

@@ -4,6 +4,7 @@ import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { handlerActors, type WorkloadHandler } from '../../replica/handler.ts';
 import { nameOfKey } from '../../replica/raft/key-registers.ts';
+import { decodeRegister, type RegisterItem } from '../../replica/register-type.ts';
 import { Digest } from './digest.ts';
 
 /**
@@ -96,7 +97,7 @@ type NodeRequests = { incarnation: number; floor: number; readonly applied: Set<
 
 class ReferenceState {
   /** The index of the latest write to each key, and its value. */
-  readonly values = new Map<string, readonly [written: number, value: Json]>();
+  readonly values = new Map<string, RegisterItem>();
   /** The names (`once`) of the changes that were applied. */
   readonly #named = new Set<string>();
   readonly #nodes = new Map<string, NodeRequests>();
@@ -107,8 +108,11 @@ class ReferenceState {
 
   constructor(handler: WorkloadHandler | undefined) {
     this.#calls = handlerActors(handler, {
-      get: (name) => this.values.get(name),
-      set: (name, stored) => this.#put(name, stored?.[1]),
+      get: (name) => {
+        const item = this.values.get(name);
+        return item && decodeRegister(item);
+      },
+      set: (name, stored) => this.#put(name, stored?.value),
     });
   }
 

@@ -9,7 +9,7 @@ export type Scheduled = {
 };
 
 /** After this many times that have all passed, a callback keeps its time. */
-const MOST_DRAWS = 100;
+const MAX_DRAWS = 100;
 
 /** Virtual time: it stands still while a callback runs, and then jumps to the time of the next one. */
 export class Schedule {
@@ -40,7 +40,7 @@ export class Schedule {
   redraw(): void {
     for (const scheduled of this.#queue.items) {
       const { drawMs } = scheduled;
-      for (let draws = 0; drawMs && scheduled.run && draws < MOST_DRAWS; draws += 1) {
+      for (let draws = 0; drawMs && scheduled.run && draws < MAX_DRAWS; draws += 1) {
         const dueMs = drawMs();
         if (dueMs <= this.#nowMs) continue;
         this.at(dueMs, scheduled.run).drawMs = drawMs;

@@ -8,7 +8,7 @@ import type { SimulatedHost } from './host.ts';
 import { type Schedule, simulatedTimers } from './schedule.ts';
 
 /** The latest actors each have a subscriber. */
-const MOST_SUBSCRIBERS = 30;
+const MAX_SUBSCRIBERS = 30;
 /** Subscribers read this often. Each time, a connection breaks with this chance, and loses what was not read. */
 const READ_MS = 200;
 const BREAKS = 0.2;
@@ -19,7 +19,7 @@ const BUFFERED = 3;
 type Server = {
   readonly incarnation: number;
   readonly streams: ChangeStreams;
-  readonly registers: ReplicatedState;
+  readonly state: ReplicatedState;
 };
 type Subscriber = {
   readonly key: string;
@@ -61,7 +61,7 @@ export class Subscribers {
     const { incarnation } = host;
     const node = host.node?.core;
     if (!(node instanceof ClusterNode) || node.failure !== null) return;
-    const { registers } = node.replica;
+    const { state } = node.replica;
     const streams = new ChangeStreams(actorSource(node), {
       timers: simulatedTimers(this.#schedule, (run) =>
         host.incarnation === incarnation ? run() : undefined,
@@ -70,14 +70,14 @@ export class Subscribers {
       keepAliveMs: 1000,
       dataOf: ({ value }) => value ?? 'null',
     });
-    this.#servers.set(host, { incarnation, streams, registers });
+    this.#servers.set(host, { incarnation, streams, state });
   }
 
   /** Subscribes to the changes of an actor after an index, unless it has a subscriber. */
   add(key: string, after: number): void {
     if (this.#all.some((one) => one.key === key)) return;
     this.#all.push({ key, after, through: after, snapshots: [], connection: null });
-    if (this.#all.length > MOST_SUBSCRIBERS) this.#close(this.#all.shift() as Subscriber);
+    if (this.#all.length > MAX_SUBSCRIBERS) this.#close(this.#all.shift() as Subscriber);
   }
 
   /** Ends all subscriptions. */
@@ -97,15 +97,13 @@ export class Subscribers {
 
   #connect(one: Subscriber): void {
     const running = [...this.#servers].flatMap(([host, server]) =>
-      host.isRunning &&
-      host.incarnation === server.incarnation &&
-      server.registers.appliedIndex >= one.through
+      host.isRunning && host.incarnation === server.incarnation && server.state.appliedIndex >= one.through
         ? [server]
         : [],
     );
     if (running.length === 0) return;
     const able = running.filter(({ streams }) => streams.reachesBack(one, one.through));
-    const { streams, registers } = this.#prng.pick(able.length === 0 ? running : able);
+    const { streams, state: registers } = this.#prng.pick(able.length === 0 ? running : able);
     if (able.length === 0) {
       this.gaps += 1;
       this.#close(one);

@@ -3,7 +3,7 @@ import { MAELSTROM_RULES, messagesPerOperation, updatingClients, verdictOf } fro
 import { integer } from './replies.ts';
 import type { Mix, Workload } from './workload.ts';
 
-const MOST_DELTA = 4;
+const MAX_DELTA = 4;
 
 /** Maelstrom's `g-counter`. It leaves out the negative adds of `pn-counter`, so it has twice as many reads as adds. */
 export const gCounter = counter('g-counter', 'a counter that only grows', 0, { add: 1, read: 2 });
@@ -24,7 +24,7 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Wor
     mix,
     clients: (options) =>
       updatingClients(options, mix, 'value', () => {
-        const delta = leastDelta + options.prng.below(MOST_DELTA - leastDelta + 1);
+        const delta = leastDelta + options.prng.below(MAX_DELTA - leastDelta + 1);
         return { operation: { f: 'add', value: delta }, request: { type: 'add', delta } };
       }),
     check(history, context) {

@@ -61,7 +61,7 @@ export const kafka: Workload = {
 /** A poll of all keys could time out at a node that reads each message from a service. */
 const KEYS_OF_A_FINAL_POLL = 10;
 /** The final polls of some keys end after so many in a row without an acknowledged message. Maelstrom makes about 50. */
-const MOST_EMPTY_POLLS = 50;
+const MAX_EMPTY_POLLS = 50;
 /** The share of assignments that also take all keys with messages that no client has polled. */
 const CATCH_UP_SHARE = 1 / 3;
 
@@ -139,7 +139,7 @@ class KafkaClients implements Clients {
     const { positions } = this.#consumer(node);
     positions.clear();
     const logs = [...this.#sent];
-    let mostEmptyPolls = MOST_EMPTY_POLLS;
+    let mostEmptyPolls = MAX_EMPTY_POLLS;
     while (logs.length > 0) {
       const some = logs.splice(0, KEYS_OF_A_FINAL_POLL);
       // The position of a key, once for each message from there on.

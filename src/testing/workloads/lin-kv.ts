@@ -110,7 +110,7 @@ export class RegisterClients implements Clients {
       (key) => !present.includes(key),
     );
     const step = Math.max(1, earlier.length / EARLIER_KEYS);
-    const some = earlier.filter((_, place) => Math.floor(place / step) > Math.floor((place - 1) / step));
+    const some = earlier.filter((_, index) => Math.floor(index / step) > Math.floor((index - 1) / step));
     return [...present, ...some].map((key) => ({ node, ...this.register('read', key) }));
   }
 
@@ -138,11 +138,11 @@ export class RegisterClients implements Clients {
 
   /** The key for the next operation of a client. */
   protected keyOf(client: number): number {
-    const place = client % this.#keys.length;
-    let used = this.#keys[place] as { key: number; begun: number; open: number };
+    const index = client % this.#keys.length;
+    let used = this.#keys[index] as { key: number; begun: number; open: number };
     if (used.begun >= OPERATIONS_PER_KEY || used.open >= OPEN_PER_KEY) {
       used = this.#freshKey();
-      this.#keys[place] = used;
+      this.#keys[index] = used;
     }
     used.begun += 1;
     return used.key;

@@ -167,10 +167,10 @@ export function worstOf(all: readonly Validity[]): Validity {
 /** Draws a kind of operation by the weights of a mix. */
 export function draw(mix: Mix, prng: Prng): string {
   const kinds = Object.entries(mix);
-  let place = prng.fraction() * kinds.reduce((sum, [, weight]) => sum + weight, 0);
+  let index = prng.fraction() * kinds.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [kind, weight] of kinds) {
-    place -= weight;
-    if (place < 0) return kind;
+    index -= weight;
+    if (index < 0) return kind;
   }
   throw new RangeError('every weight of the mix is 0');
 }

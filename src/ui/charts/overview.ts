@@ -121,14 +121,14 @@ function isIn(inner: StateModel, outer: StateModel): boolean {
 function labelOf(
   words: OverviewWords['transitions'],
   source: StateModel,
-  { event, guard, place, targetIds }: TransitionModel,
-): Pick<TransitionModel, 'guard' | 'place' | 'words'> {
+  { event, guard, index, targetIds }: TransitionModel,
+): Pick<TransitionModel, 'guard' | 'index' | 'words'> {
   const isDecisive =
     event === null ||
     source.transitions.some((other) => other.event === event && other.targetIds.join() !== targetIds.join());
   const name = event ?? 'always';
   const plain = words[`${name} [${guard}]`] ?? words[name];
-  return { ...(isDecisive ? { guard, place } : { guard: null, place: 0 }), words: plain };
+  return { ...(isDecisive ? { guard, index } : { guard: null, index: 0 }), words: plain };
 }
 
 function transitionOf({ to, transition }: Move): TransitionModel {
@@ -139,6 +139,6 @@ function distinct(transitions: readonly TransitionModel[]): TransitionModel[] {
   const keyOf = ({ event, guard, words, targetIds }: TransitionModel) =>
     JSON.stringify([words ?? [event, guard], targetIds]);
   return transitions.filter(
-    (one, place) => transitions.findIndex((other) => keyOf(other) === keyOf(one)) === place,
+    (one, index) => transitions.findIndex((other) => keyOf(other) === keyOf(one)) === index,
   );
 }

@@ -3,12 +3,12 @@
 let offsetMs = 0;
 
 /** The `Date` header has whole seconds, so a smaller difference means nothing. */
-const LEAST_OFFSET_MS = 5000;
+const MIN_OFFSET_MS = 5000;
 
 /** Corrects the clock of this page by the `Date` header of an answer. */
 export function setClock(header: string | null): void {
   const differenceMs = Date.parse(header ?? '') - Date.now();
-  if (!Number.isNaN(differenceMs)) offsetMs = Math.abs(differenceMs) < LEAST_OFFSET_MS ? 0 : differenceMs;
+  if (!Number.isNaN(differenceMs)) offsetMs = Math.abs(differenceMs) < MIN_OFFSET_MS ? 0 : differenceMs;
 }
 
 /** In milliseconds since 1970. */

@@ -23,8 +23,8 @@ export function changesOf(before: Json | undefined, after: Json | undefined): re
       let end = 0;
       while (end < Math.min(old.length, next.length) && isSame(old.at(-1 - end), next.at(-1 - end))) end += 1;
       const [olds, nexts] = [old.slice(0, old.length - end), next.slice(0, next.length - end)];
-      for (let place = 0; place < Math.max(olds.length, nexts.length); place += 1)
-        visit([...path, place], olds[place], nexts[place]);
+      for (let index = 0; index < Math.max(olds.length, nexts.length); index += 1)
+        visit([...path, index], olds[index], nexts[index]);
     } else if (path.length < MAX_DEPTH && isObject(old) && isObject(next)) {
       const [olds, nexts] = [new Map(Object.entries(old)), new Map(Object.entries(next))];
       for (const name of new Set([...olds.keys(), ...nexts.keys()]))
@@ -50,8 +50,8 @@ export function fieldsOf(value: Json): { readonly [name: string]: Json } {
 
 /** `items[2].done` */
 export function pathText(path: Change['path']): string {
-  const parts = path.map((part, place) =>
-    typeof part === 'number' ? `[${part}]` : place === 0 ? part : `.${part}`,
+  const parts = path.map((part, index) =>
+    typeof part === 'number' ? `[${part}]` : index === 0 ? part : `.${part}`,
   );
   return parts.join('') || 'context';
 }
@@ -76,11 +76,11 @@ export function testOf({ type, id, files, steps, isTruncated }: Recorded): strin
   );
   const [first] = steps;
   const from = isTruncated && first ? `, ${literal({ from: stateOf(first) })}` : '';
-  const lines = steps.flatMap((item, place) => {
+  const lines = steps.flatMap((item, index) => {
     const { time, cause, event, value, context, status } = item;
-    if ((isTruncated && place === 0) || SILENT.includes(cause)) return [];
+    if ((isTruncated && index === 0) || SILENT.includes(cause)) return [];
     // A retry has repeated this step, and the history has it again.
-    if (status === 'error' && steps.slice(place + 1).some((later) => !SILENT.includes(later.cause)))
+    if (status === 'error' && steps.slice(index + 1).some((later) => !SILENT.includes(later.cause)))
       return [];
     const step = `take(${literal({ time, cause, event, ...(cause === 'replace' && stateOf(item)) })})`;
     if (status === 'error')
@@ -95,10 +95,10 @@ export function testOf({ type, id, files, steps, isTruncated }: Recorded): strin
 // Guards and actions run. Invocations do not: their results are those of the history.
 import { type RecordedStep, replayHistory } from 'actorum/check';
 import { expect, it } from 'vitest';
-${paths.map((path, place) => `import * as machines${place || ''} from ${literal(path)};`).join('\n')}
+${paths.map((path, index) => `import * as machines${index || ''} from ${literal(path)};`).join('\n')}
 
 it(${literal(`replays ${type} ${id}`)}, () => {
-  const actor = replayHistory({ ${paths.map((_, place) => `...machines${place || ''}`).join(', ')} }, ${literal(type)}, ${literal(id)}${from});
+  const actor = replayHistory({ ${paths.map((_, index) => `...machines${index || ''}`).join(', ')} }, ${literal(type)}, ${literal(id)}${from});
   const take = (step: RecordedStep) => {
     const { value, context } = actor.step(step);
     return { value, context };

@@ -10,7 +10,7 @@ const MARK = /^\$(Date|Map|Set|BigInt|RegExp|URL|Error|Uint8Array|undefined|NaN|
 
 function mapped(value: Json, visit: (inner: Json, name: string) => Json): Json {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map((inner, place) => visit(inner, String(place)));
+  if (Array.isArray(value)) return value.map((inner, index) => visit(inner, String(index)));
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, visit(inner, name)]));
 }
 

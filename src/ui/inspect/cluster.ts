@@ -58,7 +58,7 @@ export async function findNodes(addresses: readonly HttpAddress[]): Promise<Foll
       const startMs = monotonicMs();
       const host = { sink: joinMessages(sink, names), originMs: monotonicOriginMs() };
       const trace = new RunTrace(host, startMs, () => monotonicMs() - startMs);
-      const nodes = addresses.map((address, place) => followNode(trace, address, names[place] as string));
+      const nodes = addresses.map((address, index) => followNode(trace, address, names[index] as string));
       await lastValueFrom(merge(...nodes).pipe(takeUntil(aborts(signal))), { defaultValue: null });
     },
   };
@@ -139,9 +139,9 @@ export function joinMessages(sink: TraceSink, nodes: readonly string[]): TraceSi
       const id = nextId();
       const taken = sink({ ...record, id });
       const key = keyOf(record);
-      const place = early.findIndex((one) => one.key === key);
-      if (place >= 0) {
-        early.splice(place, 1);
+      const index = early.findIndex((one) => one.key === key);
+      if (index >= 0) {
+        early.splice(index, 1);
         return sink({ kind: 'receive', t: record.t, id });
       }
       sent.set(key, id);

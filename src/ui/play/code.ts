@@ -16,7 +16,7 @@ export function passageOf({ state, event, guard }: Rule, sources: Sources): Pass
   keys.push(...(event === 'always' ? [event] : ['on', `'${event}'`]));
   let at = 0;
   for (const [depth, key] of keys.entries()) {
-    at = lines.findIndex((line, place) => place > at && line.startsWith(`${'  '.repeat(depth + 1)}${key}:`));
+    at = lines.findIndex((line, index) => index > at && line.startsWith(`${'  '.repeat(depth + 1)}${key}:`));
   }
   if (lines[at]?.endsWith('[')) {
     // The transition without a guard is the last of its list.
@@ -38,13 +38,13 @@ export function guardPassageOf(guard: string, sources: Sources): Passage {
   const file = Object.keys(sources).find((one) => sources[one]?.includes(start)) ?? list;
   const lines = (sources[file] ?? '').split('\n');
   const at = file === list ? entry : lines.findIndex((line) => line.startsWith(start));
-  const code = lines.findLastIndex((line, place) => place < at && !/^ *\/?\*/.test(line));
+  const code = lines.findLastIndex((line, index) => index < at && !/^ *\/?\*/.test(line));
   return { file, first: code + 2, last: (file === list ? endOf(lines, at) : lines.indexOf('}', at)) + 1 };
 }
 
 /** The index of the line that closes the block that this line opens. */
 function endOf(lines: readonly string[], at: number): number {
   const depthOf = (line = '') => line.search(/\S/);
-  const next = lines.findIndex((line, place) => place > at && depthOf(line) <= depthOf(lines[at]));
+  const next = lines.findIndex((line, index) => index > at && depthOf(line) <= depthOf(lines[at]));
   return next === at + 1 ? at : next;
 }

@@ -6,7 +6,7 @@ import { type Clip, clipsOf, type Story } from './stories/story.ts';
 
 /** At the automatic speed, the slowest message with words takes this real time. Between such messages, time is faster. */
 const READABLE_MS = 1100;
-const LEAST_SPEED = 0.01;
+const MIN_SPEED = 0.01;
 const QUIET_SPEED = 0.14;
 /** The most events in one frame, so that the page answers while it plays or seeks. */
 const EVENTS_PER_FRAME = 1500;
@@ -26,7 +26,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 export type Reading = {
   readonly story: Story;
   readonly clips: readonly Clip[];
-  readonly place: number;
+  readonly index: number;
   isSolved: boolean;
 };
 
@@ -149,10 +149,10 @@ export class Game {
   }
 
   /** Plays a scene of a story, or sets up its question. What the reader has changed before is undone. */
-  read(story: Story, place: number): void {
+  read(story: Story, index: number): void {
     const clips = this.reading?.story === story ? this.reading.clips : clipsOf(story);
-    const { options, fromMs, toMs } = clips[place] as Clip;
-    this.reading = { story, clips, place, isSolved: false };
+    const { options, fromMs, toMs } = clips[index] as Clip;
+    this.reading = { story, clips, index, isSolved: false };
     this.open(options, fromMs);
     this.#pausesMs = toMs;
     this.isPlaying = this.#question === null && this.speed !== 0;
@@ -167,7 +167,7 @@ export class Game {
 
   get #question(): Story['question'] | null {
     const { reading } = this;
-    return reading !== null && reading.place === reading.story.scenes.length ? reading.story.question : null;
+    return reading !== null && reading.index === reading.story.scenes.length ? reading.story.question : null;
   }
 
   #show(session: Session): void {
@@ -183,7 +183,7 @@ export class Game {
   #pass(elapsedMs: number): void {
     const { session } = this;
     const hasWords = () => session.transits.some(({ text }) => text !== '');
-    const readable = Math.max(LEAST_SPEED, session.options.maxDelayMs / READABLE_MS);
+    const readable = Math.max(MIN_SPEED, session.options.maxDelayMs / READABLE_MS);
     const speed = this.speed ?? (hasWords() ? readable : QUIET_SPEED);
     this.#advance(session, Math.min(this.#pausesMs, session.nowMs + elapsedMs * speed), EVENTS_PER_FRAME);
     if (session.run.isOver || session.nowMs >= this.#pausesMs) this.pause();

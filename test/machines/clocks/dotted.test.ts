@@ -91,7 +91,7 @@ describe('dotted version vector sets', () => {
     fc.assert(
       fc.property(STEPS, fc.tuple(fc.nat(), fc.nat(), fc.nat()), (steps, places) => {
         const { moments } = run(steps);
-        const [a, b, c] = places.map((place) => moments[place % moments.length]?.set ?? []) as [
+        const [a, b, c] = places.map((position) => moments[position % moments.length]?.set ?? []) as [
           DottedSet<number>,
           DottedSet<number>,
           DottedSet<number>,

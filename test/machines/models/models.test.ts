@@ -8,7 +8,7 @@ import { idleReasons, mutantsTable, verdicts } from './mutants.ts';
 /** Long enough for a busy machine. */
 const TIMEOUT_MS = 400_000 * MORE;
 /** The number of mutants per chart that are tested. `MORE=100 npx vitest run test/machines/models` tests all of them. */
-const MOST_MUTANTS = 40 * MORE;
+const MAX_MUTANTS = 40 * MORE;
 
 const rows: Row[] = [];
 afterAll(() => void process.stdout.write(`${coverageTable(rows)}\n`));
@@ -43,7 +43,7 @@ describe.each(MODELS)('the chart $chart', (model) => {
       expect(idleReasons([model])).toEqual([]);
       // Raft has 800 mutants, and each may be tested on every path. A sample of them takes half a minute.
       if (model.chart === 'raft' && !SOAK) return;
-      const every = Math.max(SOAK ? 1 : 11, Math.ceil(model.mutants().length / MOST_MUTANTS));
+      const every = Math.max(SOAK ? 1 : 11, Math.ceil(model.mutants().length / MAX_MUTANTS));
       const sample = verdicts([model], { every });
       const atFault = sample.filter(({ fault }) => fault !== null);
       expect(atFault, mutantsTable(sample)).toEqual([]);

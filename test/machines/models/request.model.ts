@@ -93,7 +93,7 @@ function sorted(answers: readonly Answer[]): Answer[] {
  */
 export const requestReference: Reference<Machine> = (_input, { snapshot }) => {
   const { first, requests } = snapshot.context;
-  const open = new Map(requests.map((request, place) => [first + place, request as Submission]));
+  const open = new Map(requests.map((request, position) => [first + position, request as Submission]));
   const type = requests[0]?.op.type;
   const isRead = type === 'read' || type === 'members';
   const isAdmin = type === 'change_members' || type === 'transfer_leadership';
@@ -123,7 +123,9 @@ export const requestReference: Reference<Machine> = (_input, { snapshot }) => {
       for (const number of [...open.keys()]) answer(number, { type: 'error', code, text: '' }, null);
     }
     assert.deepEqual(answersIn(effects), sorted(expected));
-    const waiting = after.context.requests.flatMap((one, place) => (one === null ? [] : [first + place]));
+    const waiting = after.context.requests.flatMap((one, position) =>
+      one === null ? [] : [first + position],
+    );
     const ending = event.type === 'outcomes.received' ? 'answered' : mayHappen ? 'unknown' : 'refused';
     if (open.size === 0) return assert.equal(after.value, ending);
     assert.equal(after.value, mayHappen ? 'perhapsInLog' : 'inNoLog');

@@ -118,7 +118,7 @@ describe('the registers', () => {
         const reference = new Reference();
         const applied = new Set<string>();
         const changed = new Map<string, Json | undefined>();
-        registers.onChange = ({ name, stored }) => changed.set(name, stored?.[1]);
+        registers.onChange = ({ name, stored }) => changed.set(name, stored?.value);
         for (const [i, entry] of log.entries()) {
           const results = registers.apply(i + 1, [entry]);
           const { op, origin, number } = entry;

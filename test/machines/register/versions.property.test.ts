@@ -68,7 +68,7 @@ describe('the versions of a key on three nodes, in random schedules', () => {
       fc.property(ANYTHING, fc.tuple(fc.nat(), fc.nat(), fc.nat()), (steps, places) => {
         const messages = worldsOf(steps).at(-1)?.messages ?? [];
         const [a, b, c] = places.map(
-          (place) => messages[place % messages.length]?.versions ?? NO_VERSIONS,
+          (position) => messages[position % messages.length]?.versions ?? NO_VERSIONS,
         ) as [Versions, Versions, Versions];
         expect(merge(a, b)).toEqual(merge(b, a));
         expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));

@@ -180,7 +180,7 @@ export class ScriptedCluster {
       const part = typeof value === 'string' ? value : Object.keys(value)[0];
       const { voters } = context.membership;
       const place = voters.length === 0 || voters.includes(name) ? '' : ', no voter';
-      const { registers, readers, requests, sessions } = peer;
+      const { state: registers, readers, requests, sessions } = peer;
       const waiting = `${readers.size} reads and ${requests.size} requests wait`;
       return `${name} ${part}${place}, term ${context.term}, applied ${registers.appliedIndex}; ${waiting}; ${sessions.size} clients known`;
     });
@@ -189,7 +189,7 @@ export class ScriptedCluster {
   #isSettledUnder(name: string): boolean {
     const peers = [...this.#hosts.values()].map(({ node }) => node?.raftReplica);
     const members = peers.filter((peer) => peer?.raft.snapshot.context.membership.voters.length !== 0);
-    const applied = new Set(members.map((peer) => peer?.registers.appliedIndex));
+    const applied = new Set(members.map((peer) => peer?.state.appliedIndex));
     return this.host(name).node?.raftReplica?.raft.snapshot.matches('leader') === true && applied.size === 1;
   }
 

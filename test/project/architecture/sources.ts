@@ -28,9 +28,9 @@ export function readSources(root: string, folders: readonly string[]): Source[] 
 }
 
 /** The line number of a position, from 1. */
-export function lineAt(text: string, place: number): number {
+export function lineAt(text: string, index: number): number {
   let line = 1;
-  for (let at = text.indexOf('\n'); at >= 0 && at < place; at = text.indexOf('\n', at + 1)) line += 1;
+  for (let at = text.indexOf('\n'); at >= 0 && at < index; at = text.indexOf('\n', at + 1)) line += 1;
   return line;
 }
 
@@ -105,6 +105,6 @@ function blank(text: string): string {
 }
 
 function endOf(text: string, mark: string, from: number, length: number): number {
-  const place = text.indexOf(mark, from);
-  return place < 0 ? text.length : place + length;
+  const index = text.indexOf(mark, from);
+  return index < 0 ? text.length : index + length;
 }

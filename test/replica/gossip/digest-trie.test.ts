@@ -68,8 +68,8 @@ describe('the trie of digests', () => {
             }
           }
           const places = [...items.keys()].slice(0, 3).map((id) => placeOf(id) >>> 0);
-          const near = places.flatMap((place) =>
-            [1, 2, 8].map((length) => place.toString(16).padStart(8, '0').slice(0, length)),
+          const near = places.flatMap((index) =>
+            [1, 2, 8].map((length) => index.toString(16).padStart(8, '0').slice(0, length)),
           );
           expectSame(trie, items, ['', ...near, ...ranges]);
         },

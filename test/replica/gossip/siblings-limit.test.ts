@@ -14,8 +14,8 @@ const NODES = 3;
 
 /** This number of versions, each with a value of this many bytes. */
 const siblings = (count: number, bytes: number): Versions =>
-  Array.from({ length: count }, (_, place) => {
-    const actor = `n1@a/${place + 2}`;
+  Array.from({ length: count }, (_, index) => {
+    const actor = `n1@a/${index + 2}`;
     return { actor, count: 1, version: { value: 'x'.repeat(bytes), vc: [[actor, 1]] } };
   });
 const covering = (versions: Versions) => versions.map(({ actor, count }) => [actor, count] as const);
@@ -36,7 +36,7 @@ describe('the size of a key', () => {
   it('is not extended without limit by contexts that name unknown events', () => {
     const known = siblings(10, 1);
     const unknown = (count: number) =>
-      Array.from({ length: count }, (_, place) => [`n2@b/${place + 2}`, 1] as const);
+      Array.from({ length: count }, (_, index) => [`n2@b/${index + 2}`, 1] as const);
     const most = [...covering(known), ...unknown(MAX_ACTORS - 10)];
     expect(contextRefusalOf(known, most, NODES)).toBeNull();
     const refusal = contextRefusalOf(known, [...covering(known), ...unknown(MAX_ACTORS - 9)], NODES);

@@ -19,7 +19,7 @@ async function started(): Promise<RaftCluster> {
 /** The records of each node. */
 const contents = ({ hosts }: RaftCluster) =>
   hosts.map(({ node }) => {
-    const { items, idempotency } = node?.raftReplica?.registers ?? expect.fail('a node is down');
+    const { items, idempotency } = node?.raftReplica?.state ?? expect.fail('a node is down');
     idempotency.flush();
     return [...backupPages(items.freeze(null))].flat().map((line) => JSON.parse(line) as BackupRecord);
   });
@@ -75,7 +75,7 @@ it('a restore whose client has gone leaves an empty cluster, also when the leade
   await cluster.run();
   expect(await ask(cluster, { action: 'end', parts: 1, floor: 1e6 })).toMatchObject({ code: ERROR.abort });
   const names = cluster.hosts.map(({ node }) =>
-    [...(node?.raftReplica?.registers.items.scan('') ?? [])].map(([name]) => name),
+    [...(node?.raftReplica?.state.items.scan('') ?? [])].map(([name]) => name),
   );
   expect(names).toEqual([['restore'], ['restore'], ['restore']]);
   expect(await cluster.send('x', 'GO')).toMatchObject({ outcome: { type: 'send_ok' } });

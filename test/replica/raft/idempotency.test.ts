@@ -53,7 +53,7 @@ it('the leader advances that clock once a minute, and a restart does not hasten 
     on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
   });
   const cluster = new RaftCluster(() => counter);
-  const minute = () => cluster.leader.node?.raftReplica?.registers.idempotency.clock.minute;
+  const minute = () => cluster.leader.node?.raftReplica?.state.idempotency.clock.minute;
   await cluster.run();
   await cluster.send('a', 'ADD', once('k'));
   await cluster.send('b', 'ADD', once('k'));

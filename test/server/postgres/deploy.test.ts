@@ -295,9 +295,9 @@ describe.skipIf(!hasPostgres)('workers with different code', () => {
       await tell('NEW', 'NONE', 'OLD');
       await held();
       expect(await sql('select * from $schema.waiting_events order by place')).toEqual(
-        ['NEW', 'NONE', 'OLD'].map((type, place) => ({
+        ['NEW', 'NONE', 'OLD'].map((type, position) => ({
           receiver: `inbox/${inboxId}`,
-          place: `${place + 1}`,
+          place: `${position + 1}`,
           sender: `teller/${tellerId}`,
           event: { type },
         })),

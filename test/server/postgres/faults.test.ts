@@ -20,7 +20,7 @@ const LEASE_MS = 1500;
 const PATIENT = { timeout: 90_000, interval: 50 };
 const REGISTERS = 12;
 const ALARMS = 6;
-const range = (count: number) => Array.from({ length: count }, (_, place) => place);
+const range = (count: number) => Array.from({ length: count }, (_, position) => position);
 const sorted = (numbers: readonly number[]) => numbers.toSorted((a, b) => a - b);
 
 class Workers {
@@ -37,12 +37,12 @@ class Workers {
     });
   }
 
-  run(place: number): void {
+  run(position: number): void {
     const options = [
       '--id',
-      `w${place}`,
+      `w${position}`,
       '--http',
-      new URL(this.urls[place] as string).host,
+      new URL(this.urls[position] as string).host,
       '--store',
       this.#store,
     ];
@@ -56,18 +56,18 @@ class Workers {
       `${import.meta.dirname}/machines.ts`,
     ]);
     child.stderr.on('data', (chunk) => {
-      this.output += `w${place} ${chunk}`;
+      this.output += `w${position} ${chunk}`;
     });
-    this.#processes[place] = child;
+    this.#processes[position] = child;
   }
 
-  signal(place: number, signal: NodeJS.Signals): void {
-    this.#processes[place]?.kill(signal);
+  signal(position: number, signal: NodeJS.Signals): void {
+    this.#processes[position]?.kill(signal);
   }
 
-  async stop(place: number, signal: NodeJS.Signals): Promise<number | null> {
-    const exited = once(this.#processes[place] as ChildProcess, 'exit');
-    this.signal(place, signal);
+  async stop(position: number, signal: NodeJS.Signals): Promise<number | null> {
+    const exited = once(this.#processes[position] as ChildProcess, 'exit');
+    this.signal(position, signal);
     return (await exited)[0];
   }
 
@@ -80,7 +80,7 @@ class Workers {
       };
       return workers.map(({ id, partitions }) => [id, Math.round(256 / partitions)]).sort();
     };
-    await expect.poll(shares, PATIENT).toEqual(places.map((place) => [`w${place}`, places.length]));
+    await expect.poll(shares, PATIENT).toEqual(places.map((position) => [`w${position}`, places.length]));
   }
 }
 
@@ -217,7 +217,7 @@ it.runIf(SOAK && hasPostgres)(
     await primary.sql("alter system set synchronous_standby_names = '*'");
     await primary.sql('select pg_reload_conf()');
     const workers = new Workers(proxy.url, await freePorts(3));
-    for (const place of range(3)) workers.run(place);
+    for (const position of range(3)) workers.run(position);
     await workers.share(0, 1, 2);
     const client = connect(workers.urls, { deadlineMs: 100_000 });
     onTestFinished(() => client.close());
@@ -225,7 +225,7 @@ it.runIf(SOAK && hasPostgres)(
     const load = new Load(workers.urls);
 
     for (const round of range(MORE)) {
-      const [a, b, c] = range(3).map((place) => (place + round) % 3) as [number, number, number];
+      const [a, b, c] = range(3).map((position) => (position + round) % 3) as [number, number, number];
       await load.progress();
       await workers.stop(a, 'SIGKILL');
       workers.run(a);
@@ -275,9 +275,9 @@ it.runIf(SOAK && hasPostgres)(
             .then(() => setTimeout(20));
       }),
     );
-    for (const place of range(3)) {
-      expect(await workers.stop(place, 'SIGTERM')).toBe(0);
-      workers.run(place);
+    for (const position of range(3)) {
+      expect(await workers.stop(position, 'SIGTERM')).toBe(0);
+      workers.run(position);
       await workers.share(0, 1, 2);
     }
     isRestarting = false;

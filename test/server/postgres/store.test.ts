@@ -115,9 +115,9 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     ]);
     await node.stop();
     const next = await worker({ store, storeSchema: `${storeSchema}_b` });
-    for (const [place, id] of ids.entries()) {
+    for (const [position, id] of ids.entries()) {
       expect(await next.send('register', id, write(held(id)), { idempotencyKey: id.slice(0, 255) })).toEqual(
-        first[place],
+        first[position],
       );
       await expect(next.create('register', id)).rejects.toMatchObject({ status: 409 });
     }
@@ -252,10 +252,10 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await Promise.all(range(300).map((key) => send('busy', `${key}`)));
     expect([(await send('a', 'new'))[1], (await send('busy', 'new'))[1]]).toEqual([false, true]);
     for (const _ of ['by the same worker', 'by the next one']) {
-      for (const [place, [id, key]] of cases.entries()) {
+      for (const [position, [id, key]] of cases.entries()) {
         // This loads the actor, so the repetition meets what the worker knows about it.
         await node.send('register', id, write(2));
-        expect([id, await send(id, key)]).toEqual([id, [firsts[place]?.[0], true]]);
+        expect([id, await send(id, key)]).toEqual([id, [firsts[position]?.[0], true]]);
       }
       await fetch(`${node.url}/actors/register/deleted`, { method: 'DELETE' });
       await node.stop();

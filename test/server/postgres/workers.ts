@@ -10,7 +10,7 @@ import { alarm, listener, register } from './machines.ts';
 
 export const PATIENT = { timeout: 60_000, interval: 20 };
 export const ACTORS = { register, alarm, listener };
-export const range = (count: number) => Array.from({ length: count }, (_, place) => place);
+export const range = (count: number) => Array.from({ length: count }, (_, position) => position);
 export const write = (value: unknown) => ({ type: 'WRITE', value });
 
 /** Workers on a new schema of the shared server. */

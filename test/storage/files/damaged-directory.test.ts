@@ -93,7 +93,7 @@ it('flipped bits anywhere in the database are reported, or do not change any dat
     cpSync(join(root, 'whole'), directory, { recursive: true });
     const bytes = Buffer.from(whole);
     const places = Array.from({ length: 1 + prng.below(3) }, () => prng.below(bytes.length));
-    for (const place of places) bytes[place] = (bytes[place] as number) ^ (1 << prng.below(8));
+    for (const index of places) bytes[index] = (bytes[index] as number) ^ (1 << prng.below(8));
     writeFileSync(join(directory, 'data.mdb'), bytes);
     try {
       const found = await readAll(directory);

@@ -73,8 +73,8 @@ describe('the turns of a fault of real processes', () => {
   it('follow each other, and one of them ends well before the load does', () => {
     const ms = fc.integer({ min: 100, max: 200_000 });
     fc.assert(
-      fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, place, seed) => {
-        const turns = turnsOf({ loadMs, intervalMs }, place, new Prng(seed));
+      fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, index, seed) => {
+        const turns = turnsOf({ loadMs, intervalMs }, index, new Prng(seed));
         const edges = [0, ...turns.flatMap(({ fromMs, toMs }) => [fromMs, toMs ?? loadMs])];
         expect(edges.every((edge, i) => i === 0 || edge > (edges[i - 1] as number))).toBe(true);
         expect(turns[0]?.toMs).toBeLessThanOrEqual(0.9 * loadMs);

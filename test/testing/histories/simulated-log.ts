@@ -205,9 +205,9 @@ class SimulatedLog {
   #put(entry: Entry): Answer {
     const { fault } = this.#options;
     const early = fault === 'write put in earlier' && this.#log.length > 0 && this.#random() < 0.2;
-    const place = this.#log.length - (early ? 1 : 0);
-    this.#log.splice(place, 0, entry);
-    return { type: 'ok', shownIndex: fault === 'write understates its index' ? place : place + 1 };
+    const index = this.#log.length - (early ? 1 : 0);
+    this.#log.splice(index, 0, entry);
+    return { type: 'ok', shownIndex: fault === 'write understates its index' ? index : index + 1 };
   }
 
   #valueAt(key: Json, index: number): Json {

@@ -26,8 +26,8 @@ test('everything arrives when it is due, in the order of due times and then of s
       vi.advanceTimersByTime(40);
       const order = expected.sort((a, b) => a.dueMs - b.dueMs || a.number - b.number);
       expect(arrived.map(({ number }) => number)).toEqual(order.map(({ number }) => number));
-      for (const [place, { atMs }] of arrived.entries()) {
-        expect(Math.abs(atMs - (order[place]?.dueMs ?? Number.NaN))).toBeLessThanOrEqual(1);
+      for (const [index, { atMs }] of arrived.entries()) {
+        expect(Math.abs(atMs - (order[index]?.dueMs ?? Number.NaN))).toBeLessThanOrEqual(1);
       }
       expect(line.size).toBe(0);
     }),

@@ -101,7 +101,7 @@ describe('messages between nodes', () => {
     net.links.disturb({ duplicate: 0.25 });
     for (let i = 0; i < 2000; i += 1) send('n1', 'n2');
     const atOnce = heard('n2').slice();
-    expect(atOnce.slice(0, 20)).toEqual(Array.from({ length: 20 }, (_, place) => place + 1));
+    expect(atOnce.slice(0, 20)).toEqual(Array.from({ length: 20 }, (_, index) => index + 1));
     await vi.advanceTimersByTimeAsync(550);
     const counts = new Map<number, number>();
     for (const number of heard('n2')) counts.set(number, (counts.get(number) ?? 0) + 1);
@@ -119,8 +119,8 @@ describe('messages between nodes', () => {
     }
     await vi.advanceTimersByTimeAsync(500);
     const got = heard('n2');
-    expect([...got].sort((a, b) => a - b)).toEqual(Array.from({ length: 300 }, (_, place) => place + 1));
-    const overtaken = got.filter((number, place) => got.slice(place + 1).some((later) => later < number));
+    expect([...got].sort((a, b) => a - b)).toEqual(Array.from({ length: 300 }, (_, index) => index + 1));
+    const overtaken = got.filter((number, index) => got.slice(index + 1).some((later) => later < number));
     expect(overtaken.length).toBeGreaterThan(100);
   });
 

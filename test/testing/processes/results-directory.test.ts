@@ -15,8 +15,8 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 test('the index lists the newest run first, also one with two modes and one without results', () => {
   const run = { valid: false, workload: HOSTILE, headlines: ['first', HOSTILE], command: HOSTILE };
   const results = [JSON.stringify(run), '{"valid":', JSON.stringify({ valid: true, runs: [run, run] })];
-  for (const [place, text] of results.entries()) {
-    const directory = join(root, `2026010${place + 1}T120000.000Z`);
+  for (const [index, text] of results.entries()) {
+    const directory = join(root, `2026010${index + 1}T120000.000Z`);
     mkdirSync(directory);
     writeFileSync(join(directory, 'results.json'), text);
   }

@@ -41,10 +41,10 @@ test('what comes a little late takes its place; time never goes back; nothing is
       expect(told).toEqual([...told].sort((a, b) => a - b));
       expect(records).toHaveLength(comings.length);
       // Those that came in time kept their time.
-      for (const [place, [, lateMs]] of comings.entries()) {
+      for (const [index, [, lateMs]] of comings.entries()) {
         if (lateMs >= 60) continue;
-        const kept = records.find((one) => 'id' in one && one.id === place + 1);
-        expect(kept?.t).toBe(times[place]);
+        const kept = records.find((one) => 'id' in one && one.id === index + 1);
+        expect(kept?.t).toBe(times[index]);
       }
     }),
   );

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KEY_DOES_NOT_EXIST } from '../../../src/testing/histories/index.ts';
-import { dataOf, MOST_OPERATIONS, packed, type RunData, unpacked } from '../../../src/testing/report/data.ts';
+import { dataOf, MAX_OPERATIONS, packed, type RunData, unpacked } from '../../../src/testing/report/data.ts';
 import { Tally } from '../../../src/util/tally.ts';
 import { Script, sourceWith } from './history.ts';
 
@@ -101,7 +101,7 @@ describe('the data of a page', () => {
 
   it('is limited in size, counts the omitted operations, and keeps all failed ones', () => {
     const script = new Script();
-    const total = MOST_OPERATIONS + 20_000;
+    const total = MAX_OPERATIONS + 20_000;
     for (let i = 0; i < total; i += 1) {
       const failed = i % 1000 === 0;
       script.op(i % 10, { f: 'write', value: i }, [i, i + 0.5], failed ? { type: 'fail' } : { type: 'ok' });
@@ -109,8 +109,8 @@ describe('the data of a page', () => {
     const data = record(script);
     const { operations } = data;
     expect(JSON.stringify(packed(data)).length).toBeLessThan(5_000_000);
-    expect(operations.length).toBeLessThanOrEqual(MOST_OPERATIONS);
-    expect(operations.length).toBeGreaterThan(MOST_OPERATIONS / 3);
+    expect(operations.length).toBeLessThanOrEqual(MAX_OPERATIONS);
+    expect(operations.length).toBeGreaterThan(MAX_OPERATIONS / 3);
     expect(operations.filter(({ outcome }) => outcome === 'fail')).toHaveLength(total / 1000);
     expect(data.leftOut).toHaveLength(1);
     expect(data.leftOut[0]).toContain(`Of ${total.toLocaleString('en-US')} operations`);

@@ -39,11 +39,11 @@ function withAnswer(
   fits: (value: never) => boolean,
   change: (value: never) => Partial<HistoryEvent>,
 ) {
-  const place = history.findIndex(
+  const index = history.findIndex(
     (event) => event.f === f && event.type === 'ok' && fits(event.value as never),
   );
-  const event = history[place] as HistoryEvent;
-  return history.with(place, { ...event, ...change(event.value as never) });
+  const event = history[index] as HistoryEvent;
+  return history.with(index, { ...event, ...change(event.value as never) });
 }
 
 /** The step once more, on the last state of its actor. */

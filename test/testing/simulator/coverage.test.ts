@@ -16,17 +16,17 @@ const optionsOf = (seed: number): SimulationOptions => ({
 });
 
 /** What the runs reach: those with the fault always something new. */
-function reachedBy(options: SimulationOptions, place: number): readonly string[] {
-  return formatNemesis(options.nemesis) === 'pause@1' ? ['common', `rare ${place}`] : ['common'];
+function reachedBy(options: SimulationOptions, index: number): readonly string[] {
+  return formatNemesis(options.nemesis) === 'pause@1' ? ['common', `rare ${index}`] : ['common'];
 }
 
 /** @param lag how many runs are under way at the same time */
 function choose(lag: number): number[] {
   const seeds = new Seeds(1000, AHEAD, optionsOf);
   const chosen: number[] = [];
-  for (let place = 0; place < RUNS; place += 1) {
-    if (place >= lag) seeds.learn(place - lag, reachedBy(seeds.optionsOf(place - lag), place - lag));
-    chosen.push(seeds.optionsOf(place).seed);
+  for (let index = 0; index < RUNS; index += 1) {
+    if (index >= lag) seeds.learn(index - lag, reachedBy(seeds.optionsOf(index - lag), index - lag));
+    chosen.push(seeds.optionsOf(index).seed);
   }
   return chosen;
 }

@@ -72,8 +72,8 @@ function overlap(a: Rect, b: Rect): boolean {
 
 /** The segments of a line as boxes without thickness, shorter by one pixel at each end. */
 function stretches(line: readonly Point[]): Rect[] {
-  return line.slice(1).map((to, place) => {
-    const from = line[place] as Point;
+  return line.slice(1).map((to, index) => {
+    const from = line[index] as Point;
     const [x, y] = [Math.min(from.x, to.x), Math.min(from.y, to.y)];
     const [width, height] = [Math.abs(from.x - to.x), Math.abs(from.y - to.y)];
     return { x: x + 1, y: y + 1, width: width - 2, height: height - 2 };
@@ -127,13 +127,13 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
         const content = contents.get(state.id);
         expect(content?.width).toBeLessThanOrEqual(outer.width + 0.1);
         expect(content?.height).toBeLessThanOrEqual(outer.height + 0.1);
-        for (const [place, child] of state.children.entries()) {
+        for (const [index, child] of state.children.entries()) {
           const inner = rect(child.id);
           expect(inner.x).toBeGreaterThan(outer.x);
           expect(inner.y).toBeGreaterThan(outer.y + (content?.height ?? 0));
           expect(inner.x + inner.width).toBeLessThan(outer.x + outer.width);
           expect(inner.y + inner.height).toBeLessThan(outer.y + outer.height);
-          for (const sibling of state.children.slice(place + 1))
+          for (const sibling of state.children.slice(index + 1))
             expect(overlap(inner, rect(sibling.id))).toBe(false);
         }
       }
@@ -152,13 +152,13 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
         for (const { id, to } of ends) {
           const line = lines.get(id) ?? [];
           expect([id, touches(line[0], from), touches(line.at(-1), to)]).toEqual([id, true, true]);
-          const length = line.slice(1).reduce((sum, point, place) => {
-            const before = line[place] as Point;
+          const length = line.slice(1).reduce((sum, point, index) => {
+            const before = line[index] as Point;
             return sum + Math.abs(point.x - before.x) + Math.abs(point.y - before.y);
           }, 0);
           expect([id, length > 12]).toEqual([id, true]);
-          const bent = line.slice(1).filter((point, place) => {
-            const before = line[place] as Point;
+          const bent = line.slice(1).filter((point, index) => {
+            const before = line[index] as Point;
             return Math.abs(point.x - before.x) > 0.1 && Math.abs(point.y - before.y) > 0.1;
           });
           expect([id, bent]).toEqual([id, []]);

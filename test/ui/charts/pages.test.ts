@@ -31,11 +31,11 @@ describe('docs/charts', () => {
   });
 });
 
-describe.each(charts.map((chart, place) => [chart.name, chart, place] as const))(
+describe.each(charts.map((chart, index) => [chart.name, chart, index] as const))(
   'the chart %s',
-  (_, chart, place) => {
+  (_, chart, index) => {
     it('has a complete documentation', () => {
-      expect(faultsOf(chart, catalogue[place]?.machine as AnyStateMachine), 'mend the chart').toEqual([]);
+      expect(faultsOf(chart, catalogue[index]?.machine as AnyStateMachine), 'mend the chart').toEqual([]);
     });
 
     it('has types for all its events', () => {

@@ -18,7 +18,7 @@ const SOON = { timeout: 20_000, interval: 30 };
 const LIT_LEADER = '.state[data-state="raft.leader"].active';
 
 /** The minimum contrast of normal text in the Web Content Accessibility Guidelines (AA). */
-const LEAST_CONTRAST = 4.5;
+const MIN_CONTRAST = 4.5;
 type Colour = readonly [red: number, green: number, blue: number];
 type ActiveText = { readonly text: string; readonly ink: Colour; readonly ground: Colour };
 /**
@@ -281,7 +281,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
       await page.waitForSelector('.drawing .active.leaf');
       const texts = (await page.evaluate(ACTIVE_TEXTS)) as readonly ActiveText[];
       expect(texts.length).toBeGreaterThan(10);
-      const unreadable = texts.filter(({ ink, ground }) => contrast(ink, ground) < LEAST_CONTRAST);
+      const unreadable = texts.filter(({ ink, ground }) => contrast(ink, ground) < MIN_CONTRAST);
       expect(unreadable, colorScheme).toEqual([]);
       await page.close();
     }

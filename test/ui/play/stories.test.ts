@@ -3,7 +3,7 @@ import { Session } from '../../../src/ui/play/session.ts';
 import { STORIES } from '../../../src/ui/play/stories/index.ts';
 import { type Clip, clipsOf, type Story } from '../../../src/ui/play/stories/story.ts';
 
-const MOST_SEEDS = 3000;
+const MAX_SEEDS = 3000;
 
 /** What is wrong with a story; null if its run shows every scene, and only the solution solves its question. */
 function flawOf(story: Story): string | null {
@@ -24,10 +24,10 @@ function flawOf(story: Story): string | null {
 
 /** A change of Raft or of the simulator may let another node win. Then the story needs another seed. */
 function adviceFor(story: Story): string {
-  for (let seed = 1; seed <= MOST_SEEDS; seed += 1) {
+  for (let seed = 1; seed <= MAX_SEEDS; seed += 1) {
     if (flawOf({ ...story, options: `${story.options}&seed=${seed}` }) === null) return `use seed=${seed}`;
   }
-  return `none of ${MOST_SEEDS} seeds fits`;
+  return `none of ${MAX_SEEDS} seeds fits`;
 }
 
 it.each(STORIES)('the story $id shows what it says', (story) => {

@@ -83,7 +83,7 @@ function typeOf(cycle: readonly Link[]): string {
   const { length } = kinds.filter((kind) => kind === 'rw');
   if (length === 0) return `${kinds.includes('wr') ? 'G1c' : 'G0'}${suffix}`;
   if (length === 1) return `G-single${suffix}`;
-  const areAdjacent = kinds.some((kind, place) => kind === 'rw' && kinds.at(place - 1) === 'rw');
+  const areAdjacent = kinds.some((kind, position) => kind === 'rw' && kinds.at(position - 1) === 'rw');
   return `${areAdjacent ? 'G2' : 'G-nonadjacent'}${suffix}`;
 }
 
@@ -94,16 +94,18 @@ function explained(links: readonly Link[], table: Table, inferring: readonly Ord
   const keys = new Set(ids.map((id) => (id < table.stepCount ? table.keyOf(id) : id - table.stepCount)));
   const recovered = [...keys].flatMap((key) => versionsOf(table, key, inferring, () => {}));
   const versions = new Map(recovered.map((version) => [version.id, version]));
-  const after = (place: number): number => (place + 1) % links.length;
-  const cycle = links.map((link, place) => {
-    const names = [`T${place + 1}`, `T${after(place) + 1}`] as const;
-    const next = (links[after(place)] as Link).from;
+  const after = (position: number): number => (position + 1) % links.length;
+  const cycle = links.map((link, position) => {
+    const names = [`T${position + 1}`, `T${after(position) + 1}`] as const;
+    const next = (links[after(position)] as Link).from;
     return { kind: link.kind, reason: reasonOf(link, versions.get(link.version), next, names, table) };
   });
   const shown = links.map(({ from }) => table.evidenceOf(from));
   const lines = [
-    ...shown.map(([operation, label], place) => `  T${place + 1}  ${label}  (${originOf(operation)})`),
-    ...cycle.map(({ kind, reason }, place) => `  T${place + 1} ─${kind}→ T${after(place) + 1}: ${reason}`),
+    ...shown.map(([operation, label], position) => `  T${position + 1}  ${label}  (${originOf(operation)})`),
+    ...cycle.map(
+      ({ kind, reason }, position) => `  T${position + 1} ─${kind}→ T${after(position) + 1}: ${reason}`,
+    ),
   ];
   return {
     title,

@@ -24,7 +24,7 @@ export type Link = {
 type Follow = (state: number, edge: number) => number;
 
 /** After visiting this many states, the search returns the shortest cycle that it has found. */
-const MOST_VISITS = 3_000_000;
+const MAX_VISITS = 3_000_000;
 
 /**
  * The shortest cycle of each class that a model forbids, the narrowest class first. A wider class has one only if it
@@ -116,9 +116,9 @@ class Search {
     };
     const close = (state: number, component: number): void => {
       const from = open.lastIndexOf(state, opened - 1);
-      for (let place = from; place < opened; place += 1) {
-        numbers[open[place] as number] = finished;
-        if (opened - from > 1) components[open[place] as number] = component;
+      for (let position = from; position < opened; position += 1) {
+        numbers[open[position] as number] = finished;
+        if (opened - from > 1) components[open[position] as number] = component;
       }
       opened = from;
     };
@@ -170,12 +170,12 @@ class Search {
       return undefined;
     };
     let shortest: Link[] = [];
-    for (let place = 0; place < 2 * suspects.length; place += 1) {
-      const start = (suspects[place >> 1] as number) + (place & 1);
+    for (let position = 0; position < 2 * suspects.length; position += 1) {
+      const start = (suspects[position >> 1] as number) + (position & 1);
       if (components[start] === 0) continue;
       const path = cycleThrough(start, shortest.length === 0 ? components.length : shortest.length - 1);
       if (path !== undefined) shortest = linksOf(path, this.#graph);
-      if (shortest.length === 2 || visits > MOST_VISITS) break;
+      if (shortest.length === 2 || visits > MAX_VISITS) break;
     }
     return shortest;
   }
@@ -195,11 +195,11 @@ function linksOf(end: Path, graph: Graph): Link[] {
 /** A cycle of states may pass a transaction twice. Of the two loops, one has no adjacent `rw` dependencies either. */
 function simplified(cycle: Link[]): Link[] {
   const places = new Map<Transaction, number>();
-  for (const [place, { from }] of cycle.entries()) {
+  for (const [position, { from }] of cycle.entries()) {
     const first = places.get(from);
-    places.set(from, place);
+    places.set(from, position);
     if (first === undefined) continue;
-    const inner = cycle.slice(first, place);
+    const inner = cycle.slice(first, position);
     return inner.at(-1)?.kind === 'rw' ? simplified(cycle.toSpliced(first, inner.length)) : inner;
   }
   return cycle;

@@ -66,12 +66,12 @@ export class Graph {
       return;
     }
     // A reader precedes all overwriters but itself: those after it in the list, and those before it.
-    const places = new Map(overwriters.map((one, place) => [one, place]));
+    const places = new Map(overwriters.map((one, position) => [one, position]));
     const [from, upTo] = [this.#chain(overwriters), this.#chain(overwriters.toReversed()).reverse()];
     for (const reader of readers) {
-      const place = places.get(reader) ?? -1;
-      this.#link(reader, from[place + 1] ?? NONE, 'rw', id);
-      this.#link(reader, upTo[place - 1] ?? NONE, 'rw', id);
+      const position = places.get(reader) ?? -1;
+      this.#link(reader, from[position + 1] ?? NONE, 'rw', id);
+      this.#link(reader, upTo[position - 1] ?? NONE, 'rw', id);
     }
   }
 
@@ -99,10 +99,10 @@ export class Graph {
 
   /** @returns for each place in the list, a junction that leads to the transactions from there on */
   #chain(some: readonly Transaction[]): number[] {
-    return some.map((id, place) => {
+    return some.map((id, position) => {
       const junction = this.first.push(NONE);
       this.#link(junction, id, null);
-      if (place > 0) this.#link(junction - 1, junction, null);
+      if (position > 0) this.#link(junction - 1, junction, null);
       return junction;
     });
   }

@@ -63,7 +63,7 @@ export class Table {
   constructor(events: Iterable<HistoryEvent>, onChanged: (operation: Operation) => void) {
     for (const pair of pairings(events, false)) {
       if (pair.completion === undefined) this.#begin(pair.invocation);
-      else if (this.#end(pair.place, pair.invocation, pair.completion) === 'changed')
+      else if (this.#end(pair.position, pair.invocation, pair.completion) === 'changed')
         onChanged(toOperation(pair));
     }
   }
@@ -187,8 +187,8 @@ export class Table {
       const steps = stepsOf(completion);
       if (repeats(steps, invocation.value as readonly MicroOperation[])) {
         this.committed += 1;
-        steps.forEach(([f, , value], place) => {
-          if (f === 'r') this.#value.set(this.#firstStep.get(id) + place, this.#values.encode(value));
+        steps.forEach(([f, , value], position) => {
+          if (f === 'r') this.#value.set(this.#firstStep.get(id) + position, this.#values.encode(value));
         });
       } else state = 'changed';
     }
@@ -214,17 +214,18 @@ class Values {
 
   encode(value: Json): number {
     if (!Array.isArray(value)) return this.#intern(value);
-    const place = this.#lists.push(value.length);
+    const position = this.#lists.push(value.length);
     for (const element of value) this.#lists.push(this.#intern(element));
-    return ~(2 * place + 1);
+    return ~(2 * position + 1);
   }
 
   decode(code: number): Json {
     if (code >= 0) return code;
-    const place = ~code >> 1;
-    if ((~code & 1) === 0) return this.#others[place] as Json;
+    const position = ~code >> 1;
+    if ((~code & 1) === 0) return this.#others[position] as Json;
     const list: Json[] = [];
-    for (let i = 1; i <= this.#lists.get(place); i += 1) list.push(this.decode(this.#lists.get(place + i)));
+    for (let i = 1; i <= this.#lists.get(position); i += 1)
+      list.push(this.decode(this.#lists.get(position + i)));
     return list;
   }
 

@@ -144,10 +144,10 @@ function orderList(key: Key, report: Report): void {
   for (const read of key.reads) {
     const list = listOf(read);
     checkOwnAppends(key, read, report);
-    const place = list.findIndex((element, i) => !isSame(element, order[i] as Json));
+    const position = list.findIndex((element, i) => !isSame(element, order[i] as Json));
     const last = checkElements(key, read, report);
-    if (place >= 0) {
-      const title = `Two reads of ${key.name} disagree: one list has ${show(order[place])} where the other has ${show(list[place])}, at position ${place + 1}`;
+    if (position >= 0) {
+      const title = `Two reads of ${key.name} disagree: one list has ${show(order[position])} where the other has ${show(list[position])}, at position ${position + 1}`;
       report('incompatible-order', title, [longest.reader], read.reader);
     } else if (last !== undefined) addReader(key, read, last, updaters, report);
   }
@@ -176,7 +176,7 @@ function checkElements(key: Key, read: Read, report: Report): Version | undefine
   const list = listOf(read);
   const seen = new Set<Version | undefined>();
   let version: Version | undefined = key.initial;
-  for (const [place, element] of list.entries()) {
+  for (const [position, element] of list.entries()) {
     version = key.versions.get(identity(element));
     if (version === undefined) {
       const title = `A read of ${key.name} has ${show(element)}, which no transaction appended`;
@@ -184,7 +184,7 @@ function checkElements(key: Key, read: Read, report: Report): Version | undefine
     } else if (seen.has(version)) {
       const title = `A read of ${key.name} has ${show(element)} twice`;
       report('duplicate-elements', title, [version.writer], read.reader);
-    } else checkSource(key, read, version, place === list.length - 1, report);
+    } else checkSource(key, read, version, position === list.length - 1, report);
     seen.add(version);
   }
   return version;
@@ -266,7 +266,7 @@ function addReader(
  * A version gets at most this many direct successors from real time, which keeps the graph linear. More need as many
  * concurrent writers of one key.
  */
-const MOST_SUCCESSORS = 32;
+const MAX_SUCCESSORS = 32;
 
 /** @param versions the written versions of one register, with their readers */
 function inferOrder(versions: Iterable<Version>, order: Order, table: Table): void {
@@ -343,8 +343,8 @@ function byRealTime(versions: readonly Version[], table: Table): void {
   const zones = versions.map((version) => zoneOf(version, table)).sort((a, b) => a.low - b.low);
   // Of the zones after the current one, the first to be known. A stale read has missed this one if it has missed any.
   let soonest: Zone | undefined;
-  for (let place = zones.length - 1; place >= 0; place -= 1) {
-    const zone = zones[place] as Zone;
+  for (let position = zones.length - 1; position >= 0; position -= 1) {
+    const zone = zones[position] as Zone;
     const precede = ({ version, last }: Zone): void =>
       infer(zone.version, version, 'realtime', zone.first, last);
     let impliedFrom = Number.POSITIVE_INFINITY;
@@ -352,7 +352,7 @@ function byRealTime(versions: readonly Version[], table: Table): void {
       precede(soonest);
       impliedFrom = soonest.knownFrom;
     }
-    for (let next = place + 1; next <= place + MOST_SUCCESSORS; next += 1) {
+    for (let next = position + 1; next <= position + MAX_SUCCESSORS; next += 1) {
       const other = zones[next];
       // From here on, all zones follow a successor of this one.
       if (other === undefined || other.low >= impliedFrom) break;

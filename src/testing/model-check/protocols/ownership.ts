@@ -75,7 +75,7 @@ export function ownershipModel(
   limits: OwnershipLimits,
   { machine = ownershipMachine, isFenced = true } = {},
 ): Model<Local, Event, Left> {
-  const workers = Array.from({ length: limits.nodes }, (_, place) => `w${place + 1}`);
+  const workers = Array.from({ length: limits.nodes }, (_, index) => `w${index + 1}`);
   const stepper = createStepper(machine);
 
   function carryOut(
@@ -214,9 +214,9 @@ function execute(
   const { sessions, partitions } = database;
   const { session } = statement;
   const claimsIn = (all: readonly Partition[]) =>
-    all.flatMap((one, place): Claim[] => (one.session === session ? [[place, one.epoch]] : []));
-  const isValid = ([place, epoch]: Claim) =>
-    partitions[place]?.session === session && partitions[place].epoch === epoch;
+    all.flatMap((one, index): Claim[] => (one.session === session ? [[index, one.epoch]] : []));
+  const isValid = ([index, epoch]: Claim) =>
+    partitions[index]?.session === session && partitions[index].epoch === epoch;
   if (statement.type === 'join') {
     const rest = ended(database, workerOf(session));
     return [{ ...rest, sessions: [...rest.sessions, session] }, { type: 'joined' }];
@@ -237,12 +237,12 @@ function execute(
         sessions.includes(session) ? ended(database, workerOf(session)) : database,
         { type: 'released' },
       ];
-    const freed = statement.claims.filter(isValid).map(([place]) => place);
-    const after = partitions.map((one, place) => (freed.includes(place) ? { ...one, session: null } : one));
+    const freed = statement.claims.filter(isValid).map(([index]) => index);
+    const after = partitions.map((one, index) => (freed.includes(index) ? { ...one, session: null } : one));
     return [{ ...database, partitions: after }, { type: 'released' }];
   }
   if (!sessions.includes(session)) return [database, { type: 'lost' }];
-  const owned = claimsIn(partitions).map(([place]) => place);
+  const owned = claimsIn(partitions).map(([index]) => index);
   if (statement.type === 'renew') {
     const free = partitions.filter((one) => one.session === null).length;
     const [total, rank] = [partitions.length, sessions.indexOf(session)];

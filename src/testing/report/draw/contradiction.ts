@@ -21,8 +21,8 @@ const FOOT = 30;
 const WIDE = 700;
 /** The most operations in a picture. The text below it contains all. */
 const MOST = 40;
-const MOST_LABEL_LETTERS = 100;
-const MOST_NODE_LETTERS = 10;
+const MAX_LABEL_LETTERS = 100;
+const MAX_NODE_LETTERS = 10;
 
 type Bar = {
   readonly operation: Operation;
@@ -43,7 +43,7 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
   const shown = operations.slice(0, MOST);
   const processes = [...new Set(shown.map(({ process }) => process))];
   const labelOf = (one: Operation) =>
-    shortened(labels?.[shown.indexOf(one)] ?? actionOf(one), MOST_LABEL_LETTERS);
+    shortened(labels?.[shown.indexOf(one)] ?? actionOf(one), MAX_LABEL_LETTERS);
   const { places, end } = placesOf(shown, labelOf);
   const bars = shown.map((operation): Bar => {
     const { f, process, invocation } = operation;
@@ -104,7 +104,7 @@ function detailOf(operation: Operation): string {
   const { node, token } = operation.invocation;
   const { ts, shownIndex, error } = operation.completion ?? {};
   const outcome = outcomeOf(operation);
-  const details = [node === undefined ? '' : `at ${shortened(node, MOST_NODE_LETTERS)}`];
+  const details = [node === undefined ? '' : `at ${shortened(node, MAX_NODE_LETTERS)}`];
   // The last digits of a timestamp distinguish those in one picture. The history contains all digits.
   if (ts !== undefined) details.push(`ts ${(ts % 1000).toFixed(3)}`);
   else if (outcome === 'ok') {

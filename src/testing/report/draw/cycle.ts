@@ -13,11 +13,11 @@ const ARROW = 50;
 const ARROW_X = LEFT + 20;
 /** The approximate width of a letter, in pixels. */
 const LETTER = 7.3;
-const LEAST_LETTERS = 36;
-const MOST_LETTERS = 60;
+const MIN_LETTERS = 36;
+const MAX_LETTERS = 60;
 const REASON_LINE = /\S.{0,47}(?= |$)|\S+/g;
 /** The most steps in a box. The text below the picture contains all. */
-const MOST_STEPS = 12;
+const MAX_STEPS = 12;
 
 const NAMES: { readonly [kind: string]: string } = {
   ww: 'write, then write (ww)',
@@ -30,19 +30,19 @@ const NAMES: { readonly [kind: string]: string } = {
 /** Draws a cycle of transactions from top to bottom. Each arrow says why one must precede the next. */
 export function drawCycle({ title, operations, labels = [], cycle = [] }: Contradiction): string {
   const steps = labels.map((label) => {
-    const all = label.split('; ').map((step) => shortened(step, MOST_LETTERS));
-    return all.length > MOST_STEPS ? [...all.slice(0, MOST_STEPS - 1), '…'] : all;
+    const all = label.split('; ').map((step) => shortened(step, MAX_LETTERS));
+    return all.length > MAX_STEPS ? [...all.slice(0, MAX_STEPS - 1), '…'] : all;
   });
   // A long reason would make the picture too small on a phone.
   const reasons = cycle.map(({ reason }) =>
     reason.split('; ').flatMap((part) => part.match(REASON_LINE) ?? []),
   );
   const texts = [...steps.flat(), ...reasons.flat()];
-  const width = LEFT + 3 * PADDING + LETTER * Math.max(LEAST_LETTERS, ...texts.map(({ length }) => length));
+  const width = LEFT + 3 * PADDING + LETTER * Math.max(MIN_LETTERS, ...texts.map(({ length }) => length));
   let y = TOP;
-  const parts = operations.flatMap(({ process, outcome, invocation }, place) => {
-    const [kind, reason] = [cycle[place]?.kind ?? '', reasons[place] ?? []];
-    const own = steps[place] ?? [];
+  const parts = operations.flatMap(({ process, outcome, invocation }, index) => {
+    const [kind, reason] = [cycle[index]?.kind ?? '', reasons[index] ?? []];
+    const own = steps[index] ?? [];
     const top = y;
     const bottom = top + (own.length + 1) * LINE + 1.5 * PADDING;
     y = bottom + ARROW + Math.max(0, reason.length - 1) * LINE;
@@ -51,12 +51,12 @@ export function drawCycle({ title, operations, labels = [], cycle = [] }: Contra
     const origin = `client ${process}${at}${isOpen ? ', unknown' : ''}`;
     const box = { x: LEFT, y: top, width: width - LEFT - 2, height: bottom - top, rx: 6 };
     const course =
-      place < operations.length - 1
+      index < operations.length - 1
         ? `V${rounded(y - 2)}m-5 -8l5 8l5 -8`
         : `V${rounded(y - 14)}q0 8 -8 8H12q-8 0 -8 -8V${TOP + 24}q0 -8 8 -8H${LEFT - 2}m-8 -5l8 5l-8 5`;
     return [
       element('rect', { class: `action reads${isOpen ? ' open' : ''}`, ...box }),
-      text(LEFT + PADDING, top + LINE + 2, `T${place + 1}`, 'action-name'),
+      text(LEFT + PADDING, top + LINE + 2, `T${index + 1}`, 'action-name'),
       text(width - PADDING - 2, top + LINE + 2, origin, 'tick', 'end'),
       ...own.map((step, row) => text(LEFT + PADDING, top + (row + 2) * LINE + 3, step, 'step')),
       element('path', { class: 'precedes', d: `M${ARROW_X} ${rounded(bottom)}${course}` }),

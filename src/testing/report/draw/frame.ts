@@ -27,7 +27,7 @@ const JOINT = 10;
 /** The height of a fault's lane below the plot. */
 const FAULT_LANE = 5;
 /** If there are more faults than this, none gets a vertical line in the plot. */
-const MOST_LINES = 16;
+const MAX_LINES = 16;
 /** The approximate distance between two labels on the time axis, in pixels. */
 const TICK = 110;
 /** The approximate width of a letter in a bar, in pixels. */
@@ -76,7 +76,7 @@ export function picture(run: RunData, view: View, about: Picture): string {
     ({ fromMs, toMs }) => toMs > fromMs && fromMs >= view.fromMs && fromMs <= view.toMs,
   );
   const plot = [
-    ...(faults === 'itself' || begun.length > MOST_LINES ? [] : begun).map(({ colour, fromMs }) =>
+    ...(faults === 'itself' || begun.length > MAX_LINES ? [] : begun).map(({ colour, fromMs }) =>
       upright(fromMs, faultAppearance(colour, 'start')),
     ),
     ...marks,

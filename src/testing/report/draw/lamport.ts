@@ -20,9 +20,9 @@ const TIMES = 70;
 const LETTER = 7.3;
 /** The width of all lines together, and the least and the most for one. */
 const LANES = { all: 276, least: 40, most: 70 };
-const MOST_LETTERS = 96;
+const MAX_LETTERS = 96;
 /** Between two rows, at most so many starts and ends of faults are shown: the last ones. */
-const MOST_FAULTS = 4;
+const MAX_FAULTS = 4;
 
 const TITLES = {
   contradiction: 'Messages around the anomaly',
@@ -74,13 +74,13 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
   const y = (row: number) => HEAD + (row + 0.5) * ROW;
   const right = TIMES + lanes.length * step;
   const rows = rowsOf(messages, faults);
-  const words = rows.map((row) => shortened(wordsOf(row), MOST_LETTERS));
+  const words = rows.map((row) => shortened(wordsOf(row), MAX_LETTERS));
   const width = right + 10 + Math.max(...words.map(({ length }) => length)) * LETTER;
   const height = y(rows.length);
-  const marks = rows.map((row, place) => {
-    const top = y(place);
+  const marks = rows.map((row, index) => {
+    const top = y(index);
     const time = text(TIMES - 8, top + 4, formatSeconds(row.timeMs, 3), 'tick', 'end');
-    const label = (kind: string) => time + text(right + 6, top + 4, words[place] as string, kind);
+    const label = (kind: string) => time + text(right + 6, top + 4, words[index] as string, kind);
     if (row.kind === 'fault')
       return element(
         'g',
@@ -91,7 +91,7 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
     const kind = kindOf(message, excerpt);
     if (row.kind === 'end') return element('g', { class: kind }, label('said later'));
     const end = rows.findIndex((other) => other.kind === 'end' && other.message === message);
-    const path = arrow(message, [x(message.src), top - 4], [x(message.dest), y(Math.max(place, end)) + 4]);
+    const path = arrow(message, [x(message.src), top - 4], [x(message.dest), y(Math.max(index, end)) + 4]);
     const title = element('title', {}, escaped(`message ${message.id}: ${message.text || message.type}`));
     return element('g', { class: `message ${kind}` }, title + path + label('said'));
   });
@@ -129,11 +129,11 @@ function rowsOf(messages: readonly LoggedMessage[], faults: readonly ShownFault[
       return toMs < (events[0]?.timeMs ?? 0) ? [] : ended && toMs > fromMs ? [start, end] : [start];
     })
     .sort((a, b) => a.timeMs - b.timeMs);
-  return events.flatMap((row, place) => {
-    const before = events[place - 1];
+  return events.flatMap((row, index) => {
+    const before = events[index - 1];
     const due = changes.filter(({ timeMs }) => timeMs > (before?.timeMs ?? -1) && timeMs <= row.timeMs);
     const isAtOnce = row.kind === 'end' && before?.kind === 'send' && before.message === row.message;
-    return [...due.slice(-MOST_FAULTS), ...(isAtOnce && due.length === 0 ? [] : [row])];
+    return [...due.slice(-MAX_FAULTS), ...(isAtOnce && due.length === 0 ? [] : [row])];
   });
 }
 

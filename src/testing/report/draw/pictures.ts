@@ -23,13 +23,13 @@ const TOP = 18;
 /** The height of a row for a node. */
 const ROW = 20;
 /** The least width of a window in pixels. */
-const LEAST_BAR = 4;
-const LEAST_STEP = 7;
+const MIN_BAR = 4;
+const MIN_STEP = 7;
 /** With fewer operations in a window, the higher quantiles would all be the same. */
-const LEAST_OPERATIONS = 30;
+const MIN_OPERATIONS = 30;
 /** With fewer windows, a picture would not show any changes over time. */
 const FEW = 40;
-const LEAST_MS = 0.01;
+const MIN_MS = 0.01;
 
 const throughput: Draw = (run, view) => {
   const [finest] = run.levels;
@@ -66,7 +66,7 @@ function rates(
 ): string {
   const x = scaleOf(view);
   // Combines windows until each bar is wide enough to be seen.
-  const together = Math.max(1, Math.ceil(LEAST_BAR / (x(widthMs) - x(0))));
+  const together = Math.max(1, Math.ceil(MIN_BAR / (x(widthMs) - x(0))));
   const stepMs = widthMs * together;
   const first = Math.max(0, Math.floor(view.fromMs / stepMs));
   const steps = Array.from({ length: Math.ceil(Math.min(view.toMs, run.endMs) / stepMs) - first }, (_, i) => {
@@ -78,10 +78,10 @@ function rates(
   });
   const most = Math.max(1, ...steps.map((step) => sum(step.rates)));
   const height = (rate: number) => (rate / most) * (HEIGHT - TOP);
-  const paths = series.map(([kind], place) => {
+  const paths = series.map(([kind], index) => {
     const boxes = steps.map(({ fromMs, rates: all }) => {
-      const top = HEIGHT - height(sum(all.slice(0, place + 1)));
-      const rate = all[place] ?? 0;
+      const top = HEIGHT - height(sum(all.slice(0, index + 1)));
+      const rate = all[index] ?? 0;
       return rate === 0 ? '' : box(x(fromMs), top, x(fromMs + stepMs) - x(fromMs), height(rate));
     });
     return element('path', { class: kind, d: boxes.join('') });
@@ -105,14 +105,14 @@ const latency: Draw = (run, view) => {
   const x = scaleOf(view);
   const level = levels.find(
     ({ widthMs }) =>
-      x(widthMs) - x(0) >= LEAST_STEP &&
-      ((run.operations.length * widthMs) / endMs >= LEAST_OPERATIONS ||
+      x(widthMs) - x(0) >= MIN_STEP &&
+      ((run.operations.length * widthMs) / endMs >= MIN_OPERATIONS ||
         (view.toMs - view.fromMs) / widthMs <= FEW),
   );
   const { widthMs, latency: all } = level ?? (levels.at(-1) as RunData['levels'][number]);
   const first = Math.max(0, Math.floor(view.fromMs / widthMs) - 1);
   const shown = all.slice(first, Math.ceil(view.toMs / widthMs) + 1);
-  const exponent = (ms: number) => Math.log10(Math.max(LEAST_MS, ms));
+  const exponent = (ms: number) => Math.log10(Math.max(MIN_MS, ms));
   const known = shown.filter((one) => one !== null);
   const low = Math.floor(Math.min(...known.map(({ p50 }) => exponent(p50)), 3));
   const high = Math.max(low + 1, Math.ceil(Math.max(...known.map(({ max }) => exponent(max)), 0)));
@@ -211,8 +211,8 @@ type LeaderTerm = {
 /** The periods in which nodes led: each ends when another node leads with a higher term, or when the leader fails. */
 export function leaderTermsOf({ leaderships, faults: all, endMs }: RunData): LeaderTerm[] {
   const ordered = leaderships.toSorted((a, b) => a.term - b.term || a.timeMs - b.timeMs);
-  return ordered.map(({ node, term, timeMs }, place) => {
-    const next = ordered.find((other, later) => later > place && other.timeMs >= timeMs);
+  return ordered.map(({ node, term, timeMs }, index) => {
+    const next = ordered.find((other, later) => later > index && other.timeMs >= timeMs);
     const death = all.find(({ isDown, nodes, fromMs }) => isDown && nodes.includes(node) && fromMs >= timeMs);
     return { node, term, fromMs: timeMs, toMs: Math.min(next?.timeMs ?? endMs, death?.fromMs ?? endMs) };
   });

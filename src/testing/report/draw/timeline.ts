@@ -4,12 +4,12 @@ import { bar, type Draw, picture, plotWidth, scaleOf } from './frame.ts';
 
 /** The drawing order of the outcomes. Later ones cover earlier ones, so that failed operations stay visible. */
 const OUTCOMES: readonly Outcome[] = ['ok', 'refused', 'fail', 'info'];
-const LEAST_BAR = 1.5;
+const MIN_BAR = 1.5;
 const GAP = 0.8;
 /** Bars that are closer than this, in pixels, are drawn as one. */
 const ONE = 0.5;
 const LETTER = 6.4;
-const MOST_LABELS = 400;
+const MAX_LABELS = 400;
 const TOP = 4;
 
 /** The height of a lane. It is smaller if there are many lanes. */
@@ -44,7 +44,7 @@ export const drawTimeline: Draw = (run, view) => {
     if (endedMs < view.fromMs) continue;
     const y = TOP + (lane + 0.5) * each;
     const from = Math.max(-2, x(beganMs));
-    const end = Math.min(inner + 2, Math.max(from + LEAST_BAR, x(endedMs)));
+    const end = Math.min(inner + 2, Math.max(from + MIN_BAR, x(endedMs)));
     // A gap separates wide bars from the next one.
     const to = end - from > 4 ? end - GAP : end;
     const last = latest.get(`${outcome} ${lane}`);
@@ -55,7 +55,7 @@ export const drawTimeline: Draw = (run, view) => {
       strokes[outcome].push(stroke);
     }
     const room = end - Math.max(0, from) - 8;
-    if (each < 12 || room < 3 * LETTER || labels.length >= MOST_LABELS) continue;
+    if (each < 12 || room < 3 * LETTER || labels.length >= MAX_LABELS) continue;
     const label = [key === '' ? action : `${action} @ ${key}`, action, action.split(' ')[0] ?? ''].find(
       (words) => words.length * LETTER <= room,
     );

@@ -2,11 +2,11 @@
 export type TimeRange = { readonly fromMs: number; readonly toMs: number };
 
 /** The shortest visible period. */
-export const LEAST_MS = 2;
+export const MIN_MS = 2;
 
 /** Moves a period into the run, and changes its length if necessary. */
 export function within({ fromMs, toMs }: TimeRange, endMs: number): TimeRange {
-  const length = Math.min(endMs, Math.max(LEAST_MS, toMs - fromMs));
+  const length = Math.min(endMs, Math.max(MIN_MS, toMs - fromMs));
   const from = Math.min(Math.max(0, fromMs), endMs - length);
   return { fromMs: from, toMs: from + length };
 }
@@ -18,7 +18,7 @@ export function zoomed(
   aroundMs: number,
   endMs: number,
 ): TimeRange {
-  const length = Math.min(endMs, Math.max(LEAST_MS, (toMs - fromMs) * factor));
+  const length = Math.min(endMs, Math.max(MIN_MS, (toMs - fromMs) * factor));
   const from = aroundMs - ((aroundMs - fromMs) / (toMs - fromMs)) * length;
   return within({ fromMs: from, toMs: from + length }, endMs);
 }

@@ -34,16 +34,16 @@ export function arrowsOf(
   label: (transitions: readonly TransitionModel[]) => Content,
 ): Arrow[] {
   const all = withInner(root);
-  const order = new Map(all.map(({ id }, place) => [id, place]));
+  const order = new Map(all.map(({ id }, index) => [id, index]));
   const placeOf = (id: string) => order.get(id) ?? 0;
   return all.flatMap((source) =>
-    groupsOf(source).map(([targets, transitions], place) => {
+    groupsOf(source).map(([targets, transitions], index) => {
       const isInward = targets.every((target) => target.startsWith(`${source.id}.`));
       return {
         source,
         from: isInward ? anyOf(source) : source.id,
         lines: targets.map((to, line) => ({
-          id: `${source.id}#${place}.${line}`,
+          id: `${source.id}#${index}.${line}`,
           to,
           isBack: isInward ? isOverview && to === source.initialId : placeOf(to) < placeOf(source.id),
         })),

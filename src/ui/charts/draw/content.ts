@@ -58,11 +58,11 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
 
   /** `/ update, ›effect`, in the order of execution. */
   function actionWords(names: readonly string[]): Span[][] {
-    return names.map((name, place) => {
+    return names.map((name, index) => {
       const kind = kinds.get(baseName(name)) ?? 'is not implemented here';
       const span: Span = { role: ROLES[kind], text: kind === 'emits effects' ? `›${name}` : name };
-      const before: Span[] = place === 0 ? [{ role: 'mark', text: '/ ' }] : [];
-      const after: Span[] = place === names.length - 1 ? [] : [{ role: 'mark', text: ',' }];
+      const before: Span[] = index === 0 ? [{ role: 'mark', text: '/ ' }] : [];
+      const after: Span[] = index === names.length - 1 ? [] : [{ role: 'mark', text: ',' }];
       return [...before, span, ...after];
     });
   }
@@ -89,7 +89,7 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
     });
     const keyword = (text: string): Span[] => [{ role: 'mark', text }];
     const listed = (names: readonly string[]): Span[][] =>
-      names.map((text, place) => [{ role: 'words', text: place === names.length - 1 ? text : `${text},` }]);
+      names.map((text, index) => [{ role: 'words', text: index === names.length - 1 ? text : `${text},` }]);
     const own = [
       ...(tags.length === 0 ? [] : [row([keyword('tags'), ...listed(tags)], [])]),
       ...(invoked.length === 0 ? [] : [row([keyword('invoke'), ...listed(invoked)], [])]),
@@ -98,9 +98,9 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
     ];
     const handlers = alike(transitions.filter(({ targets }) => targets.length === 0)).map((group) => {
       const [first] = group as [TransitionModel, ...TransitionModel[]];
-      const events = group.map((transition, place) => [
+      const events = group.map((transition, index) => [
         ...eventWord(transition),
-        ...(place === group.length - 1 ? [] : [{ role: 'mark', text: ',' } as const]),
+        ...(index === group.length - 1 ? [] : [{ role: 'mark', text: ',' } as const]),
       ]);
       const isIgnored = first.actions.length === 0 && first.guard === null;
       return isIgnored
@@ -152,10 +152,10 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
 }
 
 /** The name of the guard; `else` if there is none, but an earlier transition for the event has one. */
-function conditionWords({ guard, place, words: said }: TransitionModel): Span[][] {
+function conditionWords({ guard, index, words: said }: TransitionModel): Span[][] {
   if (said !== undefined) return [];
   if (guard !== null) return [[{ role: 'guard', text: `[${guard}]` }]];
-  return place === 0 ? [] : [[{ role: 'mark', text: '[else]' }]];
+  return index === 0 ? [] : [[{ role: 'mark', text: '[else]' }]];
 }
 
 /** The first words of an arrow's label: the event, or the text from an overview, which may be broken into lines. */

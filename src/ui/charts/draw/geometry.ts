@@ -24,7 +24,7 @@ const JOG = 3;
 
 /** Simplifies a line with right angles: removes points that are not corners, and very short segments at the ends. */
 export function straightened(line: readonly Point[]): readonly Point[] {
-  const bends = line.filter((here, place) => !isOnTheWay(line[place - 1], here, line[place + 1]));
+  const bends = line.filter((here, index) => !isOnTheWay(line[index - 1], here, line[index + 1]));
   return withoutJog(withoutJog(bends).toReversed()).toReversed();
 }
 

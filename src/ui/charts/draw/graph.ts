@@ -30,9 +30,9 @@ export type Part = {
 
 const DOT: Size = { width: 12, height: 12 };
 const ANY: Size = { width: 76, height: 24 };
-const LEAST_BOX: Size = { width: 90, height: 33 };
+const MIN_BOX: Size = { width: 90, height: 33 };
 /** The least height of a box with an arrow to itself, so that the arrow can leave and return on the same side. */
-const LEAST_LOOP_HEIGHT = 66;
+const MIN_LOOP_HEIGHT = 66;
 
 const OPTIONS: LayoutOptions = {
   'elk.algorithm': 'layered',
@@ -97,10 +97,10 @@ export function graphOf(part: Part, direction: Direction): ElkNode {
     const text = textOf(state);
     if (state.type === 'history') return { id, width: text.width, height: text.height, layoutOptions };
     if (state.children.length === 0) {
-      const least = hasLoop ? LEAST_LOOP_HEIGHT : LEAST_BOX.height;
+      const least = hasLoop ? MIN_LOOP_HEIGHT : MIN_BOX.height;
       return {
         id,
-        width: Math.max(text.width, LEAST_BOX.width),
+        width: Math.max(text.width, MIN_BOX.width),
         height: Math.max(text.height, least),
         layoutOptions,
       };
@@ -158,11 +158,11 @@ function anyNode(state: StateModel, arrows: number): ElkNode {
 
 /** Reverses arrows to earlier states, so that the graph has no cycles. */
 function edgesOf({ from, lines, label }: Arrow): ElkExtendedEdge[] {
-  return lines.map(({ id, to, isBack }, place) => ({
+  return lines.map(({ id, to, isBack }, index) => ({
     id,
     sources: [isBack ? to : from],
     targets: [isBack ? from : to],
     labels:
-      place > 0 ? [] : [{ text: id, width: label.width, height: label.height, layoutOptions: ON_THE_LINE }],
+      index > 0 ? [] : [{ text: id, width: label.width, height: label.height, layoutOptions: ON_THE_LINE }],
   }));
 }

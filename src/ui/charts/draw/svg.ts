@@ -41,7 +41,7 @@ function legendOf({ isOverview, guards, actions }: ChartModel): Span[] {
   return [
     { role: 'event', text: 'event' },
     ...(guards.length === 0 ? [] : guard),
-    ...shown.flatMap((span, place): Span[] => [{ role: 'mark', text: place === 0 ? ' / ' : ', ' }, span]),
+    ...shown.flatMap((span, index): Span[] => [{ role: 'mark', text: index === 0 ? ' / ' : ', ' }, span]),
   ];
 }
 
@@ -121,7 +121,7 @@ function textOf({ rects, contents, lines }: Scene, { id, children }: StateModel)
 
 function isCrossed(plate: Rect, lines: Scene['lines']): boolean {
   return [...lines.values()].some((line) =>
-    line.slice(1).some((to, place) => overlap(plate, spanned(line[place] as Point, to))),
+    line.slice(1).some((to, index) => overlap(plate, spanned(line[index] as Point, to))),
   );
 }
 
@@ -161,8 +161,8 @@ function arrowOf(scene: Scene, { source, lines, transitions, label }: Arrow): st
 
 function contentOf({ placed }: Content, at: Point, source: string): string[] {
   return placed.map(({ x, y, block, transitions }) => {
-    const lines = block.lines.map((line, place) =>
-      lineOf(line, at.x + x + line.indent, at.y + y + (place + 0.78) * LINE_HEIGHT),
+    const lines = block.lines.map((line, index) =>
+      lineOf(line, at.x + x + line.indent, at.y + y + (index + 0.78) * LINE_HEIGHT),
     );
     if (transitions.length === 0) return lines.join('');
     return `<g class="transition" data-from="${escaped(source)}" data-event="${eventsOf(transitions)}">${lines.join('')}</g>`;
@@ -184,9 +184,9 @@ function wayOf(points: readonly Point[]): string {
   const before = points.at(-2) as Point;
   const direction = directionOf(before, end);
   const parts = [`M${n(start.x)} ${n(start.y)}`];
-  for (const [place, here] of points.entries()) {
-    const from = points[place - 1];
-    const to = points[place + 1];
+  for (const [index, here] of points.entries()) {
+    const from = points[index - 1];
+    const to = points[index + 1];
     if (from === undefined) continue;
     if (to === undefined) {
       parts.push(`L${n(here.x - direction.x * TIP * 0.8)} ${n(here.y - direction.y * TIP * 0.8)}`);

@@ -99,9 +99,9 @@ function spaced(word: readonly Span[]): Span[] {
 /** Combines neighbouring spans of the same style, including the space between them. */
 function joined(spans: readonly Span[]): Span[] {
   const all: Span[] = [];
-  for (const [place, span] of spans.entries()) {
+  for (const [index, span] of spans.entries()) {
     const last = all.at(-1);
-    const isGap = span.text === ' ' && spans[place + 1]?.role === last?.role;
+    const isGap = span.text === ' ' && spans[index + 1]?.role === last?.role;
     if (last !== undefined && (last.role === span.role || isGap)) {
       all[all.length - 1] = { role: last.role, text: last.text + span.text };
     } else all.push(span);

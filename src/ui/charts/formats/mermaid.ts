@@ -39,8 +39,8 @@ function block(state: StateModel, indent: string): string[] {
     boxLines(state).length > 0 || state.transitions.some((transition) => leadsInward(state, transition));
   if (hasBox) lines.push(...box(anywhereIn(state), anywhereTitle(state), boxLines(state), indent));
   if (state.initial !== null) lines.push(`${indent}[*] --> ${idOf(state.initial)}`);
-  state.children.forEach((child, place) => {
-    if (state.type === 'parallel' && place > 0) lines.push(`${indent}--`);
+  state.children.forEach((child, index) => {
+    if (state.type === 'parallel' && index > 0) lines.push(`${indent}--`);
     lines.push(...stateLines(child, indent));
   });
   const near = [state, ...state.children].flatMap(arrowsFrom).filter(({ from, to }) => {

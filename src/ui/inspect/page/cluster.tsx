@@ -3,7 +3,7 @@ import type { Flight } from './arrows.ts';
 import { useSize } from './frames.tsx';
 import { statusesOf } from './node-status.ts';
 import { familyOf } from './picture.ts';
-import { Client, Link, Member, Message, MOST_BOXES, MOST_LABELS, ringOf } from './ring.tsx';
+import { Client, Link, MAX_BOXES, MAX_LABELS, Member, Message, ringOf } from './ring.tsx';
 
 type ClusterProps = {
   readonly world: World;
@@ -18,7 +18,7 @@ type ClusterProps = {
 export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps) {
   const { ref, size } = useSize<HTMLDivElement>();
   const ring = ringOf(nodes, size);
-  const showsText = flights.filter(({ arrow }) => arrow.text !== '').length <= MOST_LABELS;
+  const showsText = flights.filter(({ arrow }) => arrow.text !== '').length <= MAX_LABELS;
   return (
     <div class="picture" ref={ref}>
       <svg class="cluster" width={size.width} height={size.height} aria-label="the cluster">
@@ -53,7 +53,7 @@ export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps)
 function boxesOf(node: NodeView | undefined) {
   const { log, commitIndex } = node?.actors.get('raft')?.context ?? {};
   const last = (log as { readonly length?: number } | undefined)?.length ?? 0;
-  return Array.from({ length: Math.min(last, MOST_BOXES) }, (_, back) => last - back)
+  return Array.from({ length: Math.min(last, MAX_BOXES) }, (_, back) => last - back)
     .reverse()
     .map((index) => ({
       text: index < 100 ? `#${index}` : `…${String(index).slice(-2)}`,

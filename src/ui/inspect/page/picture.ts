@@ -119,14 +119,14 @@ export class Picture {
     if (!this.isOfActors) return this.nodes;
     // The phases of the period, and the one before it.
     const living = this.nodes.filter((node) =>
-      this.phases.get(node)?.some(({ t, role }, place, phases) => {
-        const until = phases[place + 1]?.t ?? Number.POSITIVE_INFINITY;
+      this.phases.get(node)?.some(({ t, role }, index, phases) => {
+        const until = phases[index + 1]?.t ?? Number.POSITIVE_INFINITY;
         return role !== 'gone' && t <= toMs && until >= fromMs;
       }),
     );
     if (living.length <= most) return living;
     const busy = new Set(this.arrowsIn(fromMs, toMs).flatMap(({ from, to }) => [from, to]));
-    return living.filter((node, place) => place === 0 || busy.has(node)).slice(0, most);
+    return living.filter((node, index) => index === 0 || busy.has(node)).slice(0, most);
   }
 
   forgetBefore(t: number): void {
@@ -179,7 +179,7 @@ export class Picture {
   #sample(): Arrow[] {
     const every = Math.max(1, this.arrows.length / SAMPLE);
     const count = Math.min(SAMPLE, this.arrows.length);
-    return Array.from({ length: count }, (_, place) => this.arrows[Math.floor(place * every)] as Arrow);
+    return Array.from({ length: count }, (_, index) => this.arrows[Math.floor(index * every)] as Arrow);
   }
 
   columnOf(name: string): string {

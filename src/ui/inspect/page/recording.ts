@@ -136,7 +136,7 @@ export class Recording {
       world = near.world;
     }
     world = copyOf(world);
-    for (let place = from; place < count; place += 1) apply(world, this.records[place] as TraceRecord);
+    for (let index = from; index < count; index += 1) apply(world, this.records[index] as TraceRecord);
     this.#near = { moment: this.before + count, world };
     return world;
   }

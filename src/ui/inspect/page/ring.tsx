@@ -101,7 +101,7 @@ export function Link({ ring, world, a, b }: LinkProps) {
 const CROSS = 'M-6 -6l12 12m0 -12l-12 12';
 
 /** Of more messages with words, none shows its words: they would cover each other. */
-export const MOST_LABELS = 9;
+export const MAX_LABELS = 9;
 
 type MessageProps = {
   readonly ring: Ring;
@@ -153,7 +153,7 @@ type MemberProps = {
 };
 
 /** The most boxes below a node. */
-export const MOST_BOXES = 5;
+export const MAX_BOXES = 5;
 
 /** A node with its role and the end of its log. */
 export function Member({ ring, status, boxes, isChosen, choose, children }: MemberProps) {

@@ -11,7 +11,7 @@ import { Timeline } from './timeline.tsx';
 import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
 
 /** A message is visible for at least this share of the period in the diagram, so that the viewer can follow it. */
-const LEAST_VISIBLE_SHARE = 0.15;
+const MIN_VISIBLE_SHARE = 0.15;
 
 /**
  * The first screen: the state of the cluster in a sentence and a picture, and the controls of the player. In place
@@ -43,7 +43,7 @@ export function Stage(props: Props) {
           <Cluster
             world={world}
             nodes={picture.nodes}
-            flights={flightsAt(picture, player.ms, LEAST_VISIBLE_SHARE * player.spanMs)}
+            flights={flightsAt(picture, player.ms, MIN_VISIBLE_SHARE * player.spanMs)}
             chosen={view.node}
             choose={(node) => setView({ node, actor: null, wantsDetails: true })}
           />

@@ -11,7 +11,7 @@ const LINE = 18;
 const WIDTH = 21;
 const STAMP_LINES = 3;
 /** The distance between two events in pixels. The limits keep close events apart, and shorten long waits. */
-const LEAST_GAP = 26;
+const MIN_GAP = 26;
 const GREATEST_GAP = 70;
 const PIXELS_PER_MS = 0.25;
 /** The distance between the lowest text of a row and the centre of the next row, in pixels. */
@@ -109,7 +109,7 @@ function nodesShown({ script, events, shown }: Story): readonly string[] {
 function placeRows(events: readonly StoryEvent[]) {
   let [y, bottom, lastMs] = [HEAD, HEAD, 0];
   const rows = [...group(events, ({ atMs }) => atMs)].map(([atMs, together]) => {
-    const gap = Math.min(GREATEST_GAP, Math.max(LEAST_GAP, (atMs - lastMs) * PIXELS_PER_MS));
+    const gap = Math.min(GREATEST_GAP, Math.max(MIN_GAP, (atMs - lastMs) * PIXELS_PER_MS));
     const cells = [...group(together, ({ node }) => node)];
     const lines = Math.max(1, ...cells.map(([, own]) => own.flatMap(linesOf).length));
     y = Math.max(y + gap, bottom + ROOM);

@@ -9,10 +9,10 @@ import {
   asButton,
   Client,
   Link,
+  MAX_BOXES,
+  MAX_LABELS,
   Member,
   Message,
-  MOST_BOXES,
-  MOST_LABELS,
   type Place,
   pathOf,
   type Ring,
@@ -23,9 +23,9 @@ import { clockText, entriesOf, valuesOf } from '../node-contents.ts';
 import type { Session } from '../session.ts';
 import { type Props, worldOf } from './view.ts';
 
-const MOST_MESSAGES = 60;
+const MAX_MESSAGES = 60;
 /** A pointer that moves less far has clicked, in pixels. */
-const LEAST_STROKE = 12;
+const MIN_STROKE = 12;
 
 /** The picture of the cluster. A click selects a node or a message, and a stroke cuts the links that it crosses. */
 export function Board(props: Props) {
@@ -71,8 +71,8 @@ export function Board(props: Props) {
               ring={ring}
               status={hasClock ? { ...status, text: clockText(session.nowMs + host.clockOffsetMs) } : status}
               boxes={[
-                ...entriesOf(host, MOST_BOXES, session.seen.get(host.name)),
-                ...values.slice(-MOST_BOXES),
+                ...entriesOf(host, MAX_BOXES, session.seen.get(host.name)),
+                ...values.slice(-MAX_BOXES),
               ]}
               isChosen={view.chosen === host.name}
               choose={() => setView({ chosen: view.chosen === host.name ? null : host.name })}
@@ -165,8 +165,8 @@ function Messages({
 }: Props & { readonly ring: Ring; readonly world: World }) {
   useMoves(game);
   const { transits, nowMs, run } = game.session;
-  const shown = transits.slice(-MOST_MESSAGES);
-  const showsText = shown.filter(({ text }) => text !== '').length <= MOST_LABELS;
+  const shown = transits.slice(-MAX_MESSAGES);
+  const showsText = shown.filter(({ text }) => text !== '').length <= MAX_LABELS;
   return shown.map(({ number, src: from, dest: to, body, sentMs, dueMs, text }) => {
     const progress = (nowMs - sentMs) / (dueMs - sentMs);
     if (progress > 0.5 && isCut(world, from, to)) return null;
@@ -216,7 +216,7 @@ function useStroke(done: (places: readonly Place[]) => void) {
     onPointerDown: (event: PointerEvent) => set(event.button === 0 ? [placeOf(event)] : []),
     onPointerMove(event: PointerEvent) {
       const [last, next] = [places.current.at(-1), placeOf(event)];
-      if (event.buttons === 0 || !last || Math.hypot(next.x - last.x, next.y - last.y) < LEAST_STROKE) return;
+      if (event.buttons === 0 || !last || Math.hypot(next.x - last.x, next.y - last.y) < MIN_STROKE) return;
       // The end of a captured stroke is no click on what is below it.
       (event.currentTarget as Element).setPointerCapture(event.pointerId);
       set([...places.current, next]);

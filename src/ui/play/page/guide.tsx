@@ -64,9 +64,9 @@ export function Guide(props: Props) {
 }
 
 function Scene({ game, setView, reading }: Props & { readonly reading: Reading }) {
-  const { story, clips, place, isSolved } = reading;
+  const { story, clips, index, isSolved } = reading;
   const { question } = story;
-  const scene = story.scenes[place];
+  const scene = story.scenes[index];
   const following = STORIES[STORIES.indexOf(story) + 1];
   const card = useRef<HTMLElement>(null);
   // On a phone, the reader has scrolled to the buttons.
@@ -80,12 +80,12 @@ function Scene({ game, setView, reading }: Props & { readonly reading: Reading }
   };
   const shareOf = (at: number) => {
     const { fromMs = 0, toMs = 0 } = clips[at] ?? {};
-    return at < place || isSolved ? 1 : at > place ? 0 : (game.session.nowMs - fromMs) / (toMs - fromMs);
+    return at < index || isSolved ? 1 : at > index ? 0 : (game.session.nowMs - fromMs) / (toMs - fromMs);
   };
   return (
     <section class="card scene" ref={card}>
       <h2>{story.title}</h2>
-      <div class="parts" role="img" aria-label={`part ${place + 1} of ${clips.length}`}>
+      <div class="parts" role="img" aria-label={`part ${index + 1} of ${clips.length}`}>
         {clips.map((_, at) => (
           <i key={at} style={{ '--done': `${100 * shareOf(at)}%` }} />
         ))}
@@ -103,10 +103,10 @@ function Scene({ game, setView, reading }: Props & { readonly reading: Reading }
         )}
       </div>
       <div class="row">
-        <button type="button" disabled={place === 0} onClick={() => go(place - 1)}>
+        <button type="button" disabled={index === 0} onClick={() => go(index - 1)}>
           Back
         </button>
-        <button type="button" onClick={() => go(place)}>
+        <button type="button" onClick={() => go(index)}>
           Again
         </button>
         <span class="grow" />
@@ -118,7 +118,7 @@ function Scene({ game, setView, reading }: Props & { readonly reading: Reading }
           <button
             type="button"
             class={scene && !game.isPlaying ? 'main' : ''}
-            onClick={() => (scene ? go(place + 1) : go(place, ...question.solution))}
+            onClick={() => (scene ? go(index + 1) : go(index, ...question.solution))}
           >
             {scene ? 'Next' : 'Show me'}
           </button>

@@ -6,7 +6,7 @@ const SPEEDS = [0, 0.01, 0.02, 0.1, 0.25, 1, 10, 100];
 /** The strip of a run whose end is not known grows in steps of this length. */
 const GROWTH_MS = 3000;
 /** The most marks of each kind on the strip. */
-const MOST_MARKS = 300;
+const MAX_MARKS = 300;
 
 /** The controls of time, and the whole run as a strip: its leaders and its faults. */
 export function Player({ game }: Props) {
@@ -17,7 +17,7 @@ export function Player({ game }: Props) {
     left: `${(100 * fromMs) / endMs}%`,
     width: `${(100 * (toMs - fromMs)) / endMs}%`,
   });
-  const leaderTerms = furthest.leaderTerms.slice(-MOST_MARKS);
+  const leaderTerms = furthest.leaderTerms.slice(-MAX_MARKS);
   const setSpeed = (text: string) => {
     game.speed = text === 'null' ? null : Number(text);
     if (game.speed === 0) game.pause();
@@ -59,7 +59,7 @@ export function Player({ game }: Props) {
               </i>
             ),
           )}
-          {furthest.run.cluster.faults.bands.slice(-MOST_MARKS).map(({ fromMs, toMs }, at) => (
+          {furthest.run.cluster.faults.bands.slice(-MAX_MARKS).map(({ fromMs, toMs }, at) => (
             <i key={`fault ${at}`} class="fault" style={span(fromMs, toMs ?? knownMs)} />
           ))}
         </div>

@@ -115,11 +115,11 @@ function arrangements(elements: readonly Json[]): Json[][] {
 
 /** All histories of so many steps on two keys: every result of each read, and every division into transactions. */
 function* allHistories(length: number, write: Write): Iterable<HistoryEvent[]> {
-  const choices = Array.from({ length }, (_, place) =>
-    (place === 0 ? ['x'] : ['x', 'y']).flatMap(
+  const choices = Array.from({ length }, (_, index) =>
+    (index === 0 ? ['x'] : ['x', 'y']).flatMap(
       (key): Steps => [
         ['r', key, null],
-        [write, key, place + 1],
+        [write, key, index + 1],
       ],
     ),
   );
@@ -130,7 +130,7 @@ function* allHistories(length: number, write: Write): Iterable<HistoryEvent[]> {
       return [null, ...(write === 'w' ? values : arrangements(values))].map((value) => ['r', step[1], value]);
     });
     for (const answered of product(results)) {
-      for (const cuts of product(Array.from({ length: length - 1 }, (_, place) => [[], [place + 1]]))) {
+      for (const cuts of product(Array.from({ length: length - 1 }, (_, index) => [[], [index + 1]]))) {
         const recorder = new Recorder();
         const starts = [0, ...cuts.flat()];
         for (const [i, start] of starts.entries()) {

@@ -41,9 +41,9 @@ describe('a recorded run', () => {
 
   it('without leaders opens at the time when all nodes run', () => {
     const { player, add } = open(false);
-    const starts = ['n1', 'n2', 'n3'].map((node, place): TraceRecord => {
+    const starts = ['n1', 'n2', 'n3'].map((node, index): TraceRecord => {
       const started = { actor: 'gossip', chart: 'gossip', event: { type: 'started' }, state: 'waiting' };
-      return { kind: 'step', t: 100 * (place + 1), node, ...started };
+      return { kind: 'step', t: 100 * (index + 1), node, ...started };
     });
     const send: TraceRecord = { kind: 'send', t: 1, id: 1, from: 'c1', to: 'n1', body: { type: 'init' } };
     const read: TraceRecord = { ...send, t: 310, id: 2 };
