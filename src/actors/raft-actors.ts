@@ -8,7 +8,6 @@ import {
 import type { Once, Outcome, ReadActorOperation, StepLogOperation } from '../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../machines/raft/events.ts';
 import type { Result } from '../../machines/requests/events.ts';
-import { timeField } from '../replica/raft/actor-tables.ts';
 import { scoped } from '../replica/raft/idempotency.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../replica/raft/state-items.ts';
@@ -232,10 +231,7 @@ export class RaftActors implements ActorHooks {
       finished: (type, beforeMs, limit, done) =>
         unlessDamaged(() => {
           const groups = tables.groups(nameOf(type, '')).filter(({ status }) => status === 'done');
-          // An earlier format has not recorded when its actors finished, so they stay.
-          const oldest = tables
-            .oldest(groups, timeField(1), limit)
-            .filter(({ sinceMs }) => sinceMs <= beforeMs);
+          const oldest = tables.oldest(groups, null, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
           done(oldest.map(({ id }) => [nameOf(type, id), tables.get(nameOf(type, id))?.index ?? 0]));
         }),
     };

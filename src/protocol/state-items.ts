@@ -23,24 +23,13 @@ export function isOutboxMessage(value: unknown): boolean {
   return [id, from, to, event, child].every((field) => typeof field === 'string');
 }
 
-/** The name of a string key up to storage format 4: its JSON, which the receiver parses. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: JSON has none of them unescaped.
-const OLD_STRING_KEY = /^key\/"(?:[^"\\\0-\x1f]|\\["\\bfnrt]|\\u[\da-f]{4})*"$/;
-
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, results])],
-  ['actor/', v.tuple([count, v.custom(isActorRow)])],
   [
     'actors/',
-    v.tuple([
-      count,
-      v.union([
-        v.tuple([v.custom(isActorRow), v.number(), v.tuple([count, count, count]), steps]),
-        v.tuple([v.custom(isActorRow), v.number(), count, count]),
-      ]),
-    ]),
+    v.tuple([count, v.tuple([v.custom(isActorRow), v.number(), v.tuple([count, count, count]), steps])]),
   ],
   ['blocks/', v.tuple([count, steps])],
   ['history/', v.tuple([count, v.tuple([count, v.string(), v.string(), v.string()])])],
@@ -57,7 +46,7 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
 export function isStateItem(value: unknown): boolean {
   if (!isPair(value)) return false;
   const [name, item] = value;
-  if (typeof name !== 'string' || (name.startsWith('key/"') && !OLD_STRING_KEY.test(name))) return false;
+  if (typeof name !== 'string') return false;
   // A key is stored with its index around its value, which may use all levels.
   const isStored = isPair(item) && isCount(item[0]) && isStorable(item[1]);
   const shape = SHAPES.find(([prefix]) => name.startsWith(prefix))?.[1];

@@ -8,8 +8,6 @@ import { isFields } from '../protocol/values.ts';
  */
 
 const FORMAT = { format: 'actorum-backup', version: 2 } as const;
-/** Version 1 had only keys, and their number in place of a checksum. */
-const KEYS_ONLY = 1;
 
 /** The text of a backup, in pieces. @param pages the records as JSON */
 export async function* backupText(
@@ -55,7 +53,6 @@ export class BackupReader {
   readonly #sum = createHash('sha256');
   #unfinished: Buffer[] = [];
   #lines = 0;
-  #version = 0;
   #hasEnded = false;
 
   /**
@@ -98,10 +95,9 @@ export class BackupReader {
     if (this.#lines === 1) this.#header(text);
     else if (this.#hasEnded || first === undefined)
       throw new Error(`line ${this.#lines} of the backup is damaged`);
-    else if (first === (this.#version === KEYS_ONLY ? 'keys' : 'sha256')) {
+    else if (first === 'sha256') {
       content.sha256 = this.#sum.digest('hex');
-      const expected = this.#version === KEYS_ONLY ? { keys: content.keys } : { sha256: content.sha256 };
-      if (text !== JSON.stringify(expected))
+      if (text !== JSON.stringify({ sha256: content.sha256 }))
         throw new Error('the backup is damaged: its checksum does not match');
       this.#hasEnded = true;
       return null;
@@ -113,9 +109,10 @@ export class BackupReader {
   #header(text: string): void {
     const header = parseJson(text);
     if (!isFields(header) || header.format !== FORMAT.format) throw new Error('this is no backup of actorum');
-    if (header.version !== FORMAT.version && header.version !== KEYS_ONLY)
-      throw new Error(`the backup has version ${header.version}, and this program reads ${FORMAT.version}`);
-    this.#version = header.version;
+    if (header.version !== FORMAT.version)
+      throw new Error(
+        `the backup has version ${header.version}, and this program reads ${FORMAT.version}; restore it with the version of actorum that wrote it`,
+      );
     this.content.index = Number(header.index);
   }
 }

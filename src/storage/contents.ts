@@ -147,7 +147,13 @@ export class Contents<V> {
     let { incoming, nextGeneration } = this.#head;
     if (after === null) {
       if (incoming !== null) draft.garbage.push(wholeGeneration(incoming.generation));
-      incoming = { checkpoint, after: null, generation: nextGeneration, ...EMPTY };
+      incoming = {
+        checkpoint,
+        after: null,
+        generation: nextGeneration,
+        leaderTerm: this.#head.term,
+        ...EMPTY,
+      };
       nextGeneration += 1;
       this.#incoming = new Table(this.#engine, this.#codec, stateTable(incoming.generation), EMPTY);
     }

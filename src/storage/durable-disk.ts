@@ -357,7 +357,7 @@ function restoredOf<V>(
             index: incoming.checkpoint.index,
             term: incoming.checkpoint.term,
             after: incoming.after,
-            leaderTerm: incoming.leaderTerm ?? 0,
+            leaderTerm: incoming.leaderTerm,
           },
     ...(recovering ? { recovering } : {}),
     ...(cluster === undefined ? {} : { cluster }),

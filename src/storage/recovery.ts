@@ -18,14 +18,7 @@ import {
 } from './keys.ts';
 import type { Codec } from './records.ts';
 import { damaged, StorageError } from './storage-error.ts';
-import {
-  FORMAT_WITH_EVENTS,
-  isValid,
-  readSuperblocks,
-  type Superblock,
-  type Validity,
-} from './superblock.ts';
-import { openState } from './table.ts';
+import { isValid, readSuperblocks, type Superblock, type Validity } from './superblock.ts';
 
 /** The state that `recover` has found in an engine. */
 export type Found = {
@@ -81,7 +74,6 @@ export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = S
   const { state, batch } = newest;
   const isSearched = state.count <= searchedItems;
   const items = sortItems(engine, newest, isSearched);
-  if (newest.format === FORMAT_WITH_EVENTS) refuseActors(engine, codec, newest, log.entries);
   return {
     superblock: newest,
     entries: log.entries,
@@ -100,32 +92,10 @@ export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = S
 /** @throws StorageError if this build cannot read the format. `recover` reports all other faults */
 export function checkFormat<V>(engine: Engine<V>, codec: Codec<V>): void {
   try {
-    if (readSuperblocks(engine, codec, () => true).newest?.format === FORMAT_WITH_EVENTS)
-      recover(engine, codec);
+    readSuperblocks(engine, codec, () => true);
   } catch (error) {
     if (!(error instanceof StorageError) || error.kind === 'format') throw error;
   }
-}
-
-/**
- * The state of such actors is the result of running their old code on their log, so no node can convert it.
- * @throws StorageError if the cluster of this directory has ever run machines
- */
-function refuseActors<V>(
-  engine: Engine<V>,
-  codec: Codec<V>,
-  { checkpoint, state }: Superblock,
-  entries: readonly Entry[],
-): void {
-  const reader = checkpoint && openState(engine, codec, checkpoint, state, () => {});
-  const [first] = reader?.read('version', 1).items ?? [];
-  reader?.close();
-  if (first?.[0] !== 'versions' && !entries.some(({ op }) => (op?.type as string) === 'declare')) return;
-  throw new StorageError(
-    'format',
-    `the directory has actors in format ${FORMAT_WITH_EVENTS}, which this version cannot convert; it is unchanged`,
-    'start the earlier version on it, copy the keys with "actorum backup" and the actors with GET /actors, and load both into a cluster with new directories (docs/durability.md)',
-  );
 }
 
 /** Whether the engine contains only superblocks. */

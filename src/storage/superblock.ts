@@ -6,15 +6,10 @@ import type { Codec } from './records.ts';
 import { damaged, StorageError } from './storage-error.ts';
 
 /**
- * The version of the storage format. `test/storage/formats/` has a directory of each, which all later builds must open. The
- * node refuses one that it cannot read, and does not change it.
+ * The version of the storage format. A node refuses a directory of any other version, and does not change it.
+ * `test/storage/formats/` has a directory of this version.
  */
 export const FORMAT = 6;
-/**
- * The oldest format that this build reads. Its actors were a log of events; without actors, the next write converts it.
- * Formats 3 and 4 have other names for keys and actors, which `src/replica/raft/upgrade.ts` converts.
- */
-export const FORMAT_WITH_EVENTS = 3;
 
 /** The owner of a directory: a node, and the cluster in which it first started. */
 export type Identity = { readonly node: string; readonly cluster: readonly string[] };
@@ -51,10 +46,7 @@ export type Superblock = {
   readonly incarnation: number;
   readonly term: number;
   readonly votedFor: string | null;
-  /**
-   * The node had lost log entries, and does not have all of them again. Directories of earlier versions lack this
-   * field.
-   */
+  /** The node had lost log entries, and does not have all of them again. */
   readonly recovering?: boolean;
   /** The identity of the cluster, once the node has learnt it: see `src/replica/cluster-identity.ts`. */
   readonly cluster?: string;
@@ -74,8 +66,8 @@ export type Superblock = {
         readonly checkpoint: Checkpoint;
         readonly after: string | null;
         readonly generation: number;
-        /** The node's term at the latest chunk. Format 5 lacks it. */
-        readonly leaderTerm?: number;
+        /** The node's term at the latest chunk. */
+        readonly leaderTerm: number;
       })
     | null;
   /** Higher than all generations of the state that were ever used. */
@@ -178,7 +170,7 @@ export function readSuperblocks<V>(
     COPIES.map((copy) => readCopy(engine, codec, slot, copy)),
   );
   const intact = copies.flatMap((copy) => (copy.is === 'intact' ? [copy.superblock] : []));
-  const foreign = intact.find(({ format }) => !(format >= FORMAT_WITH_EVENTS && format <= FORMAT));
+  const foreign = intact.find(({ format }) => format !== FORMAT);
   if (foreign !== undefined) throw unknownFormat(foreign.format);
   const newest = intact.reduce<Superblock | null>(
     (best, one) => (best === null || one.batch > best.batch ? one : best),
@@ -211,7 +203,7 @@ function unknownFormat(format: number): StorageError {
   return new StorageError(
     'format',
     `the directory was written by ${which} (format ${format}; this version reads format ${FORMAT})`,
-    'start that version; or, if the other nodes of its cluster run, empty the directory and start the node again',
+    'it is unchanged. Start that version; or, if the other nodes of its cluster run, empty the directory and start the node again (docs/durability.md#formats)',
   );
 }
 

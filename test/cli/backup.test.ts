@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
+import { backupText } from '../../src/server/backup-file.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 
 /** The keys under which `call` was started. It ends, and timers fire, only in the restored cluster. */
@@ -175,10 +176,11 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
   const lines = whole.split('\n');
   const damaged = join(directory, 'damaged.jsonl');
   await expect(restoreCommand([target.url, damaged])).rejects.toMatchObject({ name: 'UsageError' });
-  const keysOnly = (...records: string[]) =>
-    ['{"format":"actorum-backup","version":1,"index":9}', ...records, `{"keys":${records.length}}\n`].join(
-      '\n',
-    );
+  let malformed = '';
+  const records = [`{"key":"a","value":"${'x'.repeat(300_000)}","index":1}`, '{"key":"b"}'];
+  for await (const piece of backupText({ cluster: 'c', index: 9, time: 0 }, [records])) malformed += piece;
+  const older =
+    '{"format":"actorum-backup","version":1,"index":9}\n{"key":"a","value":1,"index":1}\n{"keys":1}\n';
   for (const [text, problem] of [
     [whole.slice(0, -10), 'incomplete'],
     [`${lines.slice(0, 4).join('\n')}\n`, 'incomplete'],
@@ -187,20 +189,17 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
     [whole + whole, 'is damaged'],
     ['{}\n', 'no backup'],
     ['', 'is empty'],
-    [
-      keysOnly(`{"key":"a","value":"${'x'.repeat(300_000)}","index":1}`, '{"key":"b"}'),
-      'nothing is restored',
-    ],
+    [older, 'has version 1, and this program reads 2; restore it with the version of actorum that wrote it'],
+    [malformed, 'nothing is restored'],
   ] as const) {
     errors = '';
     writeFileSync(damaged, text);
     expect(await restoreCommand([target.url, damaged])).toBe(1);
     expect(errors).toContain(problem);
+    expect(readFileSync(damaged, 'utf8')).toBe(text);
     expect((await ask(target, '/kv')).items).toEqual([]);
   }
-  writeFileSync(damaged, keysOnly('{"key":"a","value":1,"index":9}'));
-  expect(await restoreCommand([target.url, damaged]), errors).toBe(0);
-  expect((await ask(target, '/kv')).items).toEqual([{ key: 'a', value: 1, index: 9 }]);
+  expect(await restoreCommand([target.url, file]), errors).toBe(0);
 });
 
 it('writes a file that only its owner can read, and none when it fails', async () => {

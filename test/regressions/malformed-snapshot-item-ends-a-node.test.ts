@@ -13,9 +13,9 @@ const MALFORMED = [
   ['once/a', [1, 1, [7]]],
   ['outbox/1', [1, [0, {}]]],
   ['key/"x"', null],
-  ['actor/order/1', [1, null]],
-  ['actor/order/1', [1, '{"value":']],
-  ['actor/order/1', [1, { value: 'a', context: {}, status: 'active', timers: { t: null } }]],
+  ['actors/order/1', [1, null]],
+  ['actors/order/1', [1, '{"value":']],
+  ['actors/order/1', [1, { value: 'a', context: {}, status: 'active', timers: { t: null } }]],
 ];
 
 it('a node drops snapshots with malformed items, and installs the next correct one', async () => {

@@ -62,7 +62,7 @@ export type StoredActor = {
   readonly row: ActorRow;
   /** The revision of its latest step. */
   readonly index: number;
-  /** When it got its state value, in milliseconds since 1970; 0 if an earlier format has not recorded that. */
+  /** When it got its state value, in milliseconds since 1970. */
   readonly sinceMs: number;
   /** Its history has the steps with the numbers from `firstStep` up to, and without, `nextStep`. */
   readonly firstStep: number;
@@ -91,11 +91,7 @@ type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string }
 type OutboxItem = readonly [number, readonly [position: number, OutboxMessage]];
 type ActorItem = readonly [
   number,
-  (
-    | readonly [ActorRow, number, readonly [number, number, number], readonly Step[]]
-    // Format 5 has no blocks.
-    | readonly [ActorRow, number, firstStep: number, nextStep: number]
-  ),
+  readonly [ActorRow, number, readonly [number, number, number], readonly Step[]],
 ];
 type BlockItem = readonly [number, readonly Step[]];
 type HistoryItem = readonly [number, readonly [before: number, ...StoredStep]];
@@ -147,18 +143,15 @@ export class ActorTables {
         since: sinceMs,
         steps: [firstStep, nextStep],
       } = record;
-      this.adopt(actor, { row, index, sinceMs, firstStep, nextStep });
+      // Each step of a backup has an item of its own.
+      const history = { firstStep, nextStep, singleEnd: nextStep, open: [] };
+      this.#put(actor, this.get(actor), { row, index, sinceMs, ...history });
     } else if ('history' in record)
       this.#items.set(stepName(HISTORY, record.history, record.number), [
         index,
         [record.before, ...record.step],
       ]);
     else this.#items.set(OUTBOX + record.message.id, [index, [record.place, record.message]]);
-  }
-
-  /** Adds an actor from a backup or an earlier format. Each of its steps has an item of its own. */
-  adopt(name: string, actor: StoredActor): void {
-    this.#put(name, this.get(name), { ...actor, singleEnd: actor.nextStep, open: [] });
   }
 
   /** Replaces an actor, and updates the indexes. Null stands for an actor that does not exist. */
@@ -384,11 +377,8 @@ function stepRecord(history: string, [number, index, before, ...step]: Step): Ac
   return { history, number, index, before, step };
 }
 
-function actorIn([index, [row, sinceMs, steps, last]]: ActorItem): Actor {
-  if (typeof steps === 'number')
-    return actorIn([index, [row, sinceMs, [steps, last as number, last as number], []]]);
-  const [firstStep, nextStep, singleEnd] = steps;
-  return { row, index, sinceMs, firstStep, nextStep, singleEnd, open: last as readonly Step[] };
+function actorIn([index, [row, sinceMs, [firstStep, nextStep, singleEnd], open]]: ActorItem): Actor {
+  return { row, index, sinceMs, firstStep, nextStep, singleEnd, open };
 }
 
 function itemOf({ row, index, sinceMs, firstStep, nextStep, singleEnd, open }: Actor): ActorItem {

@@ -74,7 +74,7 @@ export class IdempotencyRecords {
     apply: () => Outcome,
   ): { readonly index: number; readonly outcome: Outcome } {
     const check = hash(0, request);
-    const first = this.find(once) ?? this.#unscoped(once, check);
+    const first = this.find(once);
     if (first === 'expired') return { index, outcome: refusal('the request was answered before') };
     if (first !== null)
       return check === first[2]
@@ -151,13 +151,6 @@ export class IdempotencyRecords {
         [...first.entries()],
       ] as unknown as Json);
     this.#changed.clear();
-  }
-
-  /** Up to storage format 4, the records of keys did not name their key. */
-  #unscoped(once: Once, check: number): First | null {
-    const cut = once.series.lastIndexOf('\n');
-    const first = cut < 0 ? undefined : this.#series(once.series.slice(cut + 1)).first.get(once.number);
-    return first?.[2] === check ? first : null;
   }
 
   #series(name: string): Series {

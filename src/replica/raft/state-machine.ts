@@ -33,7 +33,6 @@ import { IdempotencyRecords } from './idempotency.ts';
 import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { Origins } from './origins.ts';
 import { StateItems } from './state-items.ts';
-import { upgrade } from './upgrade.ts';
 
 /** Prefixes of items: origins by their node, and the steps of a cluster under test by their indexes. */
 const ORIGIN = 'origin/';
@@ -230,7 +229,6 @@ export class ReplicatedState {
     this.#membership = membership;
     for (const [name, value] of this.items.scan(ORIGIN))
       this.#origins.restore(name.slice(ORIGIN.length), value);
-    upgrade(this.items, this.tables);
   }
 
   /** The items of all registers, by their names. It reads them all, so it is only for tests. */

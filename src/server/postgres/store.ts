@@ -232,12 +232,11 @@ export class PostgresStore implements ActorStore {
   }
 
   finished(type: string, beforeMs: number, limit: number, done: Parameters<ActorStore['finished']>[3]): void {
-    // A backup of an earlier format does not say when its actors have finished, so they stay.
     const text = `
       select a.name, a.index
       from (select distinct summary from $schema.summaries where type = $1 and status = 'done') s, lateral (
         select name, index from $schema.actor_rows
-        where summary = s.summary and since_ms between 1 and $2 and partition = any($3) order by since_ms limit $4) a
+        where summary = s.summary and since_ms <= $2 and partition = any($3) order by since_ms limit $4) a
       limit $4`;
     const values = [
       toText(nameOf(type, '')),

@@ -74,20 +74,24 @@ it('histories of short and long steps are lists with a limit, also after a resto
   );
 });
 
-it('a history of format 5 goes on in blocks, and eight short steps make one item', () => {
+it('a restored history goes on in blocks, and eight short steps make one item', () => {
   const items = new StateItems();
   const tables = new ActorTables(items);
-  items.set('actors/t/a', [2, [rowOf(''), 0, 0, 2]]);
-  for (const step of [0, 1]) items.set(`history/t/a/${step}`, [step + 1, [step, 'c', rowOf('')[0], '[]']]);
+  tables.load({ actor: 't/a', index: 2, since: 0, steps: [0, 2], row: rowOf('') });
+  for (const number of [0, 1])
+    tables.load({
+      history: 't/a',
+      number,
+      index: number + 1,
+      before: number,
+      step: ['c', rowOf('')[0], '[]'],
+    });
   for (let index = 3; index <= 17; index += 1)
     tables.apply({ name: 't/a', timeMs: 0, row: rowOf(''), emitted: '[]', step: ['c', 16] }, index);
   expect(Array.from(tables.history('t/a', 0).steps(), ({ index }) => index)).toEqual(
     Array.from({ length: 16 }, (_, i) => i + 2),
   );
-  expect(Array.from(items.scan(''), ([name]) => name)).toEqual([
-    'actors/t/a',
-    'blocks/t/a/0',
-    'blocks/t/a/8',
-    'history/t/a/1',
-  ]);
+  expect(
+    Array.from(items.scan(''), ([name]) => name).filter((name) => /^(blocks|history)/.test(name)),
+  ).toEqual(['blocks/t/a/0', 'blocks/t/a/8', 'history/t/a/1']);
 });
