@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { MODES } from '../../machines/conflict-store/operations.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
 import { tuneHeap } from '../host/heap.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
@@ -40,6 +41,34 @@ const SERVE = command(
     '--cluster-name <name>',
     'only nodes with the same name connect to each other',
     DEFAULTS.clusterName,
+  )
+  .optionsGroup(
+    'The conflict store, whose nodes answer also when they reach no other (docs/conflict-store.md):',
+  )
+  .option(
+    '--workload <name>',
+    'lww-kv serves the conflict store (default: the Raft store)',
+    choice(['lww-kv'] as const),
+  )
+  .option(
+    '--mode <mode>',
+    `lww: the latest timestamp wins, and concurrent writes are lost\nvv: version vectors keep them as siblings (default: ${DEFAULTS.mode})`,
+    choice(MODES),
+  )
+  .option(
+    '--clock-offset-ms <n>',
+    'skew the clock of this node, for experiments; may be negative',
+    number(-1e15, 1e15),
+  )
+  .option(
+    '--gossip-interval-ms <n>',
+    `interval between comparisons with each other node (default: ${DEFAULTS.gossipIntervalMs})`,
+    amount,
+  )
+  .option(
+    '--tombstone-grace-ms <n>',
+    `shortest time to remember a deletion (default: ${DEFAULTS.tombstoneGraceMs})`,
+    number(0, 1e15),
   )
   .optionsGroup('Actors in PostgreSQL, on as many workers as you start (docs/postgres.md):')
   .option(
@@ -101,6 +130,7 @@ Examples:
   npx actorum serve --actors order.ts \\
     --id n2 --join http://127.0.0.1:7070 --http 127.0.0.1:7072                    add a second one
   npx actorum serve --actors order.ts --store postgres://localhost/shop           a worker on PostgreSQL
+  npx actorum serve --workload lww-kv --mode vv                                   the conflict store, with siblings
 
   npx actorum serve --id n1 --cluster n1=10.0.0.1:7071,n2=10.0.0.2:7071,n3=10.0.0.3:7071 --http 10.0.0.1:7070 \\
     --tls-cert n1.pem --tls-key n1-key.pem --tls-ca ca.pem                        one of three machines (docs/deploy.md)`,
@@ -119,7 +149,9 @@ export function readServeOptions(args: readonly string[], environment: NodeJS.Pr
   const { operands, config, actors = [], tlsCert: cert, tlsKey: key, tlsCa: ca, ...fields } = given;
   // `checkOptions` says which of the three is missing.
   const tls = (cert ?? key ?? ca) === undefined ? undefined : ({ cert, key, ca } as NodeOptions['tls']);
-  return { ...checkOptions({ ...fields, tls }, flagOf), actors };
+  // The modules are loaded later. `checkOptions` needs to know only whether there are any.
+  const machines = actors.length === 0 ? undefined : {};
+  return { ...checkOptions({ ...fields, tls, actors: machines }, flagOf), actors };
 }
 
 /** `n1=10.0.0.1:7071,n2=10.0.0.2:7071`. */
@@ -244,7 +276,7 @@ async function printWelcome(options: ServeOptions, serving: Serving): Promise<vo
   process.stdout.write(`${id} is ready at ${url} and keeps its data in ${store}
 The console is at ${url}/ui/
 
-Try:${actors}${node === undefined ? `\n  ${curl} ${url}/members` : keys}
+Try:${actors}${options.postgres === null ? keys : `\n  ${curl} ${url}/members`}
 
 Ctrl-C stops it.
 `);

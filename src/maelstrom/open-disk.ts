@@ -42,14 +42,16 @@ export function volatileStorage(): NodeStorage {
  * Opens a data directory for this process alone.
  *
  * @param warn receives a line for each damaged record that had an intact copy
+ * @param accept sees the superblock before anything is written, and may throw
  * @throws StorageError if the directory is in use, damaged, or not a node's; the message says what to do
  */
 export async function directoryStorage(
   path: string,
   workload: Workload,
   warn: (text: string) => void,
+  accept?: (superblock: Superblock) => void,
 ): Promise<NodeStorage> {
-  const { engine, close } = await partOfPackage(() => openDirectory(path));
+  const { engine, close } = await partOfPackage(() => openDirectory(path, accept));
   const codec = new CheckedRecords();
   let found: Found;
   try {
@@ -74,7 +76,7 @@ export async function directoryStorage(
     identity: found.superblock?.identity ?? null,
     open(node, cluster, opened) {
       try {
-        checkWorkload(found, workload);
+        if (found.superblock !== null) checkWorkload(found.superblock, workload);
         openDisk(engine, codec, found, { identity: { node, cluster }, nowMs: wallMs() }, (result) => {
           if (!('disk' in result)) return opened(result);
           disk = result.disk;
@@ -100,6 +102,7 @@ export async function directoryStorage(
 /**
  * Opens a data directory for a command.
  * @param option what errors call the directory
+ * @param refusesAtOnce a directory of another workload gives null, and stays unchanged. Otherwise `open` refuses it
  * @returns null if the data is damaged; the log says what to do
  * @throws UsageError if the directory cannot be used at all, or another process uses it
  */
@@ -107,10 +110,11 @@ export async function openStorage(
   dataDir: string,
   workload: Workload,
   log: Pick<Logger, 'warn' | 'error'>,
-  option = '--data-dir',
+  { option = '--data-dir', refusesAtOnce = false } = {},
 ): Promise<NodeStorage | null> {
   try {
-    return await directoryStorage(dataDir, workload, log.warn);
+    const accept = (superblock: Superblock) => checkWorkload(superblock, workload);
+    return await directoryStorage(dataDir, workload, log.warn, refusesAtOnce ? accept : undefined);
   } catch (error) {
     if (!isStorageError(error)) throw error;
     const { kind, fault, advice, message } = error;
@@ -133,15 +137,15 @@ function contentOf({ term, last, store, counters }: Superblock): string | null {
 }
 
 /** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
-function checkWorkload({ superblock }: Found, workload: Workload): void {
-  const content = superblock === null ? null : contentOf(superblock);
+function checkWorkload(superblock: Superblock, workload: Workload): void {
+  const content = contentOf(superblock);
   const expected =
     workload in HANDLERS ? `data of ${workload}` : workload === 'lww-kv' ? CONFLICT_STORE : LOG;
   if (content === null || content === expected) return;
   throw new StorageError(
     'identity',
-    `the directory holds ${content}, and this node was started with --workload ${workload}`,
-    'start it with the workload that wrote the directory, or give it its own directory',
+    `the directory holds ${content}, and this node needs ${expected}`,
+    'start it with the options of the node that wrote the directory, such as --workload, or give it its own directory',
   );
 }
 

@@ -69,7 +69,7 @@ export function checkToken(
 }
 
 /** The headers of answers that pages of other origins may read. */
-const EXPOSED = 'ETag, Actorum-Index, Actorum-Forwarded, Retry-After, WWW-Authenticate, Allow';
+const EXPOSED = 'ETag, Actorum-Index, Actorum-Mode, Actorum-Forwarded, Retry-After, WWW-Authenticate, Allow';
 /** Chromium keeps the answer to a preflight request for at most two hours. */
 const PREFLIGHT_SECONDS = 7200;
 

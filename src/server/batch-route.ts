@@ -24,6 +24,7 @@ export const CALL_HEADERS: readonly string[] = [
   'if-match',
   'if-none-match',
   'actorum-index',
+  'actorum-context',
   'content-type',
   'traceparent',
 ];

@@ -40,6 +40,11 @@ export function malformed(text: string): HttpError {
   return new HttpError(400, ERROR.malformedRequest, text);
 }
 
+/** The request belongs to another kind of store. */
+export function notSupported(text: string): HttpError {
+  return new HttpError(400, ERROR.notSupported, text);
+}
+
 export function preconditionFailed(text: string): HttpError {
   return new HttpError(412, ERROR.preconditionFailed, text);
 }

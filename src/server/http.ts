@@ -13,7 +13,6 @@ import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { type AccessOptions, checkToken, createRateLimit, originCheck, rightsOf } from './access.ts';
 import { snapshotOf } from './actor-calls.ts';
-import { addActorRoutes } from './actor-routes.ts';
 import type { ActorService } from './actor-service.ts';
 import { type Authorize, askerOf } from './authorization.ts';
 import { addBatchRoute } from './batch-route.ts';
@@ -23,7 +22,7 @@ import { wantsEvents } from './headers.ts';
 import { createMetrics } from './metrics.ts';
 import { OpenResponses } from './open-responses.ts';
 import { RequestLog } from './request-log.ts';
-import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
+import { addResource, type Backend, type OpenBackend, type RouteContext } from './route-context.ts';
 
 /** The HTTP interface of a node, for applications and operators. */
 
@@ -159,8 +158,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     failureOf,
     ...checksOf(access, hookOf, backend.actors),
   };
-  const all = addRoutes(routes, () => {
-    addActorRoutes(routes);
+  const all = addRoutes(routes, backend, () => {
     addConsoleRoutes(routes);
     backend.addRoutes(routes);
     addBatchRoute(routes, { admit, answered: metrics.answered });
@@ -220,7 +218,7 @@ function checksOf(
 }
 
 /** Adds routes, and the OpenAPI document about them. Returns them all. */
-function addRoutes(routes: RouteContext, add: () => void): HttpServer['routes'] {
+function addRoutes(routes: RouteContext, backend: Backend, add: () => void): HttpServer['routes'] {
   const all: HttpServer['routes'][number][] = [];
   routes.app.addHook('onRoute', ({ method, url }) => {
     // A list of methods belongs to the answer 405.
@@ -228,7 +226,7 @@ function addRoutes(routes: RouteContext, add: () => void): HttpServer['routes'] 
   });
   add();
   addResource(routes, '/openapi.json', {
-    GET: async () => (await import('./openapi.ts')).documentOf(all, routes.actors.types),
+    GET: async () => (await import('./openapi.ts')).documentOf(all, routes.actors.types, backend.operations),
   });
   return all;
 }

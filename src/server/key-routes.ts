@@ -14,6 +14,7 @@ import {
   changesGone,
   type HttpError,
   malformed,
+  notSupported,
   operationFailed,
   preconditionFailed,
   unavailable,
@@ -29,6 +30,7 @@ import {
   versionsIn,
   wantsEvents,
 } from './headers.ts';
+import { addRegisterRoute, type Register } from './register-route.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
 import { QUERIES } from './route-schemas.ts';
 import type { ServedNode } from './served-node.ts';
@@ -83,6 +85,16 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ch
       );
     },
   });
+
+  addRegisterRoute(routes, (key) => describeRegister(node, key));
+}
+
+async function describeRegister(node: ServedNode, key: string): Promise<Register> {
+  const { outcome } = await node.request({ type: 'read', key }, key.length + ENVELOPE_BYTES);
+  if (outcome.type !== 'read_ok') throw failure(outcome);
+  const { value, written } = outcome;
+  if (written === undefined) return { chart: 'linear-register', state: 'absent', versions: [] };
+  return { chart: 'linear-register', state: 'present', versions: [{ value, index: written }] };
 }
 
 type Query = { readonly [name: string]: string | undefined };
@@ -124,6 +136,8 @@ async function change(
   reply: FastifyReply,
   isChecked: boolean,
 ): Promise<string> {
+  if (request.headers['actorum-context'] !== undefined)
+    throw notSupported('Actorum-Context is for --workload lww-kv --mode vv; the Raft store takes If-Match');
   const ifIndex = conditionIn(request);
   const once = repetitionIn(request);
   queryIn(request, []);

@@ -1,5 +1,4 @@
 import { type Observable, Subject } from 'rxjs';
-import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation } from '../../machines/operations.ts';
 import { isMember } from '../../machines/raft/membership.ts';
 import type { RaftSettings } from '../../machines/raft/settings.ts';
@@ -8,18 +7,18 @@ import type { Sandbox } from '../actors/ports.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
 import { freshSeed, randomId } from '../host/entropy.ts';
 import type { Line } from '../host/lines.ts';
-import { decode, encodeForPipe, LIN_KV } from '../protocol/codec.ts';
+import { timed } from '../host/timed-disk.ts';
+import { LIN_KV } from '../protocol/codec.ts';
 import { type OpenedDisk, Streams } from '../replica/replica.ts';
-import { emit, listen } from '../runtime/chart-actor.ts';
+import { listen } from '../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
-import { FORMAT } from '../storage/superblock.ts';
+import { PeerWire } from '../stores/peer-wire.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
 import { ActorMonitor } from './actor-monitor.ts';
 import type { Answer } from './actor-service.ts';
 import { CLIENT, ClusterNode } from './node.ts';
 import type { Invitation, Measurement, ServedNode } from './served-node.ts';
-import { timed } from './timed-disk.ts';
 
 export type NetworkNodeOptions = {
   readonly id: string;
@@ -49,25 +48,19 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly applied: Observable<unknown>;
   readonly #options: NetworkNodeOptions;
   readonly #streams: Streams;
-  readonly #tracers: Set<Tracer>;
+  readonly #wire: PeerWire;
   readonly #timers: NamedTimers;
-  readonly #reported = new Set<string>();
   /** Calls that wait until an index is applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, sandbox, maxPromises, settings } = options;
-    const [streams, syncs, tracers] = [new Streams(), new Subject<number>(), new Set<Tracer>()];
+    const [streams, syncs] = [new Streams(), new Subject<number>()];
     const timers = new NamedTimers(
       (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
       LONGEST_TRANSFER_DELAYS,
     );
-    const send = (src: string, to: string, body: Parameters<typeof encodeForPipe>[2]) => {
-      for (const tracer of tracers) tracer.sent(src, to, body as { readonly type: string });
-      // A heartbeat must not overtake entries, and a short copy must not overtake its chunk.
-      const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
-      transport.send(to, encodeForPipe(src, to, body), isOrdered);
-    };
+    const wire = new PeerWire(id, transport, LIN_KV, streams);
     const monitor = new ActorMonitor();
     super(
       id,
@@ -77,7 +70,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         nowMs: monotonicMs,
         wallMs,
         timers,
-        wire: { send },
+        wire,
         defer: afterThisTurn,
         sandbox,
         maxPromises,
@@ -99,7 +92,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     );
     this.#options = options;
     this.#streams = streams;
-    this.#tracers = tracers;
+    this.#wire = wire;
     this.#timers = timers;
     this.syncs = syncs.asObservable();
     this.measurements = monitor.measurements.asObservable();
@@ -113,10 +106,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   request(op: ClientOperation, bytes: number): Promise<Answer> {
-    for (const tracer of this.#tracers) tracer.heard(CLIENT, this.id, op);
+    for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
     return new Promise((resolve) =>
       this.ask(op, bytes, (answer) => {
-        for (const tracer of this.#tracers) tracer.sent(this.id, CLIENT, answer.outcome);
+        for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, answer.outcome);
         resolve(answer);
       }),
     );
@@ -124,32 +117,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Takes messages that have arrived together from another node. */
   receive(lines: readonly Line[], from: string): void {
-    const messages: NodeMessage[] = [];
-    for (const { text, bytes, strings } of lines) {
-      const decoded = decode(text, bytes, LIN_KV, strings);
-      if (decoded.type !== 'peer' || decoded.src !== from) continue;
-      if (decoded.message === null) {
-        this.#reportUnreadable(decoded.messageType, from);
-        continue;
-      }
-      for (const tracer of this.#tracers) {
-        const { from: _, ...body } = decoded.message;
-        tracer.heard(from, this.id, body);
-      }
-      messages.push(decoded.message);
-    }
-    this.deliver(messages);
-  }
-
-  /** The sender repeats such a message without end, so each sender and type is logged once. */
-  #reportUnreadable(type: string, from: string): void {
-    const [what, sender] = [type === 'snapshot.request' ? 'a snapshot' : type, JSON.stringify(from)];
-    const text =
-      `ignored ${what} from ${sender}, because this node cannot read it. This node reads up to storage format ${FORMAT}. ` +
-      `If ${sender} runs a later version of actorum, upgrade this node`;
-    if (this.#reported.has(text)) return;
-    this.#reported.add(text);
-    emit(this.#streams.notices, { kind: 'unreadable message', text });
+    this.deliver(this.#wire.decode(lines, from));
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
@@ -164,12 +132,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   trace(tracer: Tracer): () => void {
-    const steps = this.#streams.steps.subscribe((step) => tracer.step(this.id, step));
-    this.#tracers.add(tracer);
-    return () => {
-      steps.unsubscribe();
-      this.#tracers.delete(tracer);
-    };
+    return this.#wire.trace(tracer);
   }
 
   peers(): readonly PeerState[] {

@@ -9,6 +9,7 @@ import {
   HEADERS,
   OPERATIONS,
   type Operation,
+  type Operations,
   PARAMETERS,
   type Schema,
 } from './route-schemas.ts';
@@ -17,15 +18,17 @@ import {
 export function documentOf(
   routes: readonly { readonly method: string; readonly url: string }[],
   types: ActorTypes,
+  overrides: Operations = {},
 ): object {
   const paths: { [path: string]: { [method: string]: object } } = {};
   const schemas: { [name: string]: Schema } = { ...COMPONENTS };
+  const operations = { ...OPERATIONS, ...overrides };
   const add = (path: string, method: string, operation: Operation) => {
     paths[path] = { ...paths[path], [method.toLowerCase()]: described(path, operation) };
   };
   for (const { method, url } of routes) {
-    const path = url.replace(/:(\w+)/g, '{$1}').replace('*', url.startsWith('/kv') ? '{key}' : '{id}');
-    for (const operation of OPERATIONS[`${method} ${url}`] ?? []) {
+    const path = url.replace(/:(\w+)/g, '{$1}').replace('*', url.startsWith('/actors') ? '{id}' : '{key}');
+    for (const operation of operations[`${method} ${url}`] ?? []) {
       add(path + (operation.suffix ?? ''), method, operation);
       if (url !== '/actors/:type/*') continue;
       // OpenAPI prefers a concrete path to one with a placeholder, so each type needs all its operations.

@@ -2,12 +2,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import type { AnyStateMachine } from 'xstate';
+import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { MAX_PROMISES } from '../actors/sources.ts';
 import { randomId } from '../host/entropy.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { readClientTokens } from '../host/token.ts';
+import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import type { Authorize } from './authorization.ts';
@@ -34,6 +36,16 @@ export type NodeOptions = {
   readonly cluster?: { readonly [node: string]: string } | undefined;
   /** Become a member of a running cluster, through the HTTP address of any member. */
   readonly join?: string | undefined;
+  /** Serve the conflict store instead of Raft: each node answers by itself. See docs/conflict-store.md. */
+  readonly workload?: 'lww-kv' | undefined;
+  /** `lww` (default): the latest timestamp wins, and concurrent writes are lost. `vv`: they stay as siblings. */
+  readonly mode?: Mode | undefined;
+  /** Skews the clock of this node of the conflict store, for experiments. It may be negative. */
+  readonly clockOffsetMs?: number | undefined;
+  /** The interval between comparisons with each other node of the conflict store; 500 by default. */
+  readonly gossipIntervalMs?: number | undefined;
+  /** The shortest time for which the conflict store remembers a deletion; an hour by default. */
+  readonly tombstoneGraceMs?: number | undefined;
   /** The directory for durable state; `actorum-data/<id>` by default. */
   readonly dataDir?: string | undefined;
   /** The machines that the cluster runs, by the names of their types. A list has several versions of one type. */
@@ -82,7 +94,12 @@ export const DEFAULTS = {
   electionTimeoutMs: DEFAULT_LIMITS.electionTimeoutMs,
   heartbeatMs: DEFAULT_LIMITS.heartbeatMs,
   maxPromises: MAX_PROMISES,
+  mode: 'lww',
+  gossipIntervalMs: 500,
+  tombstoneGraceMs: 3_600_000,
 } as const;
+
+const YEAR_MS = 365 * 24 * 60 * 60 * 1000;
 
 /** The message of each schema says what the option takes. */
 const text = (takes: string, fits = (given: string) => given !== '') =>
@@ -131,6 +148,12 @@ const FIELDS = {
     ),
   ),
   join: v.optional(text('the HTTP address of a node, such as http://127.0.0.1:7070', isHttpUrl)),
+  workload: v.optional(v.literal('lww-kv', 'lww-kv; leave it out for the Raft store')),
+  mode: v.optional(v.picklist(MODES, inWords(MODES))),
+  // A timestamp before 1970 is not valid.
+  clockOffsetMs: v.optional(wholeNumber(50 * YEAR_MS, -50 * YEAR_MS)),
+  gossipIntervalMs: v.optional(wholeNumber(3_600_000)),
+  tombstoneGraceMs: v.optional(wholeNumber(YEAR_MS, 0)),
   dataDir: v.optional(text('the path of a directory')),
   actors: v.optional(v.custom(isRecord, 'machines by the names of their types, such as { order }')),
   http: v.optional(address, DEFAULTS.http),
@@ -168,6 +191,7 @@ export type ServeOptions = ReturnType<typeof checkOptions>;
 /** @throws UsageError that names the option, its value and what is allowed */
 export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => field) {
   const given = fieldsOf(options, nameOf);
+  const conflict = checkConflictStore(given, nameOf);
   const { id, electionTimeoutMs, heartbeatMs } = given;
   if (given.join !== undefined && given.cluster !== undefined) {
     throw new UsageError(
@@ -219,6 +243,8 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     id,
     /** Null for the embedded Raft store. */
     postgres,
+    /** Null unless the node serves the conflict store. */
+    conflict,
     members,
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
     dataDir: given.dataDir ?? join('actorum-data', id),
@@ -288,6 +314,37 @@ function fieldsOf(options: NodeOptions, nameOf: NameOf): Fields {
     `there is no option ${unknown}`,
     `the options are ${inWords(Object.keys(FIELDS), 'and')}`,
   );
+}
+
+/**
+ * @returns null for another store
+ * @throws UsageError for an option that belongs to another store
+ */
+function checkConflictStore(given: Fields, nameOf: NameOf): ConflictSettings | null {
+  const isGiven = (field: keyof Fields) => given[field] !== undefined;
+  const workload = `${nameOf('workload')} lww-kv`;
+  if (given.workload === undefined) {
+    const stray = (['mode', 'clockOffsetMs', 'gossipIntervalMs', 'tombstoneGraceMs'] as const).find(isGiven);
+    if (stray === undefined) return null;
+    throw new UsageError(`${nameOf(stray)} is for the conflict store`, `add ${workload}, or leave it out`);
+  }
+  const stray =
+    (['actors', 'store', 'join', 'stepTimeoutMs'] as const).find(isGiven) ??
+    (['electionTimeoutMs', 'heartbeatMs', 'maxPromises'] as const).find(
+      (field) => given[field] !== DEFAULTS[field],
+    );
+  if (stray !== undefined) {
+    throw new UsageError(
+      `${nameOf(stray)} and ${workload} exclude each other`,
+      `leave one out: the conflict store has no actors and no leader, keeps its keys on disk, and needs all its nodes in ${nameOf('cluster')}`,
+    );
+  }
+  return {
+    mode: given.mode ?? DEFAULTS.mode,
+    clockOffsetMs: given.clockOffsetMs ?? 0,
+    gossipIntervalMs: given.gossipIntervalMs ?? DEFAULTS.gossipIntervalMs,
+    tombstoneGraceMs: given.tombstoneGraceMs ?? DEFAULTS.tombstoneGraceMs,
+  };
 }
 
 /** @throws UsageError for an option that belongs to the other store */

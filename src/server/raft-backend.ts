@@ -1,6 +1,7 @@
 import { nameOf } from '../actors/record.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { backupPages } from '../replica/raft/backup.ts';
+import { addActorRoutes } from './actor-routes.ts';
 import { type ActorService, firstPage } from './actor-service.ts';
 import { addBackupRoutes, type BackupStore } from './backup-routes.ts';
 import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
@@ -24,10 +25,14 @@ export function raftBackend(node: ServedNode): OpenBackend {
     return {
       actors: serviceOf(node, actorStreams),
       addRoutes(routes) {
+        addActorRoutes(routes);
         addKeyRoutes(routes, node, streams);
         addOperatorRoutes(routes, node);
         addBackupRoutes(routes, backupStoreOf(node));
-        addTraceRoute(routes, node);
+        addTraceRoute(routes, node, () => {
+          const { voters, learners } = node.status().membership;
+          return [...voters, ...learners];
+        });
       },
       addMetrics: (registry) => addRaftMetrics(registry, node, () => streams.size + actorStreams.size),
       forwards: () => node.status().role !== 'leader',

@@ -7,6 +7,7 @@ import type { ActorService } from './actor-service.ts';
 import type { Ask, Question } from './authorization.ts';
 import { HttpError } from './errors.ts';
 import type { OpenResponses } from './open-responses.ts';
+import type { Operations } from './route-schemas.ts';
 
 /** What the routes of a resource need. */
 export type RouteContext = {
@@ -30,7 +31,9 @@ export type RouteContext = {
 /** The part of the HTTP interface that depends on the store. */
 export type Backend = {
   readonly actors: ActorService;
-  /** Adds all but `/actors` and `/metrics`. */
+  /** What OpenAPI says about the routes that differ from those of the Raft store. */
+  readonly operations?: Operations;
+  /** Adds all but the console, `/batch` and `/metrics`. */
   addRoutes(routes: RouteContext): void;
   addMetrics(registry: Registry): void;
   /** Whether this node passes changes on to another one, which a client could ask directly. */

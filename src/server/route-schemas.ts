@@ -1,3 +1,5 @@
+import type { Mode } from '../../machines/conflict-store/operations.ts';
+
 /**
  * The schemas of the routes, in JSON Schema 2020-12 and the terms of OpenAPI 3.1. The routes take the names of their
  * parameters from here, and `openapi.ts` makes the document.
@@ -60,6 +62,7 @@ const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 export const QUERIES = {
   key: ['since'],
   keys: ['prefix', 'limit', 'after', 'since'],
+  conflictKeys: ['prefix', 'limit', 'after'],
   actor: ['state', 'tag', 'status', 'wait', 'since'],
   history: ['limit', 'after'],
   list: [...FILTERS, 'limit', 'after', 'count', 'stored'],
@@ -71,6 +74,8 @@ export const HEADERS = {
   'If-Match': 'Only if the latest change has this ETag',
   'If-None-Match': '`*`: only if it does not exist',
   'Actorum-Index': 'Any node that has applied this index may answer',
+  'Actorum-Context':
+    'The `context` of an answer about this key. The change replaces the versions that it has seen',
 } as const;
 
 const CHANGE = ['Idempotency-Key', 'If-Match', 'If-None-Match'] as const;
@@ -105,7 +110,13 @@ export const COMPONENTS = {
   }),
   Error: fields(
     { code: INDEX, text: TEXT, applied: { enum: [false, 'unknown'] } },
-    { value: STATE_VALUE, takes: NAMES, path: PATH, issues: listOf(fields({ path: PATH, message: TEXT })) },
+    {
+      value: STATE_VALUE,
+      takes: NAMES,
+      context: TEXT,
+      path: PATH,
+      issues: listOf(fields({ path: PATH, message: TEXT })),
+    },
   ),
 };
 
@@ -136,7 +147,9 @@ const repair = (name: string, summary: string, body: Schema = fields({})): Opera
 });
 
 /** The operations of each route, by its method and its URL in the router. */
-export const OPERATIONS: { readonly [route: string]: readonly Operation[] } = {
+export type Operations = { readonly [route: string]: readonly Operation[] };
+
+export const OPERATIONS: Operations = {
   'GET /actors/:type/*': [
     {
       id: 'getActor',
@@ -273,6 +286,20 @@ export const OPERATIONS: { readonly [route: string]: readonly Operation[] } = {
       media: EVENTS,
     },
   ],
+  'GET /registers/*': [
+    {
+      id: 'getRegister',
+      summary: 'The chart of a key, its state and its versions',
+      answer: fields(
+        {
+          chart: TEXT,
+          state: TEXT,
+          versions: listOf(fields({ value: ANY }, { index: INDEX, ts: NUMBER, vector: OBJECT })),
+        },
+        { context: TEXT },
+      ),
+    },
+  ],
   'GET /health': [{ id: 'getHealth', summary: 'Whether the node works', answer: OBJECT }],
   'GET /ready': [{ id: 'getReady', summary: 'Whether the node can serve requests', answer: OBJECT }],
   'GET /metrics': [{ id: 'getMetrics', summary: 'Metrics for Prometheus', media: 'text/plain' }],
@@ -315,3 +342,37 @@ export const OPERATIONS: { readonly [route: string]: readonly Operation[] } = {
   ],
   'GET /trace': [{ id: 'trace', summary: 'All that the node does from now on', media: 'application/jsonl' }],
 };
+
+const SIBLINGS = { values: listOf(ANY), conflict: FLAG, context: TEXT };
+
+/** The operations of the conflict store that differ from those of the Raft store. */
+export function conflictOperations(mode: Mode): Operations {
+  const { headers, read, item, written, deleted } = {
+    lww: {
+      headers: [] as const,
+      read: ANY,
+      item: { value: ANY, ts: NUMBER },
+      written: { ts: NUMBER },
+      deleted: { ts: NUMBER },
+    },
+    vv: {
+      headers: ['Actorum-Context'] as const,
+      read: fields(SIBLINGS),
+      item: SIBLINGS,
+      written: { context: TEXT },
+      deleted: { context: TEXT, remaining: INDEX },
+    },
+  }[mode];
+  const page = fields({ items: listOf(fields({ key: TEXT, ...item })), next: orNull(TEXT) });
+  const members = fields({ store: TEXT, mode: TEXT, nodes: NAMES, unreachable: NAMES });
+  return {
+    'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key, as this node has it', answer: read }],
+    'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers, body: ANY, answer: fields(written) }],
+    'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers, answer: fields(deleted) }],
+    'GET /kv': [
+      { id: 'listKeys', summary: 'Lists the keys of this node', query: QUERIES.conflictKeys, answer: page },
+    ],
+    'GET /members': [{ id: 'getMembers', summary: 'The nodes of the cluster', answer: members }],
+    'POST /members': [],
+  };
+}

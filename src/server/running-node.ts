@@ -8,14 +8,14 @@ import type { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
 import type { OpenBackend } from './route-context.ts';
 
-/** What a node of the Raft store and a worker on PostgreSQL have in common. */
+/** What the nodes of all stores have in common. */
 
 /** A node with its HTTP server. */
 export type Serving = Omit<HttpServer, 'close'> & {
   readonly id: string;
   /** Where it keeps its data, for people. */
   readonly store: string;
-  /** Left out on PostgreSQL. */
+  /** Only in the Raft store. */
   readonly node?: NetworkNode;
   /** Emits why the node cannot go on. */
   readonly failures: Observable<string>;

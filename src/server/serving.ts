@@ -9,10 +9,12 @@ import { httpTransport } from '../maelstrom/admin/http-transport.ts';
 import { type NodeStorage, openStorage } from '../maelstrom/open-disk.ts';
 import { identityOf } from '../replica/cluster-identity.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
+import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
+import { conflictBackend } from './conflict-backend.ts';
 import { fetchInvitation, joinCluster, NoAnswer } from './joining.ts';
 import { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
@@ -42,7 +44,11 @@ export async function serve(
     const { serveOnPostgres } = await import('./postgres/serving.ts');
     return serveOnPostgres({ ...options, postgres }, types, log, ownsProcess);
   }
-  const storage = await openStorage(options.dataDir, 'ryw-kv', log, options.nameOf('dataDir'));
+  if (options.conflict !== null) return serveConflictStore(options, options.conflict, log);
+  const storage = await openStorage(options.dataDir, 'ryw-kv', log, {
+    option: options.nameOf('dataDir'),
+    refusesAtOnce: true,
+  });
   if (storage === null) return null;
   const { id, members, joinUrl, tls, tokens, settings, nameOf } = options;
   const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
@@ -143,6 +149,63 @@ export async function serve(
       await httpServer.close();
       await stop();
     },
+  };
+}
+
+/** Starts a node of the conflict store. It is ready at once, because it needs no other node. @see serve */
+async function serveConflictStore(
+  options: ServeOptions,
+  settings: ConflictSettings,
+  log: Logger,
+): Promise<Serving | null> {
+  const { id, members, dataDir, nameOf } = options;
+  const storage = await openStorage(dataDir, 'lww-kv', log, {
+    option: nameOf('dataDir'),
+    refusesAtOnce: true,
+  });
+  if (storage === null) return null;
+  // Members cannot change. So the directory refuses other ones, and supplies its own if the options name none.
+  const nodes =
+    Object.keys(members).length === 0 ? (storage.identity?.cluster ?? [id]) : namesOf(members, id);
+  const disk = await open(storage, id, nodes, log);
+  if (disk === null) return null;
+  // The transport refuses a peer with another name, and logs both names.
+  const clusterName = `${options.clusterName} (lww-kv in mode ${settings.mode} on ${nodes.toSorted().join(', ')})`;
+  let node: ConflictNode | null = null;
+  const transport = await openTransport(options, members, {
+    id,
+    cluster: clusterName,
+    onMessages: (lines, from) => node?.receive(lines, from),
+    onWarning: log.warn,
+    onInfo: log.info,
+  }).catch(async (error) => {
+    await storage.close();
+    throw error;
+  });
+  const running = new ConflictNode({ ...settings, id, nodes, clusterName, storage: disk, transport });
+  node = running;
+  running.notices.subscribe((notice) => logNotice(log, notice));
+  const otherMode = settings.mode === 'lww' ? 'vv' : 'lww';
+  if (running.hasKeys(otherMode))
+    log.warn(
+      `${dataDir} has keys of mode ${otherMode}, which clients see only with ${nameOf('mode')} ${otherMode}`,
+    );
+  const stop = async () => {
+    await running.close();
+    await transport.close();
+    await storage.close();
+  };
+  const httpServer = await openInterface(options, conflictBackend(running), log).catch(async (error) => {
+    await stop();
+    throw error;
+  });
+  return {
+    ...httpServer,
+    id,
+    store: dataDir,
+    failures: running.failures,
+    ready: async () => running.failure,
+    close: () => httpServer.close().then(stop),
   };
 }
 
@@ -253,6 +316,7 @@ function invitationIn(dataDir: string): Invitation | null {
   }
 }
 
+/** @returns null if the directory belongs to another node or cluster, or has failed. It is closed then */
 function open(
   storage: NodeStorage,
   id: string,
@@ -263,7 +327,7 @@ function open(
     storage.open(id, voters, (result) => {
       if ('disk' in result) return resolve(result);
       log.error('refusal' in result ? result.refusal : result.text);
-      resolve(null);
+      resolve(storage.close().then(() => null));
     });
   });
 }

@@ -4,13 +4,19 @@ import { packageVersion } from '../host/package.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../trace/format.ts';
 import { Tracer } from '../trace/tracer.ts';
 import { addResource, type RouteContext } from './route-context.ts';
-import type { ServedNode } from './served-node.ts';
 
 /** If more bytes than this wait for a reader, further records are dropped, and counted. */
 const UNREAD_LIMIT_BYTES = 4 * 1024 * 1024;
 
-/** `/trace`: everything that this node does from now on, as docs/trace.md describes it. `actorum inspect` reads it. */
-export function addTraceRoute(routes: RouteContext, node: ServedNode): void {
+/**
+ * `/trace`: everything that this node does from now on, as docs/trace.md describes it. `actorum inspect` reads it.
+ * @param members returns the names of the cluster's nodes
+ */
+export function addTraceRoute(
+  routes: RouteContext,
+  node: { trace(tracer: Tracer): () => void },
+  members: () => readonly string[],
+): void {
   const { closing } = routes;
   addResource(
     routes,
@@ -28,7 +34,6 @@ export function addTraceRoute(routes: RouteContext, node: ServedNode): void {
           connection: 'close',
         });
         const startMs = monotonicMs();
-        const { voters, learners } = node.status().membership;
         const header: TraceHeader = {
           format: TRACE_FORMAT,
           version: TRACE_VERSION,
@@ -36,7 +41,7 @@ export function addTraceRoute(routes: RouteContext, node: ServedNode): void {
           ran: 'serve',
           command: 'actorum serve',
           seed: 0,
-          nodes: [...voters, ...learners].sort(),
+          nodes: members().toSorted(),
           time: 'real',
           startedAtMs: wallMs(),
           charts: catalogue.map(({ machine }) => machine.id),

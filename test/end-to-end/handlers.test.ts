@@ -152,9 +152,7 @@ it.runIf(SOAK)('a data directory belongs to one workload', async () => {
     const node = new NodeProcess([...as(workload), ...directory]);
     node.init();
     await node.end();
-    expect(node.log).toContain(
-      `holds data of txn-rw-register, and this node was started with --workload ${workload}`,
-    );
+    expect(node.log).toContain('holds data of txn-rw-register, and this node needs ');
   }
 });
 

@@ -43,6 +43,7 @@ describe('the import rules', () => {
     ['src/cli/down.ts', "import '../runtime/a.ts'; import 'node:fs'; import 'listed';", null],
     ['src/testing/faults/up.ts', "export * from '../simulator/a.ts';", 'testing-layers'],
     ['src/ui/charts/up.ts', "import '../play/a.ts';", 'ui-layers'],
+    ['src/stores/conflict/other.ts', "import '../raft/a.ts';", 'independent-stores'],
     ['src/attic/box.ts', '', 'known-folders'],
     ['src/testing/box.ts', '', 'known-folders'],
     ['src/server/egg.ts', "import type { Hen } from './hen.ts';", 'no-cycles'],
@@ -64,7 +65,10 @@ describe('the import rules', () => {
   const FILES = {
     ...Object.fromEntries(PLANTED),
     ...Object.fromEntries(
-      ['runtime', 'host', 'cli', 'testing/simulator', 'ui/play'].map((folder) => [`src/${folder}/a.ts`, '']),
+      ['runtime', 'host', 'cli', 'stores/raft', 'testing/simulator', 'ui/play'].map((folder) => [
+        `src/${folder}/a.ts`,
+        '',
+      ]),
     ),
     'src/server/hen.ts': "import type { Egg } from './egg.ts';",
     'machines/json.ts': '',

@@ -37,5 +37,10 @@ export async function connectHttp(address: HttpAddress): Promise<Transport> {
       `${address.url} is a worker on PostgreSQL, and admin is for the Raft store`,
       `workers join and leave by themselves, and GET ${address.url}/members lists them`,
     );
+  if (body.store === 'conflict')
+    throw new UsageError(
+      `${address.url} is a node of the conflict store, and admin is for the Raft store`,
+      `its nodes are fixed and have no leader, and GET ${address.url}/members lists them`,
+    );
   return httpTransport(address);
 }

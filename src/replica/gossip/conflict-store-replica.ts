@@ -54,6 +54,21 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     return this.gossip.items.versions(name);
   }
 
+  /** The name of this node in version vectors. It stays the same as long as the node has its disk. */
+  get incarnationId(): string {
+    return this.counters.life;
+  }
+
+  /** The number of keys in both modes, tombstones included. */
+  get size(): number {
+    return this.gossip.items.size;
+  }
+
+  /** The canonical texts of the keys of one mode, in no particular order. Some have only a tombstone. */
+  names(mode: Mode): Generator<string, void> {
+    return this.gossip.items.names(mode);
+  }
+
   protected override merge(item: Item): void {
     if (item.kind === 'lww') this.#registers.mergeEntry(item.name, item.entry);
     else if (item.kind === 'vv') this.#registers.mergeVersions(item.name, item.versions);

@@ -128,6 +128,11 @@ export class Items {
     this.shared.delete(id);
   }
 
+  /** The names of the items of one kind, without those set aside, in no particular order. */
+  *names(kind: Item['kind']): Generator<string, void> {
+    for (const [id] of this.shared.entries()) if (kindOf(id) === kind) yield nameOf(id);
+  }
+
   /** All items, including those set aside, in no particular order. */
   *[Symbol.iterator](): Iterator<Item> {
     for (const [id, text] of this.shared.entries()) yield readItem(id, text);

@@ -16,7 +16,7 @@ import { idOf } from './items.ts';
 const REPLY_TIMEOUT_INTERVALS = 4;
 /** How many answers may wait for the disk. Further requests are refused before they have any effect. */
 const MAX_HELD_BACK = 10_000;
-const OVERLOADED: ClientOutcome = {
+export const OVERLOADED: ClientOutcome = {
   type: 'error',
   code: ERROR.temporarilyUnavailable,
   text: `${MAX_HELD_BACK} requests are waiting for the disk of this node already; try again later, or ask another node`,

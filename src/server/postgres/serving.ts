@@ -13,6 +13,7 @@ import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../../tran
 import { openTcp, type TcpOptions } from '../../transport/tcp.ts';
 import { UsageError } from '../../util/usage.ts';
 import { ActorMonitor } from '../actor-monitor.ts';
+import { addActorRoutes } from '../actor-routes.ts';
 import { addBackupRoutes } from '../backup-routes.ts';
 import { HttpError, unavailable } from '../errors.ts';
 import { addActorMetrics, addPeerMetrics, metricsIn } from '../metrics.ts';
@@ -215,6 +216,7 @@ function backendOf(parts: Parts): OpenBackend {
         },
       },
       addRoutes(routes) {
+        addActorRoutes(routes);
         addWorkerRoutes(routes, parts);
         addBackupRoutes(routes, backupStore(database, cluster));
       },
@@ -280,7 +282,8 @@ function addWorkerRoutes(routes: RouteContext, { id, worker, router }: Parts): v
     );
   };
   const keys = lacking('keys are a feature');
-  for (const url of ['/kv', '/kv/*']) addResource(routes, url, { GET: keys, PUT: keys, DELETE: keys });
+  for (const url of ['/kv', '/kv/*', '/registers/*'])
+    addResource(routes, url, { GET: keys, PUT: keys, DELETE: keys });
   const raft = lacking('this is a route');
   for (const url of ['/leader', '/peers', '/trace']) addResource(routes, url, { GET: raft, POST: raft });
 }

@@ -13,6 +13,7 @@ const LAYERS = [
   'transport',
   'trace',
   'maelstrom',
+  'stores',
   'server',
   'testing',
   'ui',
@@ -72,6 +73,12 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   ...ordered('layers', 'src', LAYERS),
   ...ordered('testing-layers', 'src/testing', TESTING),
   ...ordered('ui-layers', 'src/ui', UI),
+  {
+    name: 'independent-stores',
+    comment: 'move what two stores share out of their folders',
+    from: { path: '^src/stores/([^/]+)/' },
+    to: { path: '^src/stores/[^/]+/', pathNot: '^src/stores/$1/' },
+  },
   {
     name: 'no-cycles',
     comment: 'move the shared code, such as a type, into a file that imports none of them',

@@ -1,0 +1,74 @@
+import type { Json } from '../../machines/json.ts';
+import type { NodeMessage } from '../../machines/maelstrom/events.ts';
+import type { Line } from '../host/lines.ts';
+import { decode, encodeForPipe } from '../protocol/codec.ts';
+import type { Protocol } from '../protocol/messages.ts';
+import type { Streams } from '../replica/replica.ts';
+import { emit } from '../runtime/chart-actor.ts';
+import { FORMAT } from '../storage/superblock.ts';
+import type { Tracer } from '../trace/tracer.ts';
+import type { PeerTransport } from '../transport/peer-transport.ts';
+
+/** The messages between a node of `actorum serve` and its peers: encoded, validated, and recorded for `/trace`. */
+export class PeerWire {
+  readonly tracers = new Set<Tracer>();
+  readonly #id: string;
+  readonly #transport: PeerTransport;
+  readonly #protocol: Protocol;
+  readonly #streams: Streams;
+  readonly #reported = new Set<string>();
+
+  constructor(id: string, transport: PeerTransport, protocol: Protocol, streams: Streams) {
+    this.#id = id;
+    this.#transport = transport;
+    this.#protocol = protocol;
+    this.#streams = streams;
+  }
+
+  send(src: string, to: string, body: { readonly [name: string]: Json }): void {
+    for (const tracer of this.tracers) tracer.sent(src, to, body as { readonly type: string });
+    // A heartbeat must not overtake entries, and a short copy must not overtake its chunk.
+    const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
+    this.#transport.send(to, encodeForPipe(src, to, body), isOrdered);
+  }
+
+  /** Returns the valid messages among lines that have arrived together from another node. */
+  decode(lines: readonly Line[], from: string): NodeMessage[] {
+    const messages: NodeMessage[] = [];
+    for (const { text, bytes, strings } of lines) {
+      const decoded = decode(text, bytes, this.#protocol, strings);
+      if (decoded.type !== 'peer' || decoded.src !== from) continue;
+      if (decoded.message === null) {
+        this.#reportUnreadable(decoded.messageType, from);
+        continue;
+      }
+      for (const tracer of this.tracers) {
+        const { from: _, ...body } = decoded.message;
+        tracer.heard(from, this.#id, body);
+      }
+      messages.push(decoded.message);
+    }
+    return messages;
+  }
+
+  /** Records all steps and messages of this node, until the returned function is called. */
+  trace(tracer: Tracer): () => void {
+    const steps = this.#streams.steps.subscribe((step) => tracer.step(this.#id, step));
+    this.tracers.add(tracer);
+    return () => {
+      steps.unsubscribe();
+      this.tracers.delete(tracer);
+    };
+  }
+
+  /** The sender repeats such a message without end, so each sender and type is logged once. */
+  #reportUnreadable(type: string, from: string): void {
+    const [what, sender] = [type === 'snapshot.request' ? 'a snapshot' : type, JSON.stringify(from)];
+    const text =
+      `ignored ${what} from ${sender}, because this node cannot read it. This node reads up to storage format ${FORMAT}. ` +
+      `If ${sender} runs a later version of actorum, upgrade this node`;
+    if (this.#reported.has(text)) return;
+    this.#reported.add(text);
+    emit(this.#streams.notices, { kind: 'unreadable message', text });
+  }
+}
