@@ -8,6 +8,9 @@ import { inBrief, type Refusal } from './request-failed.ts';
 /** The header of the session: a read shows the state at this index or later. */
 export const INDEX = 'actorum-index';
 
+/** The conflict store names its mode in this header of each answer about keys. */
+export const MODE = 'actorum-mode';
+
 /** A request that was carried out. */
 export type Reply = {
   readonly status: number;
@@ -16,6 +19,8 @@ export type Reply = {
   readonly index: number;
   /** The index of the key's latest write, from the header `ETag`; 0 without one. */
   readonly written: number;
+  /** `lww` or `vv` from the conflict store, which has no indexes: they are 0. Null from other stores. */
+  readonly mode: string | null;
 };
 
 /** A complete answer: of an HTTP request, or of one call of a batch. */
@@ -58,9 +63,11 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
   const unusable = (reason: string): Failure => {
     return { reason, status, applied: isRead ? false : 'unknown', isTransient: true };
   };
-  const isMissingKey = status === 404 && isRead && header(INDEX) !== null;
+  const mode = header(MODE);
+  const isMissingKey = status === 404 && isRead && (header(INDEX) ?? mode) !== null;
   if (status >= 300 && !isMissingKey) return refusal(request, answer);
   if (body === undefined) return unusable(`the answer is not JSON: ${inBrief(text)}`);
+  if (mode !== null) return { status, body, index: 0, written: 0, mode };
   const index = isRead ? Number(header(INDEX) ?? indexIn(body)) : indexIn(body);
   if (!Number.isSafeInteger(index) || index < 0) {
     return unusable(`the answer has no index, so it is not from a node of Actorum: ${inBrief(text)}`);
@@ -72,7 +79,7 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
   }
   // A proxy that compresses answers puts W/ before the tag.
   const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(header('etag') ?? '') ?? [];
-  return { status, body, index, written: Number(written) };
+  return { status, body, index, written: Number(written), mode };
 }
 
 /** Interprets an answer with an error status, from a node or from a proxy before it. */

@@ -3,12 +3,14 @@ import type { AnyStateMachine } from 'xstate';
 import { aborts } from './abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
+import type { Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
-import { changesOf, entriesOf, getEntry, pathOf } from './reads.ts';
+import { changesOf, entriesOf, getEntry, pathOf, toEntry } from './reads.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
+import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
 import { Watch } from './watch.ts';
 
 export type WriteOptions = CallOptions & {
@@ -17,6 +19,11 @@ export type WriteOptions = CallOptions & {
    * status 412.
    */
   readonly ifUnchanged?: Pick<Entry<unknown>, 'value' | 'index'> | undefined;
+  /**
+   * For the conflict store in mode vv: replaces the values that this context has seen, from `siblings`, `get` or `put`.
+   * Other values stay as siblings. Without a context, `put` adds a sibling, and `delete` fails.
+   */
+  readonly context?: string | undefined;
 };
 
 export type PutOptions = WriteOptions & {
@@ -45,13 +52,14 @@ export class Cluster {
    *
    * @example
    * const { value } = await cluster.get<number>('visits');
+   * @throws RequestFailed with status 409 if the key has several values in the conflict store
    */
   async get<T = unknown>(key: string, options: ReadOptions = {}): Promise<Entry<T | undefined>> {
     return (await getEntry<T>(this.#connection, key, options)).entry;
   }
 
   /**
-   * Writes a JSON value. It is applied once, even if it had to be sent several times.
+   * Writes a JSON value. It is applied once, even if it had to be sent several times. The conflict store gets it only once.
    *
    * @example
    * await cluster.put('greeting', 'hello');
@@ -65,10 +73,10 @@ export class Cluster {
     if (body === undefined || (body === 'null' && value !== null)) {
       throw new TypeError(`the value of key ${inBrief(key)} is ${String(value)}, which JSON does not have`);
     }
-    const headers = match(options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged);
+    const condition = options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged;
+    const headers = buildHeaders(condition, options.context);
     const request = { type: 'put', key, method: 'PUT', path: pathOf(key), headers, body } as const;
-    const { index } = await perform(this.#connection, request, options);
-    return { key, value, index };
+    return { key, value, ...readStamp(await perform(this.#connection, request, options)) };
   }
 
   /**
@@ -76,11 +84,52 @@ export class Cluster {
    * @throws RequestFailed with status 412 if the condition does not hold
    */
   async delete(key: string, options: WriteOptions = {}): Promise<Entry<undefined>> {
-    const { ifUnchanged } = options;
-    const headers = match(ifUnchanged);
+    const headers = buildHeaders(options.ifUnchanged, options.context);
     const request = { type: 'delete', key, method: 'DELETE', path: pathOf(key), headers } as const;
-    const { index } = await perform(this.#connection, request, options);
-    return { key, value: undefined, index };
+    const reply = await perform(this.#connection, request, options);
+    if (reply.mode === 'vv' && options.context === undefined) {
+      throw new RequestFailed(
+        { ...request, applied: false, status: 400, node: undefined, attempts: 1 },
+        'in mode vv a deletion removes only the values that its context has seen; pass the `context` of siblings or get',
+      );
+    }
+    return { key, value: undefined, ...readStamp(reply) };
+  }
+
+  /**
+   * Reads all values of a key of the conflict store (`actorum serve --workload lww-kv --mode vv`), as one node has them.
+   *
+   * @example
+   * const { values, context } = await cluster.siblings<string[]>('cart');
+   * await cluster.put('cart', [...new Set(values.flat()), 'milk'], { context });
+   * @throws RequestFailed with status 400 on any other cluster
+   */
+  siblings<T = unknown>(key: string, options: CallOptions = {}): Promise<Siblings<T>> {
+    return readSiblings(this.#connection, key, options);
+  }
+
+  /** Lists the keys of the conflict store with all their values. @see siblings @see list */
+  listSiblings<T = unknown>(options: ListOptions = {}): List<Siblings<T>> {
+    return new List(() => listSiblings<T>(this.#connection, options));
+  }
+
+  /**
+   * Reads the siblings of a key, and replaces them by one value. A concurrent write stays as a new sibling.
+   *
+   * @example
+   * await cluster.merge<string[]>('cart', (carts) => [...new Set(carts.flat())]);
+   * @param combine is called once, also with one value or none. It returns the new value; undefined deletes the values
+   * @throws RequestFailed as `siblings` and `put` do
+   */
+  async merge<T>(
+    key: string,
+    combine: (values: readonly T[]) => T | undefined | Promise<T | undefined>,
+    options: CallOptions = {},
+  ): Promise<Entry<T | undefined>> {
+    const { values, context } = await this.siblings<T>(key, options);
+    const value = await combine(values);
+    if (value === undefined) return this.delete(key, { ...options, context });
+    return this.put(key, value, { ...options, context });
   }
 
   /**
@@ -119,7 +168,8 @@ export class Cluster {
   list<T = unknown>(options: ListOptions = {}): List<Entry<T>> {
     const connection = this.#connection;
     return new List(async function* () {
-      for await (const { items } of entriesOf<T>(connection, options)) yield* items;
+      for await (const { items } of entriesOf<T>(connection, options))
+        yield* connection.mode === null ? items : items.map((item) => toEntry<T>('list', item));
     });
   }
 
@@ -185,8 +235,22 @@ export class Cluster {
   }
 }
 
-/** The condition as a header. */
-function match(entry: WriteOptions['ifUnchanged']): Record<string, string> {
-  if (entry === undefined) return {};
-  return entry.value === undefined ? { 'if-none-match': '*' } : { 'if-match': `"${entry.index}"` };
+/** The condition and the context of a change, as headers. */
+function buildHeaders(
+  entry: WriteOptions['ifUnchanged'],
+  context: string | undefined,
+): Record<string, string> {
+  const headers: Record<string, string> = {};
+  if (context !== undefined) headers['actorum-context'] = context;
+  if (entry === undefined) return headers;
+  if (entry.value === undefined) headers['if-none-match'] = '*';
+  else headers['if-match'] = `"${entry.index}"`;
+  return headers;
+}
+
+/** What identifies a change: its index, and in the conflict store its timestamp or its context. */
+function readStamp({ index, mode, body }: Reply): Pick<Entry<unknown>, 'index' | 'ts' | 'context'> {
+  if (mode === null) return { index };
+  const { ts, context } = body as { readonly ts: number; readonly context: string };
+  return mode === 'vv' ? { index, context } : { index, ts };
 }

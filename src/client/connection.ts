@@ -16,6 +16,8 @@ export class Connection {
   readonly batches = new Batches((node, request, signal) => this.send(node, request, signal));
   /** Called when the client is closed. A set costs less for each call than a listener of `closed`. */
   readonly onClose = new Set<() => void>();
+  /** The mode of the conflict store, once an answer has named it. Null for other stores. */
+  mode: string | null = null;
   readonly #closing = new AbortController();
   readonly #id = Array.from({ length: 4 }, () => randomBits().toString(36)).join('');
   #lastWrite = 0;

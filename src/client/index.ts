@@ -24,6 +24,7 @@ export type { CallOptions } from './perform.ts';
 export type { Entry, ListOptions, ReadOptions, WatchOptions } from './reads.ts';
 export type { ClusterActorRef, ConnectionState, RefSnapshot, RefusedEvent } from './ref.ts';
 export { type Issue, RequestFailed } from './request-failed.ts';
+export type { Siblings } from './siblings.ts';
 export type {
   ActorSnapshot,
   ExplainedSnapshot,

@@ -56,6 +56,8 @@ export class Nodes {
     node.failedAtMs = now;
     // Clients that failed at the same moment come back at different ones.
     node.readyAtMs = now + Math.max(leastMs, longest * (0.5 + (randomBits() % 1000) / 2000));
+    // The next request may come only after the pause.
+    this.choose(now);
   }
 
   /** Sends further requests to this node. */

@@ -1,5 +1,5 @@
 import { aborts } from './abort.ts';
-import { classify, type Failure, type Reply, unanswered } from './answers.ts';
+import { classify, type Failure, MODE, type Reply, unanswered } from './answers.ts';
 import type { Exchanged } from './batches.ts';
 import type { Connection } from './connection.ts';
 import { checkDeadline } from './options.ts';
@@ -75,6 +75,9 @@ class Lifetime {
  * recognises the repetitions of a write by their `Idempotency-Key`. Every call runs through here, so it uses no operators
  * of RxJS: they cost more than the rest of a call in a batch.
  *
+ * The conflict store recognises no repetition, and would store it as a sibling or over a later write. So a write to it
+ * goes to another node only if it was certainly not applied.
+ *
  * @param turn the request waits for this, which never rejects. The waiting time counts for its deadline
  * @throws RequestFailed when the request is refused or aborted, or when its deadline passes
  */
@@ -96,7 +99,7 @@ export async function perform(
   try {
     if (turn !== null) await lifetime.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
     // The cluster remembers a limited range of numbers, which other writes would use up while this one waits.
-    named = given.method === 'GET' ? undefined : connection.named(given);
+    named = given.method === 'GET' || connection.mode !== null ? undefined : connection.named(given);
     request = named?.request ?? given;
     while (!lifetime.isOver && last?.failure.isTransient !== false) {
       why = 'all nodes have failed recently';
@@ -110,11 +113,25 @@ export async function perform(
       const seen = connection.index;
       // A repetition goes alone, in case that another call of its batch was the slow one.
       const mayShare = attempts === 1 && options.batch && !request.isPage;
-      const answer = await lifetime.wait<Exchanged>(timeoutMs, (done) =>
+      const isUnrepeatable = request.method !== 'GET' && named === undefined;
+      const answer = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
         batches.exchange(node, request, mayShare, done),
       );
+      if (answer !== undefined && 'header' in answer && answer.header(MODE) !== null) {
+        connection.mode = answer.header(MODE);
+        if (named !== undefined) {
+          // The conflict store refuses an `Idempotency-Key`, so no attempt was applied.
+          named.end();
+          named = undefined;
+          request = given;
+          attempts = 0;
+          mayBeApplied = false;
+          continue;
+        }
+      }
       if (answer === undefined && lifetime.isOver) {
         mayBeApplied ||= request.method !== 'GET';
+        if (isUnrepeatable && !call.signal?.aborted) nodes.failed(node, startedAtMs);
         // The reason of an earlier failure says more than that the last attempt was aborted.
         last ??= { node: node.url, failure: silence(request, 'no answer') };
         break;
@@ -134,7 +151,8 @@ export async function perform(
       // The cluster decides these when it applies the request. So they hold for all earlier attempts, too.
       const isDecided = result.status === 412 || result.refusal?.takes !== undefined;
       mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
-      last = { node: node.url, failure: result };
+      const isFinal = isUnrepeatable && mayBeApplied;
+      last = { node: node.url, failure: isFinal ? { ...result, isTransient: false } : result };
       // The request may be large, or the connection slow.
       if (answer === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
     }

@@ -5,7 +5,7 @@ import type { Connection } from './connection.ts';
 import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Request } from './request.ts';
-import { inBrief } from './request-failed.ts';
+import { inBrief, RequestFailed } from './request-failed.ts';
 import { follow } from './stream.ts';
 import type { Demand } from './watch.ts';
 
@@ -14,8 +14,15 @@ export type Entry<T> = {
   readonly key: string;
   /** Undefined if the key does not exist. */
   readonly value: T;
-  /** The index of the latest write to this key, or of its deletion; 0 if there was none. Later writes have higher ones. */
+  /**
+   * The index of the latest write to this key, or of its deletion; 0 if there was none. Later writes have higher ones.
+   * Always 0 in the conflict store.
+   */
   readonly index: number;
+  /** Only in the conflict store. Mode lww: the timestamp of the write, in seconds since 1970; `get` lacks it. */
+  readonly ts?: number;
+  /** Only in the conflict store. Mode vv: a `put` or `delete` with this context replaces the value. */
+  readonly context?: string;
 };
 
 export type ReadOptions = CallOptions & { readonly consistency?: Consistency | undefined };
@@ -60,8 +67,26 @@ export async function getEntry<T>(
   options: ReadOptions,
 ): Promise<{ readonly entry: Entry<T | undefined>; readonly index: number }> {
   const reply = await read(connection, { type: 'get', key, path: pathOf(key) }, options);
+  if (reply.mode === 'vv') return { entry: toEntry<T>('get', { ...(reply.body as object), key }), index: 0 };
   const value = reply.status === 404 ? undefined : (reply.body as T);
   return { entry: { key, value, index: reply.written }, index: reply.index };
+}
+
+/**
+ * Converts an item of the conflict store.
+ * @throws RequestFailed with status 409 if it has several values
+ */
+export function toEntry<T>(
+  type: string,
+  item: { key: string; values?: readonly T[]; context?: string },
+): Entry<T> {
+  const { key, values = [], context } = item;
+  if (context === undefined) return { ...item, index: 0 } as Entry<T>;
+  if (values.length <= 1) return { key, value: values[0] as T, index: 0, context };
+  throw new RequestFailed(
+    { type, key, applied: false, status: 409, node: undefined, attempts: 1 },
+    `the key has ${values.length} concurrent values; read them with siblings or listSiblings, or resolve them with merge`,
+  );
 }
 
 type Page<Item> = {
@@ -98,7 +123,7 @@ export async function* pagesOf<Item>(
     left -= page.items.length;
     after = page.next;
     // This client has seen the first page, so the session's guarantee is enough for the others.
-    consistency = 'session';
+    if (connection.mode === null) consistency = 'session';
   }
 }
 

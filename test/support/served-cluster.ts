@@ -10,9 +10,16 @@ export class ServedCluster {
   readonly names: readonly string[];
   readonly #dir: string;
   readonly #ports: readonly number[];
+  readonly #moreArgs: (name: string) => readonly string[];
   readonly #processes = new Map<string, ChildProcess>();
 
-  private constructor(names: readonly string[], dir: string, ports: readonly number[]) {
+  private constructor(
+    names: readonly string[],
+    dir: string,
+    ports: readonly number[],
+    moreArgs: (name: string) => readonly string[],
+  ) {
+    this.#moreArgs = moreArgs;
     this.names = names;
     this.#dir = dir;
     this.#ports = ports;
@@ -21,10 +28,18 @@ export class ServedCluster {
     });
   }
 
-  /** Starts the nodes, and waits until all of them are ready. @param dir for their data and logs */
-  static async start(dir: string, names: readonly string[] = ['n1', 'n2', 'n3']): Promise<ServedCluster> {
+  /**
+   * Starts the nodes, and waits until all of them are ready.
+   * @param dir for their data and logs
+   * @param moreArgs further options of a node, which may replace the usual ones
+   */
+  static async start(
+    dir: string,
+    names: readonly string[] = ['n1', 'n2', 'n3'],
+    moreArgs: (name: string) => readonly string[] = () => [],
+  ): Promise<ServedCluster> {
     mkdirSync(dir, { recursive: true });
-    const cluster = new ServedCluster(names, dir, await freePorts(2 * names.length));
+    const cluster = new ServedCluster(names, dir, await freePorts(2 * names.length), moreArgs);
     await Promise.all(names.map((name) => cluster.launch(name)));
     return cluster;
   }
@@ -48,7 +63,7 @@ export class ServedCluster {
       http: this.urlOf(name).replace('http://', ''),
     };
     const args = Object.entries(options).map(([option, value]) => `--${option}=${value}`);
-    const child = spawn(BUNDLE, ['serve', ...args], { stdio: ['ignore', log, log] });
+    const child = spawn(BUNDLE, ['serve', ...args, ...this.#moreArgs(name)], { stdio: ['ignore', log, log] });
     closeSync(log);
     this.#processes.set(name, child);
     while (!(await this.isReady(name))) {

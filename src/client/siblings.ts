@@ -1,0 +1,46 @@
+import type { Connection } from './connection.ts';
+import type { CallOptions } from './perform.ts';
+import { type ListOptions, pagesOf, pathOf, read } from './reads.ts';
+import { RequestFailed } from './request-failed.ts';
+
+/** A key of the conflict store in mode vv, as one node has it. */
+export type Siblings<T> = {
+  readonly key: string;
+  /** The values that no write has replaced. Empty if the key does not exist. */
+  readonly values: readonly T[];
+  /** Whether there are several values. The writer of each had not seen the others. */
+  readonly conflict: boolean;
+  /** Opaque, and valid for this key at every node. A `put` or `delete` with it replaces exactly these values. */
+  readonly context: string;
+};
+
+export async function readSiblings<T>(
+  connection: Connection,
+  key: string,
+  options: CallOptions,
+): Promise<Siblings<T>> {
+  const reply = await read(connection, { type: 'siblings', key, path: pathOf(key) }, options);
+  checkMode('siblings', key, connection);
+  // The error for a missing key has only the context.
+  const { values = [], conflict = false, context } = reply.body as Partial<Siblings<T>> & { context: string };
+  return { key, values, conflict, context };
+}
+
+export async function* listSiblings<T>(
+  connection: Connection,
+  { prefix = '', ...options }: ListOptions,
+): AsyncGenerator<Siblings<T>, void> {
+  const request = { type: 'listSiblings', key: prefix, path: '/kv' };
+  for await (const { items } of pagesOf<Siblings<T>>(connection, request, { prefix }, options)) {
+    checkMode(request.type, prefix, connection);
+    yield* items;
+  }
+}
+
+function checkMode(type: string, key: string, { mode }: Connection): void {
+  if (mode === 'vv') return;
+  throw new RequestFailed(
+    { type, key, applied: false, status: 400, node: undefined, attempts: 1 },
+    'only `actorum serve --workload lww-kv --mode vv` keeps siblings; use get or list for this cluster',
+  );
+}

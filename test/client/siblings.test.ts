@@ -1,0 +1,65 @@
+import { lastValueFrom } from 'rxjs';
+import { expect, it } from 'vitest';
+import { connect } from '../../src/client/index.ts';
+import { startConflictNode } from '../server/conflict-nodes.ts';
+
+const PATIENT = { deadlineMs: 60_000, timeoutMs: 60_000 };
+const union = (carts: readonly string[][]) => [...new Set(carts.flat())].sort();
+
+it('reads siblings, and replaces exactly those that it has merged', async () => {
+  const cluster = connect((await startConflictNode()).url, PATIENT);
+  expect(await cluster.siblings('cart')).toMatchObject({ values: [], conflict: false });
+  await Promise.all([cluster.put('cart', ['milk']), cluster.put('cart', ['tea'])]);
+  await expect(cluster.get('cart')).rejects.toMatchObject({ status: 409, applied: false });
+  expect(await cluster.listSiblings()).toMatchObject([{ key: 'cart', conflict: true }]);
+  await cluster.merge<string[]>('cart', async (carts) => {
+    await cluster.put('cart', ['rice']);
+    return union(carts);
+  });
+  const { values } = await cluster.siblings<string[]>('cart');
+  expect(values.toSorted()).toEqual([['milk', 'tea'], ['rice']]);
+  await cluster.merge('cart', union);
+  const { value, context } = await cluster.get('cart');
+  expect(value).toEqual(['milk', 'rice', 'tea']);
+  await expect(cluster.delete('cart')).rejects.toThrow('pass the `context`');
+  const written = await cluster.put('cart', [], { context });
+  expect(await cluster.list()).toMatchObject([{ key: 'cart', value: [] }]);
+  await cluster.delete('cart', { context: written.context });
+  expect((await cluster.get('cart')).value).toBeUndefined();
+});
+
+it('gets, puts, deletes and lists in mode lww, and refuses what needs another store', async () => {
+  const cluster = connect((await startConflictNode({ mode: 'lww' })).url, PATIENT);
+  const keys = Array.from({ length: 120 }, (_, i) => `k${i + 100}`);
+  const [first] = await Promise.all(keys.map((key) => cluster.put(key, { values: [key] })));
+  expect(first?.ts).toBeGreaterThan(0);
+  expect((await cluster.get('k100')).value).toEqual({ values: ['k100'] });
+  await cluster.delete('k100');
+  expect((await cluster.get('k100')).value).toBeUndefined();
+  expect((await cluster.list()).map(({ key }) => key)).toEqual(keys.slice(1));
+  await expect(cluster.siblings('k101')).rejects.toThrow('--mode vv');
+  await expect(cluster.update('k101', () => 1)).rejects.toThrow('does not take If-Match');
+  await expect(cluster.get('k101', { consistency: 'session' })).rejects.toThrow(
+    'does not take Actorum-Index',
+  );
+  await expect(lastValueFrom(cluster.watch('k101'))).rejects.toThrow('cannot watch');
+  cluster.close();
+});
+
+it('repeats a write only if it was certainly not applied', async () => {
+  const { url } = await startConflictNode();
+  /** What happens to the next writes without an idempotency key. */
+  const faults = ['unsent', 'lost answer'];
+  const cluster = connect(url, {
+    ...PATIENT,
+    async fetch(input, init) {
+      const fault = new Headers(init?.headers).has('idempotency-key') ? undefined : faults.shift();
+      if (fault === 'unsent') throw Object.assign(new Error(fault), { code: 'ECONNREFUSED' });
+      const response = await fetch(input, init);
+      if (fault === undefined) return response;
+      throw new Error(fault);
+    },
+  });
+  await expect(cluster.put('k', 1)).rejects.toMatchObject({ applied: 'unknown' });
+  expect((await cluster.siblings('k')).values).toEqual([1]);
+});
