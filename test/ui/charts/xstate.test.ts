@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyStateMachine, type AnyStateNode, createActor, createMachine } from 'xstate';
+import { type AnyStateMachine, type AnyStateNode, createActor, createMachine, type StateValue } from 'xstate';
 import { catalogue } from '../../../machines/index.ts';
+import { guardText } from '../../../src/runtime/introspection/labels.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
+import { activeIds } from '../../../src/trace/world.ts';
 import { sourceOf } from '../../../src/ui/charts/formats/xstate.ts';
 import { player } from './player.ts';
 
@@ -15,7 +17,30 @@ function load(source: string): AnyStateMachine {
   return new Function('createMachine', body)(createMachine) as AnyStateMachine;
 }
 
-/** The structure of a chart: its states, transitions, guards and actions by name. */
+/** `event [guard]`, whether the guard is a field of the transition or a part of its event. */
+function labelOf(eventType: string, guard: unknown): string {
+  const event = eventType.replace(' [else]', '') || 'always';
+  return guard === undefined ? event : `${event} [${guardText(guard)}]`;
+}
+
+/** The ids of the states in which a machine can rest, after any series of events without payload. */
+function findRestingStates(machine: AnyStateMachine): Set<string> {
+  const paths = new Map<string, readonly string[]>();
+  const resting = new Set<string>();
+  const visit = (path: readonly string[]) => {
+    const actor = createActor(machine).start();
+    for (const type of path) actor.send({ type });
+    const { value, status } = actor.getSnapshot() as { value: StateValue; status: string };
+    for (const id of activeIds(machine.id, value)) resting.add(id);
+    if (status === 'active' && !paths.has(JSON.stringify(value))) paths.set(JSON.stringify(value), path);
+  };
+  visit([]);
+  const events = machine.events.filter((type) => type !== '*');
+  for (const path of paths.values()) for (const type of events) visit([...path, type]);
+  return resting;
+}
+
+/** The structure of a chart: its states, transitions and actions by name. */
 function structureOf(node: AnyStateNode): unknown {
   const names = (list: readonly unknown[]) =>
     list.map((named) => (typeof named === 'string' ? named : (named as { type: string; params?: unknown })));
@@ -28,8 +53,7 @@ function structureOf(node: AnyStateNode): unknown {
     entry: names(node.entry),
     exit: names(node.exit),
     transitions: transitions.map(({ eventType, guard, target, actions, reenter, description }) => ({
-      eventType,
-      guard: guard === undefined ? [] : names([guard]),
+      label: labelOf(eventType, guard),
       target: (target ?? []).map(({ id }) => id),
       actions: names(actions),
       reenter,
@@ -45,8 +69,12 @@ describe.each(catalogue.map((entry) => [entry.name, entry] as const))('the sourc
 
   it('has the same structure in XState as the chart', () => {
     expect(structureOf(loaded.root)).toEqual(structureOf(machine.root));
-    expect(Object.keys(loaded.implementations.guards)).toEqual(Object.keys(machine.implementations.guards));
     expect(Object.keys(loaded.implementations.actions)).toEqual(Object.keys(machine.implementations.actions));
+  });
+
+  it('can rest in every state when stock XState simulates it', () => {
+    const resting = findRestingStates(loaded);
+    expect(modelOf(entry).states.filter(({ id }) => !resting.has(id))).toEqual([]);
   });
 
   it('runs, and accepts every event in its initial state', () => {
@@ -62,7 +90,7 @@ describe.each(catalogue.map((entry) => [entry.name, entry] as const))('the sourc
 describe('a source', () => {
   it('contains invoked actors, delays and inline functions by name, and keeps events that are ignored', () => {
     const loaded = load(sourceOf(modelOf({ machine: player })));
-    expect([...loaded.events].sort()).toEqual([...player.events].sort());
+    expect(loaded.events).toEqual(expect.arrayContaining(player.events));
     const { playing, loading } = loaded.states.playback?.states ?? {};
     expect(loading?.invoke.map(({ src }) => src)).toEqual(['load']);
     expect(playing?.entry.slice(0, 2)).toEqual([

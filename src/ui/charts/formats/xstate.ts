@@ -1,10 +1,12 @@
+import { isFields } from '../../../protocol/values.ts';
+import { baseName, guardText } from '../../../runtime/introspection/labels.ts';
 import type { ChartModel } from '../../../runtime/introspection/model.ts';
 import { fileForEach } from './format.ts';
 
 /**
  * The chart as a separate source file: one call of `createMachine` with a literal config, which Stately's editor and
  * the XState extension can read. Guards and actions have their names and empty implementations, because XState throws
- * an error for a guard without one.
+ * an error for a guard without one. So no guard can choose between transitions, and the reader chooses by events.
  */
 export const xstate = fileForEach(
   'xstate',
@@ -14,18 +16,20 @@ export const xstate = fileForEach(
   { showsOverviews: false },
 );
 
-export function sourceOf({ title, purpose, definition, guards, actions }: ChartModel): string {
+export function sourceOf({ title, purpose, definition, actions }: ChartModel): string {
+  const config = withChoicesAsEvents(definition as StateConfig);
   const bodies = (names: readonly string[], body: string) =>
     `{${names.map((name) => `\n      ${keyOf(name)}: ${body},`).join('')}${names.length === 0 ? '' : '\n    '}}`;
   return `// ${purpose === '' ? title : `${title}: ${purpose}`}
 // Made from the chart. Paste this into https://stately.ai/editor, or open it with the XState extension. Guards and
-// actions are names here: every guard holds, and no action does anything.
+// actions are only names here, so you decide: an event takes its first transition. Each of its other transitions, and
+// each eventless one, has an event of its own, such as "EVENT [guard]", "EVENT [else]" or "always [guard]".
 import { createMachine } from 'xstate';
 
 export const machine = createMachine(
-  ${literal(definition, '  ')},
+  ${literal(config, '  ')},
   {
-    guards: ${bodies(guards, '() => true')},
+    guards: ${bodies([...new Set(findGuards(config))], '() => true')},
     actions: ${bodies(
       actions.map(({ name }) => name),
       '() => {}',
@@ -33,6 +37,52 @@ export const machine = createMachine(
   },
 );
 `;
+}
+
+type StateConfig = {
+  readonly on?: { readonly [event: string]: unknown };
+  readonly always?: unknown;
+  readonly states?: { readonly [key: string]: StateConfig };
+};
+
+/**
+ * Gives an event of its own to each transition that a guard would choose: the later ones of an event, and the
+ * eventless ones. A simulation can then take each of them, and rest in every state.
+ */
+function withChoicesAsEvents({ on = {}, always = [], states, ...rest }: StateConfig): StateConfig {
+  const handlers = new Map<string, unknown>();
+  const addChoice = (event: string, transition: unknown, index: number) => {
+    const { guard, ...unguarded } = isFields(transition)
+      ? transition
+      : { guard: undefined, target: transition };
+    let name = `${event} [${guard === undefined ? 'else' : guardText(guard)}]`;
+    if (guard === undefined && index === 0) name = event;
+    // Two inline guards can have the same text.
+    if (handlers.has(name) || Object.hasOwn(on, name)) name += ` ${index + 1}`;
+    handlers.set(name, unguarded);
+  };
+  for (const [event, transitions] of Object.entries(on)) {
+    for (const [index, transition] of [transitions].flat().entries()) {
+      if (index === 0) handlers.set(event, transition);
+      else addChoice(event.replace('*', 'any'), transition, index);
+    }
+  }
+  for (const [index, transition] of [always].flat().entries()) addChoice('always', transition, index);
+  const inner = Object.entries(states ?? {}).map(([key, state]) => [key, withChoicesAsEvents(state)]);
+  return {
+    ...rest,
+    ...(handlers.size > 0 && { on: Object.fromEntries(handlers) }),
+    ...(states !== undefined && { states: Object.fromEntries(inner) }),
+  };
+}
+
+/** The names of the guards in a config. */
+function findGuards(config: unknown): string[] {
+  if (typeof config !== 'object' || config === null) return [];
+  return Object.entries(config).flatMap(([field, value]) => {
+    const isGuard = field === 'guard' && (typeof value === 'string' || typeof value?.type === 'string');
+    return isGuard ? [baseName(guardText(value))] : findGuards(value);
+  });
 }
 
 /** Formats a JSON value as JavaScript source. */
