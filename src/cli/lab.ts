@@ -21,13 +21,18 @@ const LAB = command(
   .argument('[experiment...]')
   .option('--strategy <a,b,…>', 'only these strategies (default: all)', choices('--strategy', STRATEGY_NAMES))
   .option('--skew-ms <n>', 'how far the fast clock is ahead, in milliseconds', integer(0, 3_600_000), 500)
+  .option(
+    '--epsilon-ms <n>',
+    'the ε of commit-wait: the largest clock error that it assumes; each write waits twice as long (default: --skew-ms)',
+    integer(0, 3_600_000),
+  )
   .option('--nodes <n>', 'nodes in the schedules, 2 to 20', integer(2, 20), 3)
   .option('--seed <n>', 'chooses which clock is wrong, and the times', seed, 1)
   .option('--out <file>', 'write the report: one HTML file that needs nothing else')
   .option('--figures <dir>', 'write the figures and tables of docs/clocks.md')
   .option(
     '--details',
-    'print lost writes, acknowledgements and siblings for every experiment, not only skew-loss',
+    'print lost writes, acknowledgements and siblings for every experiment, not only skew-loss and tombstone',
   )
   .option('--json', 'print the raw data as JSON, and nothing else')
   .addHelpText(
@@ -53,6 +58,7 @@ Examples:
   npx actorum lab
   npx actorum lab skew-loss
   npx actorum lab skew-loss causal-skew --strategy wall,dotted --skew-ms 50
+  npx actorum lab commit-wait --skew-ms 50 --epsilon-ms 7
   npx actorum lab --out report.html`,
   );
 
@@ -69,9 +75,21 @@ export async function labCommand(args: readonly string[]): Promise<number> {
   if (unknown !== undefined) {
     throw new UsageError(`there is no experiment "${unknown}"`, `the experiments are ${NAMES.join(', ')}`);
   }
-  const { strategy = STRATEGY_NAMES, skewMs, nodes, seed, out, figures, details = false, json } = given;
+  const {
+    strategy = STRATEGY_NAMES,
+    skewMs,
+    epsilonMs,
+    nodes,
+    seed,
+    out,
+    figures,
+    details = false,
+    json,
+  } = given;
   const strategies = STRATEGIES.filter(({ name }) => strategy.includes(name));
-  const results = runLab({ strategies, skewMs, nodes, seed }, names, ({ name }) => showStatus(`… ${name}`));
+  const results = runLab({ strategies, skewMs, epsilonMs, nodes, seed }, names, ({ name }) =>
+    showStatus(`… ${name}`),
+  );
   showStatus('');
   const lines = [json ? JSON.stringify(dataOf(results)) : printed(results, details)];
   if (out !== undefined) {

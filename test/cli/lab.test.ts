@@ -58,6 +58,39 @@ describe('actorum lab', () => {
     );
   });
 
+  it('prints for tombstone every suppressed write, and the delete as a concurrent version', async () => {
+    const text = await run('tombstone', '--strategy', 'wall,lamport,client-vectors,dotted');
+    expect(text).toContain("Bob's 2 later writes are lost");
+    expect(text.match(/dropped write: \w+/g)).toEqual(['dropped write: w2', 'dropped write: w3']);
+    expect(text.match(/its acknowledgement: write_ok to bob/g)).toHaveLength(2);
+    expect(text).toContain('concurrent: the delete d1 {alice:2} and w3 {alice:1, bob:2}');
+    expect(text).toMatch(
+      /Dotted version vectors +the delete is a concurrent version.*\n +concurrent: the delete d1/,
+    );
+    expect(text).toMatch(/Lamport clock +the latest write is kept\n +every replica/);
+  });
+
+  it('prints for metadata the entries and bytes at each size of the cluster', async () => {
+    const text = await run('metadata', '--strategy', 'server-vectors');
+    const rows = (name: string) =>
+      [...text.matchAll(new RegExp(`${name}((?: +\\d+){6})`, 'g'))].map((row) =>
+        row[1]?.trim().split(/ +/).map(Number),
+      );
+    expect(rows('nodes')[0]).toEqual([3, 5, 10, 20, 35, 50]);
+    const [all, few] = rows('entries');
+    expect(all?.at(-1)).toBeGreaterThan(40);
+    expect(few).toEqual([3, 3, 3, 3, 3, 3]);
+    expect(rows('bytes')).toHaveLength(2);
+  });
+
+  it('lets commit-wait wait for twice --epsilon-ms, and lose the order beyond it', async () => {
+    const args = ['commit-wait', 'skew-loss', '--strategy', 'commit-wait', '--epsilon-ms', '7'];
+    const [within, beyond] = [await run(...args, '--skew-ms', '5'), await run(...args)];
+    expect(within).toMatch(/ 0 of 300 writes out of order, 1[45] ms to wait/);
+    expect(beyond).toMatch(/ [1-9]\d* of 300 writes out of order, 1[45] ms to wait/);
+    expect(beyond).toContain("Bob's later write is lost");
+  });
+
   it('prints the evidence of other experiments only with --details', async () => {
     expect(await run('causal-skew')).not.toContain('dropped write');
     expect(await run('causal-skew', '--details')).toContain('dropped write');
@@ -93,6 +126,7 @@ describe('actorum lab', () => {
     for (const option of [
       'strategy',
       'skew-ms',
+      'epsilon-ms',
       'nodes',
       'seed',
       'details',

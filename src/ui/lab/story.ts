@@ -1,4 +1,5 @@
 import { invariant } from '../../../machines/assert.ts';
+import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Json } from '../../../machines/json.ts';
 import { DueQueue } from '../../util/due-queue.ts';
 import { type Anomalies, findAnomalies, pastOf, type TrueWrite, type TrueWrites } from './causality.ts';
@@ -38,6 +39,7 @@ export type Happening =
       readonly id: string;
       readonly stamp: string;
       readonly timestampMs: number | null;
+      readonly vector: VersionVector | null;
     }
   | { readonly type: 'refused'; readonly client: string; readonly id: string; readonly reason: string }
   | { readonly type: 'ack'; readonly client: string; readonly id: string }
@@ -163,8 +165,8 @@ class ScriptRunner {
       return this.#end(id);
     }
     const beganMs = this.#nowMs;
-    const { context, waitMs = 0, stamp, timestampMs = null, release } = written;
-    this.#note(node, { type: deletes ? 'delete' : 'write', client, id, stamp, timestampMs });
+    const { context, waitMs = 0, stamp, timestampMs = null, vector = null, release } = written;
+    this.#note(node, { type: deletes ? 'delete' : 'write', client, id, stamp, timestampMs, vector });
     const past = pastOf(this.#writes, knows.seen);
     this.#writes.set(id, { id, deletes, beganMs, ackedMs: beganMs + waitMs, past });
     const acknowledge = () => {

@@ -1,31 +1,33 @@
-import type { Finding, Outcome, Verdict } from './experiments/experiment.ts';
+import { type Finding, listDroppedWrites, type Outcome, type Verdict } from './experiments/experiment.ts';
 import { type Found, holds, type Results } from './lab.ts';
 import { titleOf } from './strategies/index.ts';
 
 const STRATEGY_COLUMNS = 46;
-/** This experiment always prints its evidence: a lost write beside its acknowledgement is what the lab is to show. */
-const DEMONSTRATION = 'skew-loss';
+/** These experiments always print their evidence: the lost writes beside their acknowledgements. */
+const DEMONSTRATIONS = ['skew-loss', 'tombstone'];
 
 /** The outcomes as sentences. */
-const WORDS: { readonly [outcome in Outcome]?: (clients: string) => string } = {
+const WORDS: { readonly [outcome in Outcome]?: (clients: string, count: number) => string } = {
   kept: () => 'the latest write is kept',
   siblings: () => 'both writes are kept side by side',
+  concurrent: () => 'the delete is a concurrent version; the latest write is kept',
   refused: () => 'the harmful write is refused with an error',
+  confused: () => 'a replaced write is returned beside the latest one',
   dropped: (clients) => `${clients} earlier write is lost; the later one is kept`,
-  lost: (clients) => `${clients} later write is lost`,
+  lost: (clients, count) => `${clients} ${count === 1 ? 'later write is' : `${count} later writes are`} lost`,
   diverged: () => 'the replicas disagree for ever',
 };
 
 /** The results for a terminal: for each experiment its question, a line for each strategy, and the conclusion. */
 export function printed({ options, found }: Results, withDetails: boolean): string {
-  const { nodes, skewMs, seed } = options;
-  const settings = `(${nodes} nodes, the fast clock is ${skewMs} ms ahead, seed ${seed})\n`;
+  const { nodes, skewMs, epsilonMs = skewMs, seed } = options;
+  const settings = `(${nodes} nodes, the fast clock is ${skewMs} ms ahead, ε is ${epsilonMs} ms, seed ${seed})\n`;
   return [...found.map((one) => experimentText(one, withDetails)), settings].join('\n');
 }
 
 function experimentText({ experiment, finding }: Found, withDetails: boolean): string {
   const { name, title, question, lesson } = experiment;
-  const withEvidence = withDetails || name === DEMONSTRATION;
+  const withEvidence = withDetails || DEMONSTRATIONS.includes(name);
   const verdicts = finding.verdicts.flatMap((verdict) => {
     const mark = holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
     return [
@@ -33,8 +35,15 @@ function experimentText({ experiment, finding }: Found, withDetails: boolean): s
       ...(withEvidence ? verdict.evidence.map((line) => `      ${line}`) : []),
     ];
   });
+  const tables = (finding.tables ?? []).flatMap((table) => [
+    `${table.title}:`,
+    ...alignColumns(table.rows),
+    '',
+  ]);
   const [conclusion = ''] = lesson.split(/(?<=\.) /);
-  return [`${title} (${name})\n`, wrapped(question), ...verdicts, '', wrapped(conclusion)].join('\n');
+  return [`${title} (${name})\n`, wrapped(question), ...verdicts, '', ...tables, wrapped(conclusion)].join(
+    '\n',
+  );
 }
 
 /** Experiments without stories have measurements, which the summary of the verdict contains. */
@@ -42,13 +51,21 @@ function outcomeText({ strategy, outcome, summary }: Verdict, { stories }: Findi
   const story = stories.find((one) => one.strategy === strategy);
   const words = WORDS[outcome];
   if (story === undefined || words === undefined) return summary;
-  const lost = new Set(story.anomalies.lost.map(({ id }) => id));
+  const lost = new Set(listDroppedWrites(story).map(({ id }) => id));
   const clients = story.events.flatMap(({ happening }) =>
     happening.type === 'ack' && lost.has(happening.id)
       ? [`${happening.client.replace(/^./, (letter) => letter.toUpperCase())}'s`]
       : [],
   );
-  return words([...new Set(clients)].join(' and '));
+  return words([...new Set(clients)].join(' and '), lost.size);
+}
+
+/** Aligns the first column to the left, and the others to the right. */
+function alignColumns(rows: readonly (readonly string[])[]): string[] {
+  const widthOf = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0));
+  const align = (cell: string, column: number) =>
+    column === 0 ? cell.padEnd(widthOf(column)) : cell.padStart(widthOf(column));
+  return rows.map((row) => `  ${row.map(align).join('  ')}`);
 }
 
 /** Breaks a text into lines. */

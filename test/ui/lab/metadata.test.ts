@@ -10,7 +10,7 @@ const CAP = 10;
 function told(name: string, nodes: number, replicas: number, seed: number): Story {
   const strategy = STRATEGIES.find((one) => one.name === name);
   if (strategy === undefined) throw new Error(`no strategy is called ${name}`);
-  const settings = { ...settingsFor(0), maxEntries: CAP };
+  const settings = { ...settingsFor({ skewMs: 0 }), maxEntries: CAP };
   return tell(metadataScript(nodes, replicas, seed), strategy, settings);
 }
 

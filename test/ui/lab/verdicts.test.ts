@@ -33,6 +33,13 @@ describe('the verdicts', () => {
     }
   });
 
+  it('match the theory for an ε below and above the skew', () => {
+    const strategies = STRATEGIES.filter(({ name }) => name === 'commit-wait');
+    for (const epsilonMs of [0, 7, 499, 5000, 3_600_000]) {
+      expect(surprises(runLab(options({ strategies, epsilonMs }))), `ε ${epsilonMs}`).toEqual([]);
+    }
+  });
+
   it('show no lost write if the clocks are right', () => {
     for (const experiment of ['skew-loss', 'causal-skew', 'backward-step']) {
       for (let seed = 1; seed <= 20; seed += 1) {

@@ -8,6 +8,7 @@ import {
   type Experiment,
   type LabOptions,
   namesOf,
+  type Outcome,
   settingsFor,
   type Verdict,
 } from './experiment.ts';
@@ -50,7 +51,7 @@ export function inversionsIn({ events }: Story): number {
 
 /** Runs chains of writes, and returns the number of inversions and the average time to the acknowledgement. */
 function runChains(strategy: Strategy, options: LabOptions, errorMs: number, uncertaintyMs: number) {
-  const settings = { ...settingsFor(options.skewMs), uncertaintyMs };
+  const settings = { ...settingsFor(options), uncertaintyMs };
   const stories = Array.from({ length: CHAINS }, (_, i) =>
     tell(chainScript(options.nodes, errorMs, options.seed + i), strategy, settings),
   );
@@ -60,25 +61,31 @@ function runChains(strategy: Strategy, options: LabOptions, errorMs: number, unc
   return { inversions: sum(stories, inversionsIn), latencyMs: mean(waits) ?? 0 };
 }
 
+function expectedOf({ name }: Strategy, { skewMs, epsilonMs = skewMs }: LabOptions): readonly Outcome[] {
+  if (name !== 'commit-wait') return skewMs === 0 ? ['kept'] : ['lost'];
+  // The pauses between the writes can hide a small excess.
+  return skewMs <= epsilonMs ? ['kept'] : ['kept', 'lost'];
+}
+
 function verdictOn(strategy: Strategy, options: LabOptions): Verdict {
-  const { skewMs } = options;
-  const within = runChains(strategy, options, skewMs, skewMs);
-  const beyond = runChains(strategy, options, 3 * skewMs, skewMs);
+  const { skewMs, epsilonMs = skewMs } = options;
+  const within = runChains(strategy, options, skewMs, epsilonMs);
+  const beyond = runChains(strategy, options, 3 * epsilonMs, epsilonMs);
   const latency = `${within.latencyMs.toFixed(0)} ms`;
   return {
     strategy: strategy.name,
     outcome: within.inversions > 0 ? 'lost' : 'kept',
-    expected: strategy.name === 'commit-wait' || skewMs === 0 ? ['kept'] : ['lost'],
+    expected: expectedOf(strategy, options),
     summary: `${within.inversions} of ${PAIRS} writes out of order, ${latency} to wait`,
     evidence: [
       `clocks within ±${skewMs} ms: ${within.inversions} of ${PAIRS} writes have a timestamp below that of a write that was acknowledged before they began; acknowledged after ${latency} on average`,
-      `clocks wrong by up to ±${3 * skewMs} ms, three times what the nodes believe: ${beyond.inversions} of ${PAIRS}`,
+      `clocks wrong by up to ±${3 * epsilonMs} ms, three times what the nodes believe: ${beyond.inversions} of ${PAIRS}`,
     ],
   };
 }
 
 function curvesOf(strategy: Strategy, options: LabOptions): Curve[] {
-  const believed = options.skewMs;
+  const believed = options.epsilonMs ?? options.skewMs;
   const points = (xs: readonly number[], of: (x: number) => number) =>
     xs.map((x) => ({ series: strategy.name, x, y: of(x) }));
   return [
@@ -120,8 +127,9 @@ export const commitWait: Experiment = {
     // The other strategies make no promise about the order in time.
     const timed = options.strategies.filter(({ name }) => ['wall', 'hybrid', 'commit-wait'].includes(name));
     const waiting = timed.filter(({ name }) => name === 'commit-wait');
+    const { epsilonMs = options.skewMs } = options;
     const strategies = waiting.flatMap((strategy) =>
-      [options.skewMs, Math.floor(options.skewMs / 8)].map((ms) => believing(strategy, ms)),
+      [epsilonMs, Math.floor(epsilonMs / 8)].map((ms) => believing(strategy, ms)),
     );
     return {
       verdicts: timed.map((strategy) => verdictOn(strategy, options)),

@@ -1,3 +1,4 @@
+import { compare } from '../../../../machines/clocks/version-vector.ts';
 import type { Loss } from '../causality.ts';
 import type { Story } from '../story.ts';
 import type { Strategy, StrategySettings, Version } from '../strategies/strategy.ts';
@@ -18,6 +19,8 @@ export type LabOptions = {
   readonly strategies: readonly Strategy[];
   /** How far the fast clock is ahead, in milliseconds. */
   readonly skewMs: number;
+  /** The ε of commit-wait: the largest error that it assumes of a clock, in milliseconds. By default `skewMs`. */
+  readonly epsilonMs?: number | undefined;
   readonly nodes: number;
   readonly seed: number;
 };
@@ -28,6 +31,8 @@ export type Finding = {
   /** The runs of the script under each strategy, which are drawn side by side. */
   readonly stories: readonly Story[];
   readonly curves: readonly Curve[];
+  /** Measurements for the terminal. The first row of a table is its head. */
+  readonly tables?: readonly { readonly title: string; readonly rows: readonly (readonly string[])[] }[];
 };
 
 /** The outcome of the writes: how good it is, its name in tables, and its meaning. */
@@ -38,6 +43,11 @@ export const OUTCOMES = {
     meaning: 'every write is there, or was replaced by a client that had read it',
   },
   siblings: { kind: 'good', word: 'siblings', meaning: 'concurrent writes are kept side by side' },
+  concurrent: {
+    kind: 'good',
+    word: 'concurrent',
+    meaning: 'a delete is one more version, so the writes that are concurrent with it are kept',
+  },
   refused: { kind: 'good', word: 'refused', meaning: 'the harmful write was refused with an error' },
   dropped: {
     kind: 'fair',
@@ -93,16 +103,18 @@ export type Expected = {
 
 /** Determines the verdict from the versions that are left at the end of a run. */
 export function verdictOf(story: Story, expected: Expected): Verdict {
-  const { strategy, script, shown, anomalies, events } = story;
+  const { strategy, script, shown, events } = story;
   const outcome = outcomeOf(story);
   const left = shown[script.nodes[0] as string] ?? [];
   const ids = left.map(({ id }) => id).join(' and ');
-  const losses = anomalies.lost.map(({ id }) => `${id} ${outcome}`).join(', ');
+  const dropped = listDroppedWrites(story);
+  const losses = dropped.map(({ id }) => `${id} ${outcome}`).join(', ');
   const summaries: { readonly [outcome in Outcome]?: string } = {
     lost: losses,
     dropped: losses,
     diverged: 'the replicas disagree for ever',
     siblings: `concurrent: ${ids}`,
+    concurrent: `${ids} stays, concurrent with the delete`,
     refused: `refused; ${ids || 'nothing'} stays`,
   };
   const refusals = events.flatMap(({ happening }) =>
@@ -121,16 +133,51 @@ export function verdictOf(story: Story, expected: Expected): Verdict {
     outcome,
     expected: expected[strategy] ?? expected.others,
     summary: summaries[outcome] ?? (ids === '' ? 'nothing is left, as it should be' : `${ids} stays`),
-    evidence: [...anomalies.lost.flatMap((loss) => lossLines(story, loss)), ...refusals.slice(0, 1), ...ends],
+    evidence: [
+      ...dropped.flatMap((loss) => lossLines(story, loss)),
+      ...refusals.slice(0, 1),
+      ...describeConcurrentDeletes(story),
+      ...ends,
+    ],
   };
 }
 
-function outcomeOf({ anomalies, shown, events, converged }: Story): Outcome {
+/**
+ * The lost writes, in their order. With them come the writes before them that no replica has ever shown. Those count as
+ * replaced by their client's next write, although they were suppressed at once.
+ */
+export function listDroppedWrites({ anomalies, writes, events }: Story): Loss[] {
+  const everShown = new Set(events.flatMap(({ versions }) => versions.map(({ id }) => id)));
+  return [...writes.values()].flatMap(({ id, deletes }) => {
+    const own = anomalies.lost.find((loss) => loss.id === id);
+    if (own !== undefined) return [own];
+    if (deletes || everShown.has(id)) return [];
+    const later = anomalies.lost.find((loss) => writes.get(loss.id)?.past.has(id));
+    return later === undefined ? [] : [{ ...later, id }];
+  });
+}
+
+/** A line for each write whose vector is concurrent with that of a delete. */
+function describeConcurrentDeletes({ events }: Story): string[] {
+  const versions = events.flatMap(({ happening }) =>
+    'vector' in happening && happening.vector !== null ? [{ ...happening, vector: happening.vector }] : [],
+  );
+  const deletes = versions.filter(({ type }) => type === 'delete');
+  return deletes.flatMap((deletion) =>
+    versions
+      .filter(({ type, vector }) => type === 'write' && compare(vector, deletion.vector) === 'concurrent')
+      .map(({ id, stamp }) => `concurrent: the delete ${deletion.id} ${deletion.stamp} and ${id} ${stamp}`),
+  );
+}
+
+function outcomeOf(story: Story): Outcome {
+  const { anomalies, shown, events, converged } = story;
   if (!converged) return 'diverged';
   if (anomalies.lost.some(({ toOlder, toItsPast }) => toOlder || toItsPast)) return 'lost';
   if (anomalies.lost.length > 0) return 'dropped';
   if (anomalies.falseSiblings.length > 0) return 'confused';
   if (events.some(({ happening }) => happening.type === 'refused')) return 'refused';
+  if (describeConcurrentDeletes(story).length > 0) return 'concurrent';
   return Object.values(shown).some((versions) => versions.length > 1) ? 'siblings' : 'kept';
 }
 
@@ -155,8 +202,11 @@ function lossLines({ events }: Story, { id, survivors }: Loss): string[] {
 }
 
 /** The default settings of the strategies. */
-export function settingsFor(skewMs: number): StrategySettings {
-  return { maxDriftMs: Math.max(1000, 2 * skewMs), maxEntries: 3, uncertaintyMs: skewMs };
+export function settingsFor({
+  skewMs,
+  epsilonMs = skewMs,
+}: Pick<LabOptions, 'skewMs' | 'epsilonMs'>): StrategySettings {
+  return { maxDriftMs: Math.max(1000, 2 * skewMs), maxEntries: 3, uncertaintyMs: epsilonMs };
 }
 
 export function namesOf(nodes: number): string[] {

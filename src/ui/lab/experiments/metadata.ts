@@ -1,4 +1,4 @@
-import { sum } from 'd3-array';
+import { groups, sum } from 'd3-array';
 import { Prng } from '../../../util/prng.ts';
 import { gather, type Script, type Step } from '../script.ts';
 import { tell } from '../story.ts';
@@ -90,6 +90,15 @@ function curvesOf(prices: readonly (readonly Price[])[]): Curve[] {
   );
 }
 
+/** A row of entries and a row of bytes for each strategy, and a column for each size of the cluster. */
+function tabulate(title: string, prices: readonly Price[]) {
+  const rows = groups(prices, ({ strategy }) => strategy).flatMap(([strategy, own]) => [
+    [strategy, 'entries', ...own.map(({ entries }) => String(entries))],
+    ['', 'bytes', ...own.map(({ bytes }) => String(bytes))],
+  ]);
+  return { title: `Metadata of one key; ${title}`, rows: [['', 'nodes', ...SIZES.map(String)], ...rows] };
+}
+
 function verdictOn({ name }: Strategy, prices: readonly (readonly Price[])[]): Verdict {
   const own = prices.map((some) => some.filter(({ strategy }) => strategy === name));
   const missed = sum(own.flat(), (price) => price.missed);
@@ -99,7 +108,7 @@ function verdictOn({ name }: Strategy, prices: readonly (readonly Price[])[]): V
     strategy: name,
     outcome: missed > 0 ? 'dropped' : wrong > 0 ? 'confused' : 'kept',
     expected: EXPECTED[name] ?? EXPECTED.others,
-    summary: `${missed} conflicts missed, ${wrong} false; up to ${all} bytes a key, ${few} on ${FEW} nodes`,
+    summary: `${missed} conflicts missed, ${wrong} false; up to ${all} bytes a key, ${few} with ${FEW} replicas`,
     evidence: [],
   };
 }
@@ -121,7 +130,7 @@ export const metadata: Experiment = {
     'Vectors with an entry for each client grow with every client that ever wrote the key. With dots, they have an entry for each replica: on three nodes they stop growing, and stay exact. If every node holds the key, dots save nothing. Cutting vectors short does not limit them. A version that has lost entries no longer covers the versions that it replaced, so these come back as false siblings, which can cost more than the cut saved. A timestamp is tiny, but cannot tell a conflict from a correction.',
   run(options) {
     // The clocks are right here. Waiting for them would only change the schedule.
-    const settings = { ...settingsFor(options.skewMs), maxEntries: MAX_ENTRIES, uncertaintyMs: 0 };
+    const settings = { ...settingsFor(options), maxEntries: MAX_ENTRIES, uncertaintyMs: 0 };
     const prices = REPLICATIONS.map(({ replicasOf }) =>
       SIZES.flatMap((nodes) => {
         const script = metadataScript(nodes, replicasOf(nodes), options.seed);
@@ -136,6 +145,7 @@ export const metadata: Experiment = {
       stories: [],
       verdicts: options.strategies.map((strategy) => verdictOn(strategy, prices)),
       curves: curvesOf(prices),
+      tables: REPLICATIONS.map(({ title }, i) => tabulate(title, prices[i] ?? [])),
     };
   },
 };

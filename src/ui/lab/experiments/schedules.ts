@@ -45,13 +45,19 @@ function scripted({ name, title, question, lesson, variants, ...schedule }: Sche
         latencyMs: 40,
         steps: [...steps, ...exchange(nodes, after(last, 100))],
       };
-      const settings = { ...settingsFor(options.skewMs), ...schedule.settings?.(options) };
+      const settings = { ...settingsFor(options), ...schedule.settings?.(options) };
       const strategies = options.strategies.flatMap((one) => [...(variants?.(one) ?? []), one]);
       const stories = strategies.map((strategy) => tell(script, strategy, settings));
-      const expected = schedule.expected(options);
+      const expected = allowingSmallEpsilon(schedule.expected(options), options);
       return { stories, verdicts: stories.map((story) => verdictOf(story, expected)), curves: [] };
     },
   };
+}
+
+/** Commit-wait promises no order when a clock is further off than its ε. */
+function allowingSmallEpsilon(expected: Expected, { skewMs, epsilonMs = skewMs }: LabOptions): Expected {
+  if (epsilonMs >= skewMs) return expected;
+  return { ...expected, 'commit-wait': [...(expected['commit-wait'] ?? expected.others), 'lost'] };
 }
 
 /** The time between the acknowledgement of the first write and the beginning of the second, in milliseconds. */
@@ -137,11 +143,13 @@ export const tombstone = scripted({
   name: 'tombstone',
   title: 'A delete from the future',
   question:
-    'Alice deletes a key, and the delete has a timestamp one hour ahead. Bob keeps writing the key, and is told each time that he succeeded. When can he read his writes again?',
+    'Alice deletes a key, and the delete has a timestamp one hour ahead. Bob has not seen the delete. He keeps writing the key, and is told each time that he succeeded. When can he read his writes again?',
   lesson:
-    'With last-writer-wins, the delete beats every write for an hour, and no client is told. With vectors it is one more version: it replaces what its author had read, and no later write. A Lamport clock has no hours, so it cannot be an hour ahead. A hybrid clock with a limit on drift refuses the timestamp, and commit-wait accepts no timestamps from clients.',
+    "With last-writer-wins, the delete beats every write for an hour, and no client is told. With vectors it is one more version: it replaces what its author had read, and is concurrent with Bob's writes. A Lamport clock has no hours, so it cannot be an hour ahead. A hybrid clock with a limit on drift refuses the timestamp, and commit-wait accepts no timestamps from clients.",
   steps: ({ nodes }, first, second) => [
     { type: 'write', atMs: 100, node: first, client: 'alice', id: 'w1' },
+    { type: 'send', ...after('w1', 10), from: first, to: second },
+    { type: 'read', ...after('w1', 70), node: second, client: 'bob' },
     // The client has seen what it deletes. Only the timestamp is wrong.
     {
       type: 'write',
@@ -153,11 +161,18 @@ export const tombstone = scripted({
       aheadMs: 3_600_000,
     },
     ...exchange(namesOf(nodes), after('d1', 50)),
-    { type: 'read', ...after('d1', 150), node: second, client: 'bob' },
     { type: 'write', ...after('d1', 200), node: second, client: 'bob', id: 'w2' },
     { type: 'write', ...after('w2', 100), node: second, client: 'bob', id: 'w3' },
   ],
-  expected: () => ({ wall: ['lost'], hybrid: ['refused'], 'commit-wait': ['refused'], others: ['kept'] }),
+  expected: () => ({
+    wall: ['lost'],
+    lamport: ['kept'],
+    hybrid: ['refused'],
+    'commit-wait': ['refused'],
+    // Without dots, the second write cannot replace the first one and leave the delete.
+    'server-vectors': ['confused'],
+    others: ['concurrent'],
+  }),
   // No realistic limit for clock drift allows an hour.
   settings: ({ skewMs }) => ({ maxDriftMs: Math.max(60_000, 2 * skewMs) }),
 });

@@ -60,7 +60,7 @@ export const siblings: Experiment = {
   run(options) {
     const tellAll = (rounds: number) =>
       options.strategies.map((strategy) =>
-        tell(siblingsScript(options, rounds), strategy, settingsFor(options.skewMs)),
+        tell(siblingsScript(options, rounds), strategy, settingsFor(options)),
       );
     const told = tellAll(ROUNDS);
     const curve = {

@@ -31,11 +31,12 @@ ${dataElement('id="data"', dataOf(results))}`;
 /** The command that reproduces this report. */
 function replayCommand({ options, found }: Results): string {
   const names = found.map(({ experiment }) => experiment.name);
-  const { skewMs, nodes, seed, strategies } = options;
+  const { skewMs, epsilonMs, nodes, seed, strategies } = options;
   return [
     'actorum lab',
     ...(names.length === EXPERIMENTS.length ? [] : names),
     `--strategy ${strategies.map(({ name }) => name).join(',')}`,
+    ...(epsilonMs === undefined ? [] : [`--epsilon-ms ${epsilonMs}`]),
     `--skew-ms ${skewMs} --nodes ${nodes} --seed ${seed}`,
   ].join(' ');
 }

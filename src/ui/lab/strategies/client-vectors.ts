@@ -56,7 +56,7 @@ function keepConcurrent(maxEntries: number): Replica {
       held = [...held];
       add({ id, stamp, deletes, vector }, whole);
       held.sort(byId);
-      return { stamp, context: vector };
+      return { stamp, vector: vector.map(([name, count]) => [name, count] as const), context: vector };
     },
     versions: (): readonly Version[] =>
       held.filter(({ deletes }) => !deletes).map(({ id, stamp }) => ({ id, stamp })),

@@ -36,7 +36,7 @@ export const dotted: Strategy = {
         if (deletes) take({ type: 'version.delete', context, client, owner: owner() });
         else take({ type: 'version.write', value: id, context, client, owner: owner() });
         const vc = snapshot.context.vc ?? EMPTY_VECTOR;
-        return { stamp: printVector(vc), context: vc };
+        return { stamp: printVector(vc), vector: vc, context: vc };
       },
       versions: () => alive().map(({ value, vc }) => ({ id: String(value), stamp: printVector(vc) })),
       context: () => alive().reduce<VersionVector>((seen, { vc }) => join(seen, vc), EMPTY_VECTOR),

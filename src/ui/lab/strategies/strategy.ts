@@ -66,6 +66,8 @@ export type Written =
       readonly stamp: string;
       /** The timestamp in milliseconds since 1970, if the strategy uses time. */
       readonly timestampMs?: number | null;
+      /** The vector of the write, if the strategy gives each write one. */
+      readonly vector?: VersionVector;
       readonly context: Context;
       /** How long the acknowledgement must wait, and the function that then makes the write visible. */
       readonly waitMs?: number;
