@@ -3,7 +3,15 @@ import { hasLong, lengthen, parseShortened, serializeInPieces } from '../../mach
 import type { ClientRequest, MaelstromEvent, NodeMessage, ReplyTo } from '../../machines/maelstrom/events.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
-import { ECHO, INIT, keyValueProtocol, type Operations, type Protocol, read } from './messages.ts';
+import {
+  ECHO,
+  INIT,
+  keyValueProtocol,
+  type Operations,
+  type Protocol,
+  read,
+  unknownType,
+} from './messages.ts';
 import { isPeerType, peerMessage } from './peer-messages.ts';
 import {
   type Fields,
@@ -14,7 +22,6 @@ import {
   isFields,
   MAX_LINE_LEVELS,
   nestsTooDeep,
-  unknownType,
   wrongField,
 } from './values.ts';
 
@@ -207,7 +214,7 @@ export function unknownToClients(
 }
 
 function unknown({ src, dest }: Envelope, msgId: ReplyTo, type: string, protocol: Protocol): Refusal {
-  const text = unknownType(type, protocol.workload, ['init', 'echo', ...protocol.operations.keys()]);
+  const text = unknownType(type, protocol);
   return { type: 'invalid.received', client: src, dest, msgId, code: ERROR.notSupported, text };
 }
 

@@ -6,8 +6,15 @@ import {
   type VectorPairs,
 } from '../../machines/conflict-store/operations.ts';
 import type { Json } from '../../machines/json.ts';
-import type { AdminOperation, ClientOperation, Workload } from '../../machines/operations.ts';
+import {
+  type AdminOperation,
+  type ClientOperation,
+  hasLog,
+  WORKLOADS,
+  type Workload,
+} from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
+import { inWords } from '../util/usage.ts';
 import {
   type Fields,
   inBrief,
@@ -285,6 +292,37 @@ export type Protocol = { readonly workload: Workload; readonly operations: Opera
 /** The protocol of a key-value store. */
 export function keyValueProtocol(workload: Workload): Protocol {
   return { workload, operations: workload === 'lww-kv' ? STORE_OPERATIONS : LOG_OPERATIONS };
+}
+
+/** The types of requests that the handlers take (`src/maelstrom/handlers/`). A test compares the two. */
+const HANDLER_REQUESTS: { readonly [W in Workload]?: readonly string[] } = {
+  'unique-ids': ['generate'],
+  broadcast: ['topology', 'broadcast', 'read'],
+  'g-set': ['add', 'read'],
+  'g-counter': ['add', 'read'],
+  'pn-counter': ['add', 'read'],
+  kafka: ['send', 'poll', 'commit_offsets', 'list_committed_offsets'],
+  'txn-list-append': ['txn'],
+  'txn-rw-register': ['txn'],
+  'txn-read-committed': ['txn'],
+};
+
+/** The workloads that take a type of request. */
+export function workloadsTaking(type: string): Workload[] {
+  return WORKLOADS.filter((workload) => {
+    if (ADMIN_OPERATIONS.has(type)) return hasLog(workload);
+    if (workload.endsWith('-kv')) return keyValueProtocol(workload).operations.has(type);
+    return HANDLER_REQUESTS[workload]?.includes(type);
+  });
+}
+
+/** The text of error 10. If another workload takes the request, the text names it. */
+export function unknownType(type: string, { workload, operations }: Protocol): string {
+  const known = ['init', 'echo', ...operations.keys()].join(', ');
+  const text = `unknown type ${quoted(type)}; with --workload ${workload} this node accepts ${known}`;
+  const others = workloadsTaking(type).filter((other) => other !== workload);
+  if (others.length === 0) return text;
+  return `${text}; for ${type}, start it with --workload ${inWords(others)}`;
 }
 
 export const ECHO = v.object({ echo: ANY_JSON });

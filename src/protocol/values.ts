@@ -41,11 +41,6 @@ export function missingField(field: string, allowed: string): string {
   return `field "${field}" is missing: it must be ${allowed}`;
 }
 
-/** The text of error 10. */
-export function unknownType(type: string, workload: string, known: readonly string[]): string {
-  return `unknown type ${quoted(type)}; with --workload ${workload} this node accepts ${known.join(', ')}`;
-}
-
 /**
  * Finds JSON values that the system cannot return unchanged. These are numbers beyond the range of a double (`1e999`
  * would come back as null), and values that are nested so deeply that writing them overflows the stack.

@@ -92,7 +92,7 @@ describe('a node answers as Maelstrom requires, also after kill -9:', () => {
         refused(
           { type: 'txn', txn: [['w', 1, 7]] },
           12,
-          'field "txn[0][0]" must be "r" or "append", not "w"',
+          'field "txn[0][0]" must be "r" or "append" ("w" needs --workload txn-rw-register), not "w"',
         ),
       ],
       after: [txn('[["append",1,[8]],["r","1",null]]'), txn('[["r",1,null]]', '[["r",1,[6,[8]]]]')],

@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { WORKLOADS } from '../../machines/operations.ts';
+import { HANDLERS } from '../../src/maelstrom/handlers/index.ts';
+import { protocolOf } from '../../src/protocol/calls.ts';
 import { type Decoded, decode } from '../../src/protocol/codec.ts';
-import { keyValueProtocol } from '../../src/protocol/messages.ts';
+import { keyValueProtocol, workloadsTaking } from '../../src/protocol/messages.ts';
 
 const read = (body: string): Decoded => {
   const text = `{"src":"c1","dest":"n1","body":${body}}`;
@@ -86,16 +89,27 @@ describe('requests of the conflict store', () => {
 
   it('are unknown to the log workloads, and the reverse', () => {
     const known = 'init, echo, write, kv_read, kv_delete, kv_merge, set_mode, vv_write, vv_read, vv_delete';
-    for (const type of ['read', 'cas', 'ryw_read']) {
-      const text = `unknown type "${type}"; with --workload lww-kv this node accepts ${known}`;
+    for (const type of ['cas', 'ryw_read']) {
+      const text = `unknown type "${type}"; with --workload lww-kv this node accepts ${known}; for ${type}, start it with --workload lin-kv or ryw-kv`;
       expect(refusal(`{"type":"${type}","key":1}`)).toEqual([10, text]);
     }
     const text = '{"src":"c1","dest":"n1","body":{"type":"vv_read","key":1}}';
     expect(decode(text, text.length, keyValueProtocol('ryw-kv'))).toMatchObject({
       type: 'invalid.received',
       code: 10,
-      text: 'unknown type "vv_read"; with --workload ryw-kv this node accepts init, echo, read, write, cas, ryw_read, members, change_members, transfer_leadership',
+      text: 'unknown type "vv_read"; with --workload ryw-kv this node accepts init, echo, read, write, cas, ryw_read, members, change_members, transfer_leadership; for vv_read, start it with --workload lww-kv',
     });
+  });
+
+  it('lead to exactly the workloads that take them, as all other requests do', () => {
+    const protocols = WORKLOADS.map((workload) => {
+      const calls = HANDLERS[workload]?.requests;
+      return calls === undefined ? keyValueProtocol(workload) : protocolOf(workload, calls);
+    });
+    for (const type of protocols.flatMap(({ operations }) => [...operations.keys()])) {
+      const taking = protocols.filter(({ operations }) => operations.has(type));
+      expect(workloadsTaking(type), type).toEqual(taking.map(({ workload }) => workload));
+    }
   });
 });
 

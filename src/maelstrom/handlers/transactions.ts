@@ -39,7 +39,12 @@ type Steps = readonly (readonly [f: string, key: Json, value: Json])[];
 function requests(write: 'append' | 'w', written: v.GenericSchema<unknown, Json>) {
   const shape = `["r", key, null] or ["${write}", key, value]`;
   const rule = `a list of at most ${MAX_OPERATIONS} operations, each ${shape}`;
-  const operation = v.strictTuple([v.picklist(['r', write], `"r" or "${write}"`), KEY, written], shape);
+  const other =
+    write === 'w' ? '"append" needs --workload txn-list-append' : '"w" needs --workload txn-rw-register';
+  const operation = v.strictTuple(
+    [v.picklist(['r', write], `"r" or "${write}" (${other})`), KEY, written],
+    shape,
+  );
   return { txn: { txn: v.pipe(v.array(operation, rule), v.maxLength(MAX_OPERATIONS, rule)) } };
 }
 
