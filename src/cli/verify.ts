@@ -1,20 +1,22 @@
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { StringDecoder } from 'node:string_decoder';
+import { type Json, parseJson } from '../../machines/json.ts';
 import { monotonicMs } from '../host/clock.ts';
 import { Column } from '../testing/histories/column.ts';
 import { HistoryError, type HistoryEvent } from '../testing/histories/history.ts';
 import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
+import { findInitialValue, withEmptyRegisters } from '../testing/histories/initial-value.ts';
 import { withFinalRead } from '../testing/histories/jepsen.ts';
 import { show } from '../testing/histories/json.ts';
 import { readHistory } from '../testing/histories/parse.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Recording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
-import type { CheckContext, Verdict, Workload } from '../testing/workloads/workload.ts';
+import type { CheckContext, Verdict } from '../testing/workloads/workload.ts';
 import { exitCodeOf, headlineText } from '../testing/workloads/workload.ts';
 import { counted, formatNumber, styleOf } from '../util/format.ts';
-import { oneOf, UsageError } from '../util/usage.ts';
+import { UsageError } from '../util/usage.ts';
 import { choices, command, parse, seconds } from './command.ts';
 import { commandLine, showStatus, warnAs } from './terminal.ts';
 
@@ -33,6 +35,10 @@ const VERIFY = command(
     '--consistency-models <list>',
     'what transactions must satisfy, such as read-committed or serializable (default: strict-serializable)',
     choices('--consistency-models', CONSISTENCY_MODELS),
+  )
+  .option(
+    '--initial-value <json>',
+    'the value of each register before its first write, such as 0 (default: registers start empty)',
   )
   .option(
     '--check-budget <s>',
@@ -71,7 +77,10 @@ const OF_OPERATION: { readonly [f: string]: string } = {
   broadcast: 'broadcast',
   send: 'kafka',
 };
+/** This many first events are searched for the workload, and for an initial value. */
 const SAMPLED_EVENTS = 1000;
+const WITH_REGISTERS = ['lin-kv', 'txn-rw-register', 'txn-read-committed'];
+const CHECKERS = `verify has checkers for ${WORKLOAD_NAMES.join(', ')}; it has none for other tests of Jepsen, such as bank, long-fork or mutex`;
 
 const UPDATE = ['add', 'read', 'final_read'];
 /** The operations of workloads whose checkers would give a verdict on the history of another workload. */
@@ -120,6 +129,13 @@ async function verify(args: readonly string[]): Promise<number> {
     throw error;
   }
   history.showProgress('');
+  if (
+    verdict.valid === false &&
+    options.initialValue === undefined &&
+    WITH_REGISTERS.includes(workload.name)
+  ) {
+    verdict = { ...verdict, notes: [...suggestInitialValue(history, args), ...(verdict.notes ?? [])] };
+  }
   const command = commandLine('verify', args);
   const { recording } = history;
   if (out !== undefined) {
@@ -152,13 +168,37 @@ function readOptions(args: readonly string[]) {
   const name = given.workload ?? workloadOf(file);
   if (Object.hasOwn(OF_MODEL, name))
     throw new UsageError(`-w is "${name}", which is a model of elle-cli`, `write -w ${OF_MODEL[name]}`);
-  oneOf('--workload', name, WORKLOAD_NAMES);
-  const workload = WORKLOADS.find((one) => one.name === name) as Workload;
+  const workload = WORKLOADS.find((one) => one.name === name);
+  if (workload === undefined) throw new UsageError(`-w is "${name}", which has no checker`, CHECKERS);
   const settings = workload.settings?.includes('consistencyModels') ? { consistencyModels } : {};
   if (consistencyModels !== undefined && settings.consistencyModels === undefined)
     warn(`--consistency-models has no effect on ${name}`);
   const budgetMs = 1000 * given.checkBudget;
-  return { file, workload, settings, budgetMs, out, json };
+  const initialValue = readInitialValue(given.initialValue, name);
+  return { file, workload, settings, initialValue, budgetMs, out, json };
+}
+
+function readInitialValue(text: string | undefined, workload: string): Json | undefined {
+  if (text === undefined) return undefined;
+  if (!WITH_REGISTERS.includes(workload)) {
+    throw new UsageError(
+      `--initial-value does not work with -w ${workload}`,
+      `it is for the registers of ${WITH_REGISTERS.join(', ')}`,
+    );
+  }
+  const value = parseJson(text) as Json | undefined;
+  if (value !== undefined) return value;
+  throw new UsageError(`--initial-value is "${text}"`, `it takes JSON, such as 0, null or '"text"'`);
+}
+
+/** A note for a history that begins with a value which no client has written; none for other histories. */
+function suggestInitialValue({ firstEvents }: HistoryFile, args: readonly string[]): string[] {
+  const found = findInitialValue(firstEvents);
+  if (found === undefined) return [];
+  const command = commandLine('verify', [...args, '--initial-value', JSON.stringify(found.value)]);
+  return [
+    `Key ${show(found.key)} begins with ${show(found.value)}, which no client had written. If registers start with this value, say so: ${command}`,
+  ];
 }
 
 /**
@@ -167,18 +207,19 @@ function readOptions(args: readonly string[]) {
  */
 function workloadOf(file: string): string {
   const history = new HistoryFile(file, '');
-  let left = SAMPLED_EVENTS;
+  const seen = new Set<string>();
   // A pipe can be read only once.
   for (const { process, f, value } of history.isPipe() ? [] : history.events()) {
     const steps = f === 'txn' && Array.isArray(value) ? value.filter(Array.isArray) : [];
     const known = [f, ...steps.map(([name]) => String(name))].find((one) => Object.hasOwn(OF_OPERATION, one));
     if (known !== undefined && process !== 'nemesis') return OF_OPERATION[known] as string;
-    left -= 1;
-    if (left === 0) break;
+    if (process !== 'nemesis') seen.add(f);
+    if (history.firstEvents.length === SAMPLED_EVENTS) break;
   }
+  const operations = seen.size === 0 ? '' : `, whose operations are ${[...seen].join(', ')}`;
   throw new UsageError(
-    `-w is missing, and the workload does not follow from "${file}"`,
-    `it takes one of ${WORKLOAD_NAMES.join(', ')}`,
+    `-w is missing, and the workload does not follow from "${file}"${operations}`,
+    CHECKERS,
   );
 }
 
@@ -193,11 +234,20 @@ function isSameFile(...paths: [string, string]): boolean {
 }
 
 function check(history: HistoryFile, options: NonNullable<ReturnType<typeof readOptions>>): Verdict {
-  const { workload, settings, budgetMs } = options;
-  if (workload.checkStream !== undefined) return workload.checkStream(history.events(), settings);
+  const { workload, settings, initialValue, budgetMs } = options;
+  if (workload.checkStream !== undefined) {
+    const stream =
+      initialValue === undefined ? history.events() : withEmptyRegisters(history.events(), initialValue);
+    return workload.checkStream(stream, settings);
+  }
   const events = [...history.events()];
   const untilMs = monotonicMs() + budgetMs;
-  const context: CheckContext = { isCancelled: () => monotonicMs() > untilMs, circumstances: {}, settings };
+  const context: CheckContext = {
+    isCancelled: () => monotonicMs() > untilMs,
+    circumstances: {},
+    settings,
+    initialValue,
+  };
   // Only mode lww of the conflict store answers with timestamps.
   const mode = events.some(({ ts }) => ts !== undefined) ? 'lww' : 'vv';
   const chosen = WORKLOADS.find((one) => one.name === workload.name && one.mode === mode) ?? workload;
@@ -220,7 +270,7 @@ function printed(file: string, { operations }: Recording, verdict: Verdict, repo
     ].join(', '),
     report,
     '',
-    ...notes,
+    ...notes.flatMap((note) => [note, '']),
     ...firsts.flatMap(({ text }) => [text, '']),
     ...headlines.map((one) => `${headlineText(one, style)}.`),
   ].join('\n');
@@ -229,6 +279,7 @@ function printed(file: string, { operations }: Recording, verdict: Verdict, repo
 /** A history that is read once, in chunks. */
 class HistoryFile {
   readonly recording = new Recording();
+  readonly firstEvents: HistoryEvent[] = [];
   isJepsen = false;
   readonly #file: string;
   readonly #workload: string;
@@ -246,13 +297,14 @@ class HistoryFile {
     const allowed = OPERATIONS[this.#workload];
     for (const { event, line, isJepsen } of readHistory(this.#chunks(), this.#file, this.#workload)) {
       if (event.process !== 'nemesis' && allowed?.includes(event.f) === false) {
-        const problem = `is ${show(event.f)}; -w ${this.#workload} has ${allowed.join(', ')}. Check the name of the workload`;
+        const problem = `is ${show(event.f)}; -w ${this.#workload} has ${allowed.join(', ')}. Check the name of the workload: ${CHECKERS}`;
         throw new HistoryError(`${this.#file} line ${line}`, 'f', problem);
       }
       this.isJepsen = isJepsen;
       this.#indexes.push(event.index);
       this.#lines.push(line);
       this.recording.add(event);
+      if (this.firstEvents.length < SAMPLED_EVENTS) this.firstEvents.push(event);
       yield event;
     }
     this.showProgress(`checking ${counted(this.recording.operations.all.total, 'operation')}`);

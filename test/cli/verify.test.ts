@@ -175,6 +175,18 @@ it.each([
   [STALE, ['-w', 'g-set'], 'h.edn line 1: field "f" is "txn"; -w g-set has add'],
   [STALE, ['-w', 'rw-register'], 'write -w txn-rw-register'],
   [op('add', '1'), [], '-w is missing'],
+  [op('transfer', '{:amount 1}'), [], 'whose operations are transfer; verify has checkers for echo, '],
+  [op('transfer', '{:amount 1}'), ['-w', 'bank'], '"bank", which has no checker; verify has checkers for'],
+  ['0\t:invoke\t:read\tnil\n0\t:ok\t:read\t3\n', ['-w', 'lin-kv'], 'text form (history.txt, or a log)'],
+  ['INFO  jepsen.core - Running\nINFO  jepsen.util - 3\t:invoke\t:read\tnil\n', [], 'Use the history.edn'],
+  ['time,op\n1,read\n', [], 'A history is EDN, JSON or JSON lines'],
+  [STALE, ['--initial-value', 'nil'], '--initial-value is "nil"; it takes JSON'],
+  [
+    STALE,
+    ['--initial-value', '2'],
+    'line 3: event 2 (process 0, invoke txn): field "value" writes 2, the initial',
+  ],
+  [op('add', '1'), ['-w', 'g-set', '--initial-value', '0'], 'does not work with -w g-set'],
   ['\n{:type :ok]', [], 'h.edn line 2: has a "]"'],
   [STALE, ['-w', 'txn-rw-register', '--out', 'h.edn/report.html'], '--out is "h.edn/report.html"'],
   [STALE, ['-w', 'txn-rw-register', '--out', './h.edn'], 'which is the history'],
@@ -190,6 +202,34 @@ it.each([
   ['kafka', sends + rewind + poll('{"k" [[0 0] [1 1]]}')],
 ])('recognizes %s without -w', async (workload, history) => {
   expect(JSON.parse((await verify(history, '--json')).stdout)).toMatchObject({ valid: false, workload });
+});
+
+describe.each([
+  ['lin-kv', (value: string) => op('read', 'nil', value), op('write', '1')],
+  ['lin-kv', (value: string) => op('cas', `[${value} ${value}]`), op('write', '1')],
+  [
+    'txn-rw-register',
+    (value: string) => op('txn', '[[:r :x nil]]', `[[:r :x ${value}]]`),
+    op('txn', '[[:w :x 1]]'),
+  ],
+])('registers of %s that start with a value (%#)', (workload, read, write) => {
+  it.each([
+    ['the initial value', read('7') + write + read('1'), 0],
+    ['another first value', read('0') + write, 1],
+    ['an empty register', read('nil') + write, 1],
+    ['the initial value after a write', read('7') + write + read('7'), 1],
+  ])('are checked with --initial-value: %s', async (_, history, expected) => {
+    const args = ['-w', workload, '--initial-value', '7', '--out', 'initial.html'];
+    expect(await verify(history, ...args)).toMatchObject({ status: expected, stderr: '' });
+  });
+
+  it('lead to the option, unless the unwritten value comes after a write', async () => {
+    const early = await verify(read('7') + write, '-w', workload);
+    expect(early.status).toBe(1);
+    expect(early.stdout).toContain(`verify h.edn -w ${workload} --initial-value 7\n`);
+    const late = await verify(write + read('7'), '-w', workload);
+    expect([late.status, late.stdout.includes('--initial-value')]).toEqual([1, false]);
+  });
 });
 
 it('never writes the report over the history, also through a link', async () => {

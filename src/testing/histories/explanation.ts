@@ -1,7 +1,7 @@
 import type { Json } from './history.ts';
 import { show } from './json.ts';
 import type { Operation } from './operations.ts';
-import { isEnabled, NEED, type Step } from './register.ts';
+import { INITIAL_PROCESS, isEnabled, NEED, type Step } from './register.ts';
 import { shrink } from './shrink.ts';
 
 /** Why a register's history is not linearizable. */
@@ -51,7 +51,7 @@ export function explain(key: Json, steps: readonly Step[], found: readonly Step[
   ].join('\n');
   return {
     stuck: stuck.map((step) => step.operation),
-    core: core.map((step) => step.operation),
+    core: core.map((step) => step.operation).filter(({ process }) => process !== INITIAL_PROCESS),
     title:
       sentence ??
       `Key ${show(key)} is not linearizable: no order of these operations fits what they returned`,
@@ -187,6 +187,7 @@ function abridge(lines: readonly string[], most: number): string[] {
  */
 export function describe(operation: Operation): string {
   const { invocation, completion, process, f, outcome } = operation;
+  if (process === INITIAL_PROCESS) return `the initial value ${show(invocation.value)}`;
   const reads = f === 'read' || f === 'ryw_read';
   const seen = completion?.value === undefined ? '' : ` -> ${show(completion.value)}`;
   const value = reads ? seen : ` ${show(invocation.value)}`;

@@ -79,7 +79,8 @@ export function jepsenReader(
 function registers(): Translate {
   let hasKeys: boolean | undefined;
   return ({ type, f, value, fields, refuse }) => {
-    if (!['read', 'write', 'cas'].includes(f)) refuse('f', 'read, write or cas, for the workload lin-kv');
+    if (!['read', 'write', 'cas'].includes(f))
+      refuse('f', 'read, write or cas, for the workload lin-kv; other models of Knossos have no checker');
     hasKeys ??= fields.key === undefined && isPair(value) && (f !== 'cas' || isPair(value[1]));
     if (type !== 'invoke' && (type !== 'ok' || f !== 'read')) return { f };
     if (!hasKeys) return { f, key: fields.key ?? 'register', value };

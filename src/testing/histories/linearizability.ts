@@ -2,7 +2,7 @@ import { explain, type Violation } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { type Operation, operations } from './operations.ts';
-import { isEnabled, type Step, stepOf } from './register.ts';
+import { initialStep, isEnabled, type Step, stepOf } from './register.ts';
 import { type SearchResult, search, type Verdict } from './search.ts';
 
 export type LinearizabilityOptions = {
@@ -17,6 +17,8 @@ export type LinearizabilityOptions = {
   readonly cancelled?: () => boolean;
   /** Whether a refused cas may have either error, for a missing key as for another value; false by default. */
   readonly ignoresCasCodes?: boolean;
+  /** The value of each register before its first operation. By default, a register does not exist then. */
+  readonly initialValue?: Json | undefined;
 };
 
 export type KeyResult = {
@@ -73,6 +75,10 @@ export function checkLinearizability(
 ): LinearizabilityResult {
   const registers = byKey(operations(events), options.ignoresCasCodes);
   const checked = registers.filter(({ steps }) => steps.some((step) => Number.isFinite(step.returnedAt)));
+  const { initialValue } = options;
+  if (initialValue !== undefined) {
+    for (const { key, steps } of checked) steps.unshift(initialStep(key, initialValue));
+  }
   const perKey = options.maxStatesPerKey ?? MAX_STATES_PER_KEY;
   let left = options.maxStates ?? MAX_STATES;
   for (const limit of [Math.min(FIRST_PASS_STATES, perKey), perKey]) {

@@ -17,6 +17,11 @@ const MAX_CHARACTERS = 2 ** 27;
 const MAX_LEVELS = 1000;
 const CLOSERS: { readonly [opener: string]: string } = { '(': ')', '[': ']', '{': '}' };
 
+/** An operation as Jepsen prints it for people: `3  :invoke  :read  nil`. A log has other lines before the first one. */
+const TEXT_FORM = /(?:\d|:nemesis)[ \t]+:(?:invoke|ok|fail|info)[ \t]+:/;
+const SEARCHED_CHARACTERS = 65_536;
+const EXAMPLE = '{:process 0, :type :invoke, :f :read, :value nil}';
+
 const GAP = /(?:[\s,]+|;[^\n]*)*/y;
 const JSON_START = /\{\s*"/y;
 /** The rest of a token after its first character. */
@@ -161,7 +166,11 @@ class Scanner {
     }
     if (value === undefined || (typeof value === 'object' && value !== null && !Array.isArray(value)))
       return value as HistoryRecord['fields'] | undefined;
-    throw this.#error(start, `is ${show(value)}; an event is a JSON object or an EDN map`);
+    const problem = `is ${show(value)}; an event is a JSON object or an EDN map`;
+    const advice = TEXT_FORM.test(this.#text.slice(start, start + SEARCHED_CHARACTERS))
+      ? `This is Jepsen's text form (history.txt, or a log), which cannot be read. Use the history.edn of the same run, with events such as ${EXAMPLE}`
+      : `A history is EDN, JSON or JSON lines, with events such as ${EXAMPLE}`;
+    throw this.#error(start, `${problem}. ${advice}`);
   }
 
   #advance(to: number): void {

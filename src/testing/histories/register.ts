@@ -112,6 +112,17 @@ export function stepOf(operation: Operation, ignoresCasCodes = false): Step | un
   }
 }
 
+/** The process of the write that `initialStep` adds. No client has this number. */
+export const INITIAL_PROCESS = -1;
+
+/** A write of the register's initial value, which ends before the history begins. */
+export function initialStep(key: Json, value: Json): Step {
+  const write = { process: INITIAL_PROCESS, f: 'write', key };
+  const invocation = { ...write, value, type: 'invoke', index: -2, timeMs: 0 } as const;
+  const completion = { ...invocation, type: 'ok', index: -1 } as const;
+  return writeStep({ ...write, outcome: 'ok', invocation, completion }) as Step;
+}
+
 function readStep(operation: Operation): Step | undefined {
   if (operation.outcome === 'fail' && operation.completion?.error === KEY_DOES_NOT_EXIST) {
     return step(operation, NEED.absent, '', undefined);

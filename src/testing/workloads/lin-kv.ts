@@ -187,10 +187,14 @@ const WRONG_CAS_CODE =
 /** Checks whether the history of registers is linearizable. */
 export function checkRegisters(
   history: readonly HistoryEvent[],
-  { isCancelled, isStrict }: CheckContext,
+  { isCancelled, isStrict, initialValue }: CheckContext,
 ): Verdict {
   const check = (ignoresCasCodes: boolean) =>
-    checkLinearizability(linearizableEvents(history), { cancelled: isCancelled, ignoresCasCodes });
+    checkLinearizability(linearizableEvents(history), {
+      cancelled: isCancelled,
+      ignoresCasCodes,
+      initialValue,
+    });
   const exact = check(false);
   const result = exact.verdict === 'illegal' && !isStrict ? check(true) : exact;
   const { verdict, reason, operations, keys } = result;

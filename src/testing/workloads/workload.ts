@@ -1,6 +1,12 @@
 import type { Style } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
-import type { Circumstances, ConsistencyModel, Contradiction, HistoryEvent } from '../histories/index.ts';
+import type {
+  Circumstances,
+  ConsistencyModel,
+  Contradiction,
+  HistoryEvent,
+  Json,
+} from '../histories/index.ts';
 import type { ReplyBody, ReplyShapes } from './replies.ts';
 import type { Topology } from './topologies.ts';
 
@@ -114,6 +120,8 @@ export type CheckContext = {
   readonly messages?: number;
   /** The nodes are Actorum's own, so mistakes that Maelstrom accepts are anomalies, too. */
   readonly isStrict?: boolean;
+  /** For `lin-kv`: the value of each register before its first operation. */
+  readonly initialValue?: Json | undefined;
 };
 
 export type Validity = true | false | 'unknown';
