@@ -20,7 +20,14 @@ import { stepWithStockXState } from '../runtime/step.ts';
 import { Tracer } from '../trace/tracer.ts';
 import { numberOption, oneOf, UsageError } from '../util/usage.ts';
 import { choice, command, integer, number, parse, seed } from './command.ts';
-import { inspectOption, openObservers, readObservers, traceOption, type Watched } from './observers.ts';
+import {
+  inspectOption,
+  inspectUrlOption,
+  openObservers,
+  readObservers,
+  traceOption,
+  type Watched,
+} from './observers.ts';
 import { warnAs } from './terminal.ts';
 
 /** Well below the time limit of requests, so that the leader has enough time left to serve them. */
@@ -54,6 +61,7 @@ echo, unique-ids: Maelstrom's workloads, without messages between nodes
   .option('--log-level <level>', LOG_LEVELS.join(', '), choice(LOG_LEVELS), 'warn')
   .addOption(traceOption())
   .addOption(inspectOption())
+  .addOption(inspectUrlOption())
   .option('--no-accelerate', 'let XState execute the charts: the same answers, more slowly')
   .option('--sync-delay-ms <n>', 'delay every disk sync, for experiments', integer(0, 60_000), 0)
   .option('--allow-faults', 'accept "inject" messages that change clock and disk, for experiments')

@@ -13,7 +13,7 @@ import type { LiveView, ViewOptions } from '../ui/inspect/index.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { port as portNumber } from './command.ts';
 
-/** The outputs for observers of a run by `node`, `sim` or `test`: a trace file, and a live view for browsers. */
+/** The outputs for observers of a run by `node`, `sim` or `test`: a trace file, our live view, and Stately's. */
 
 export const traceOption = () =>
   new Option('--trace <file>', 'record every event, message and fault; "npx actorum inspect FILE" shows it');
@@ -22,12 +22,24 @@ export const inspectOption = () =>
     '--inspect [port]',
     'show the run live in the browser, on 127.0.0.1 (default: any free port)',
   ).argParser(portNumber);
+export const inspectUrlOption = () =>
+  new Option(
+    '--inspect-url <url>',
+    "send actors, events and snapshots to Stately's visualizer through @statelyai/inspect, such as ws://localhost:8080",
+  ).argParser(parseWebSocketUrl);
+
+function parseWebSocketUrl(text: string): string {
+  if (/^wss?:\/\/[^#]+$/.test(text) && URL.canParse(text)) return text;
+  throw new UsageError(`--inspect-url is "${text}"`, 'it takes ws://HOST:PORT, such as ws://localhost:8080');
+}
 
 /** The selected outputs. */
 export type Watched = {
   readonly trace: string | null;
   /** The port of the live view. */
   readonly inspect: number | null;
+  /** The WebSocket server that receives the messages of `@statelyai/inspect`. */
+  readonly inspectUrl: string | null;
   /** True if the reader of the trace also carries the messages between the nodes. It then records them itself. */
   readonly carriesMessages: boolean;
 };
@@ -38,14 +50,19 @@ export type Watched = {
  */
 const DESCRIPTOR = /^fd:(\d+)$/;
 
-type Given = { readonly trace?: string | undefined; readonly inspect?: number | true | undefined };
+type Given = {
+  readonly trace?: string | undefined;
+  readonly inspect?: number | true | undefined;
+  readonly inspectUrl?: string | undefined;
+};
 
 /** @returns null when there are no observers */
-export function readObservers({ trace, inspect }: Given): Watched | null {
-  if (trace === undefined && inspect === undefined) return null;
+export function readObservers({ trace, inspect, inspectUrl }: Given): Watched | null {
+  if (trace === undefined && inspect === undefined && inspectUrl === undefined) return null;
   return {
     trace: trace ?? null,
     inspect: inspect === true ? 0 : (inspect ?? null),
+    inspectUrl: inspectUrl ?? null,
     carriesMessages: trace !== undefined && DESCRIPTOR.test(trace),
   };
 }
@@ -55,7 +72,7 @@ export type Observers = {
   readonly sink: TraceSink;
   /** Keeps the live view open until the user interrupts the process. Returns at once when there is none. */
   linger(signals: SignalSource): Promise<void>;
-  /** Writes all buffered records, and closes the live view. */
+  /** Writes all buffered records, and closes the live view and the WebSocket. */
   close(): Promise<void>;
 };
 
@@ -66,12 +83,12 @@ export type SignalSource = Record<
 >;
 
 /**
- * Opens the trace file and the live view.
- * @param tell called with the address of the page, and once when the trace can no longer be written
+ * Opens the trace file and the live view, and begins to connect to `--inspect-url`.
+ * @param tell called with the address of the page, and once when an output fails
  * @throws UsageError when one of them cannot be opened
  */
 export async function openObservers(
-  { trace, inspect }: Watched,
+  { trace, inspect, inspectUrl }: Watched,
   run: Pick<TraceHeader, 'ran' | 'command' | 'seed' | 'nodes' | 'time' | 'startedAtMs'>,
   tell: (text: string) => void,
 ): Promise<Observers> {
@@ -87,8 +104,10 @@ export async function openObservers(
   const write = output === null ? null : writerTo(output);
   const view = inspect === null ? null : await openView('--inspect', inspect, header);
   if (view !== null) tell(`live view: ${view.url}`);
+  const stately = inspectUrl === null ? null : await openStately(inspectUrl, header, tell);
   return {
     sink(record) {
+      stately?.push(record);
       view?.feed.push(record);
       return write === null || write(record);
     },
@@ -99,6 +118,7 @@ export async function openObservers(
       await untilInterrupted(signals);
     },
     async close() {
+      await stately?.close();
       await view?.close();
       await output?.close();
     },
@@ -128,6 +148,13 @@ export async function openView(
   return openLiveView(port, ...more).catch((error) => {
     throw unservable(option, port, error);
   });
+}
+
+async function openStately(url: string, header: TraceHeader, warn: (text: string) => void) {
+  // Loaded only when it is needed, so that nodes start faster.
+  const { StatelySender } = await partOfPackage(() => import('../ui/inspect/stately.ts'));
+  const machines = catalogue.map(({ machine }) => machine);
+  return new StatelySender(url, header, machines, warn);
 }
 
 /** The error for a port at which a page cannot be served. */

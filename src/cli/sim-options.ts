@@ -6,7 +6,7 @@ import { BUG_NAMES } from '../testing/simulator/planted-bugs.ts';
 import { RUN_OPTIONS, readFixed } from '../testing/simulator/read-options.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import { command, helpList, integer, jobs, parse, RARE, seed } from './command.ts';
-import { inspectOption, readObservers, traceOption } from './observers.ts';
+import { inspectOption, inspectUrlOption, readObservers, traceOption } from './observers.ts';
 
 const DRAWN = 'The seed chooses each of these that is not given:';
 const COMMON = ['node-count', 'time-limit', 'rate', 'concurrency', 'key-count'];
@@ -76,6 +76,7 @@ const SIM = command(
   .option('--report <file>', 'write the run as an HTML page')
   .addOption(traceOption())
   .addOption(inspectOption())
+  .addOption(inspectUrlOption())
   .option('--json', 'print the result as JSON only')
   .option('--help-all', 'also explain each fault, and the less common options')
   .optionsGroup(RARE)
@@ -108,9 +109,10 @@ export function readArguments(args: readonly string[]) {
   const given = parse(SIM, args);
   if (given === null) return null;
   const { actors, testCount: runs } = given;
-  if (given.inspect !== undefined && runs > 1) {
+  if ((given.inspect ?? given.inspectUrl) !== undefined && runs > 1) {
+    const option = given.inspect === undefined ? '--inspect-url' : '--inspect';
     throw new UsageError(
-      `--inspect shows one run, and --test-count is ${runs}`,
+      `${option} shows one run, and --test-count is ${runs}`,
       'leave --test-count out, or use --trace FILE instead',
     );
   }

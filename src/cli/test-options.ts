@@ -29,7 +29,7 @@ import {
   seconds,
   seed,
 } from './command.ts';
-import { inspectOption, readObservers, traceOption } from './observers.ts';
+import { inspectOption, inspectUrlOption, readObservers, traceOption } from './observers.ts';
 
 /** The checked options of `actorum test`. */
 export type TestOptions = ReturnType<typeof readOptions>;
@@ -111,6 +111,7 @@ const TEST = command(
   .option('--seed <n>', 'seed of load, faults and latencies (default: random, printed)', seed)
   .option('--store <dir>', 'where runs go, with history, results, report and logs', 'store')
   .addOption(inspectOption())
+  .addOption(inspectUrlOption())
   .option('--quiet', 'print the verdict only')
   .option('--json', 'print the results as JSON only')
   .option('--help-all', 'also explain each workload, each fault, and the less common options')
@@ -203,12 +204,15 @@ export function readOptions(given: TestArguments, freshSeed: () => number, actor
   const watched = readObservers(given);
   if (watched !== null && workloads.length > 1) {
     const modes = workloads.map(({ mode }) => `--mode ${mode}`).join(' or ');
-    throw new UsageError('--trace and --inspect show one run, and this makes two', `add ${modes}`);
+    throw new UsageError(
+      '--trace, --inspect and --inspect-url show one run, and this makes two',
+      `add ${modes}`,
+    );
   }
   const { testCount } = given;
   if (watched !== null && testCount > 1)
     throw new UsageError(
-      `--trace and --inspect show one run, and --test-count is ${testCount}`,
+      `--trace, --inspect and --inspect-url show one run, and --test-count is ${testCount}`,
       'leave it out',
     );
   const served = servedBy(workload, given);

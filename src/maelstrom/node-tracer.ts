@@ -1,10 +1,8 @@
 import type { Json } from '../../machines/json.ts';
 import type { MaelstromEvent } from '../../machines/maelstrom/events.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
+import { NAMELESS } from '../trace/format.ts';
 import type { Tracer } from '../trace/tracer.ts';
-
-/** The name of a node before it gets `init`. */
-const NAMELESS = '?';
 
 /** Traces one real node: the steps of its actors, and the messages that it sends and receives. */
 export class NodeTracer {

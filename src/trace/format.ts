@@ -173,3 +173,6 @@ export type TraceSink = (record: TraceRecord) => boolean;
 
 /** Maelstrom's services. They send and receive messages, and are neither nodes nor clients. */
 export const SERVICE_NAMES: readonly string[] = ['lin-kv', 'seq-kv', 'lww-kv', 'lin-tso'];
+
+/** The name of a node before it gets `init`. */
+export const NAMELESS = '?';

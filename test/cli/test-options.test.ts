@@ -92,7 +92,7 @@ test.each([
   [['-w', 'lww'], '--workload is "lww"'],
   [['--mode', 'vv'], 'lin-kv has no modes'],
   [['-w', 'lww-kv', '--mode', 'neither'], '--mode is "neither"'],
-  [['-w', 'lww-kv', '--inspect'], '--trace and --inspect show one run'],
+  [['-w', 'lww-kv', '--inspect'], '--trace, --inspect and --inspect-url show one run'],
   [['--clock-offset-ms', '500'], '--clock-offset-ms is "500"'],
   [['--clock-offset-ms', 'n9=1'], '--clock-offset-ms is "n9=1"'],
   [['--clock-offset-ms', 'n1='], '--clock-offset-ms is "n1="'],

@@ -1,0 +1,220 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createWebSocketReceiver } from '@statelyai/inspect';
+import { createInspectorServer } from '@statelyai/inspect/server';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { type WebSocket, WebSocketServer } from 'ws';
+import { createMachine, type StateValue } from 'xstate';
+import { simCommand } from '../../../src/cli/sim.ts';
+import { testCommand } from '../../../src/cli/test.ts';
+import { BUNDLE } from '../../end-to-end/node-process.ts';
+import { runCommand } from '../../support/command.ts';
+
+type Message = {
+  readonly type: string;
+  readonly sessionId: string;
+  readonly sourceId?: string;
+  readonly definition?: string;
+  readonly event?: { readonly type: string };
+  readonly snapshot?: { readonly status: string; readonly value: StateValue; readonly context: object };
+};
+
+const PATIENT = { timeout: 20_000 };
+
+async function findFreePort(): Promise<number> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  return port;
+}
+
+/** A plain WebSocket server, with the messages of each connection. */
+async function listen(port: number, onConnection: (socket: WebSocket) => void = () => {}) {
+  const server = new WebSocketServer({ host: '127.0.0.1', port });
+  const connections: Message[][] = [];
+  server.on('connection', (socket) => {
+    const messages: Message[] = [];
+    connections.push(messages);
+    socket.on('message', (data) => messages.push(JSON.parse(String(data))));
+    onConnection(socket);
+  });
+  onTestFinished(() => {
+    for (const socket of server.clients) socket.terminate();
+    server.close();
+  });
+  await once(server, 'listening');
+  return { server, connections, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+function receiveFromStately(url: string): Message[] {
+  const messages: Message[] = [];
+  createWebSocketReceiver({ server: url }).subscribe((message) => messages.push(message as Message));
+  return messages;
+}
+
+function startNode(url: string) {
+  const child = spawn(process.execPath, [BUNDLE, 'node', '--workload', 'ryw-kv', '--inspect-url', url]);
+  onTestFinished(() => void child.kill());
+  const printed = { stdout: '', stderr: '' };
+  child.stdout.on('data', (chunk) => (printed.stdout += chunk));
+  child.stderr.on('data', (chunk) => (printed.stderr += chunk));
+  let msgId = 0;
+  const send = (body: object) => {
+    msgId += 1;
+    child.stdin.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body: { ...body, msg_id: msgId } })}\n`);
+  };
+  send({ type: 'init', node_id: 'n1', node_ids: ['n1'] });
+  return {
+    printed,
+    write: (key: string, value: unknown) => send({ type: 'write', key, value }),
+    answered: () => expect.poll(() => printed.stdout.split('\n').length - 1, PATIENT).toBe(msgId),
+    async end(): Promise<number> {
+      child.stdin.end();
+      const [code] = await once(child, 'close');
+      return code;
+    },
+  };
+}
+
+/** The latest snapshot of each actor. Each must follow its actor's announcement, and be a state of its definition. */
+function replay(messages: readonly Message[]) {
+  const machines = new Map<string, ReturnType<typeof createMachine>>();
+  const snapshots: { [sessionId: string]: Message['snapshot'] } = {};
+  for (const { type, sessionId, definition = '', snapshot } of messages) {
+    if (type === '@xstate.actor') machines.set(sessionId, createMachine(JSON.parse(definition)));
+    const machine = machines.get(sessionId);
+    if (machine === undefined) throw new Error(`${sessionId} has a ${type} before its announcement`);
+    if (snapshot === undefined) continue;
+    expect(machine.resolveState({ value: snapshot.value, context: {} }).value).toEqual(snapshot.value);
+    snapshots[sessionId] = snapshot;
+  }
+  return snapshots;
+}
+
+const announced = (messages: readonly Message[] = []) =>
+  messages.filter(({ type }) => type === '@xstate.actor').map(({ sessionId }) => sessionId);
+
+describe('a node with --inspect-url', () => {
+  it("shows its role, sessions and registers to the library's server and receiver, also to a late one", async () => {
+    const port = await findFreePort();
+    const server = createInspectorServer({ port, autoOpen: false });
+    onTestFinished(() => server.stop());
+    const url = `ws://127.0.0.1:${port}`;
+    const early = receiveFromStately(url);
+    const node = startNode(url);
+    node.write('x', 7);
+    await expect
+      .poll(() => replay(early), PATIENT)
+      .toMatchObject({
+        'n1 raft': { status: 'active', value: { leader: 'serving' }, context: { term: 1 } },
+        'n1 session c1': { value: 'tracking' },
+        'n1 register "x"': { value: 'present', context: { value: 7 } },
+      });
+    expect(early).toContainEqual(
+      expect.objectContaining({
+        type: '@xstate.event',
+        sessionId: 'n1 register "x"',
+        event: expect.objectContaining({ type: 'write', value: 7 }),
+      }),
+    );
+
+    // The server replays only its latest 200 messages.
+    for (let value = 0; value < 100; value += 1) node.write('x', value);
+    await expect.poll(() => early.length, PATIENT).toBeGreaterThan(500);
+    const late = receiveFromStately(url);
+    const writeAndList = () => {
+      node.write('x', 0);
+      return announced(late);
+    };
+    await expect.poll(writeAndList, PATIENT).toEqual(expect.arrayContaining(['n1 raft', 'n1 register "x"']));
+    expect([await node.end(), node.printed.stderr]).toEqual([0, '']);
+  });
+
+  it('sends everything when its input ends at once', async () => {
+    const { url, connections } = await listen(0);
+    const node = startNode(url);
+    node.write('x', 7);
+    expect(await node.end()).toBe(0);
+    await expect.poll(() => replay(connections.flat())['n1 io']?.value).toBe('closed');
+  });
+
+  it('serves and exits without a receiver, and says so once on stderr', async () => {
+    const node = startNode(`ws://127.0.0.1:${await findFreePort()}`);
+    node.write('x', 7);
+    await expect.poll(() => node.printed.stderr, PATIENT).not.toBe('');
+    expect(await node.end()).toBe(0);
+    const replies = node.printed.stdout.trimEnd().split('\n');
+    expect(replies.map((line) => JSON.parse(line).body.type)).toEqual(['init_ok', 'write_ok']);
+    expect(node.printed.stderr).toMatch(
+      /^[^\n]*--inspect-url ws:\S+ cannot be reached \(.*ECONNREFUSED.*\n$/,
+    );
+  });
+
+  it('tells a receiver that starts late or reconnects of actors whose steps it has dropped', async () => {
+    const port = await findFreePort();
+    const node = startNode(`ws://127.0.0.1:${port}`);
+    node.write('early', 1);
+    for (let value = 1; value <= 3000; value += 1) node.write('x', value);
+    await node.answered();
+    const { server, connections } = await listen(port);
+    for (const index of [0, 1]) {
+      const isComplete = () => JSON.stringify(connections[index]?.slice(-20) ?? []).includes('"value":3000');
+      await expect.poll(isComplete, PATIENT).toBe(true);
+      const messages = connections[index] as Message[];
+      expect(replay(messages.slice(0, 100))['n1 register "early"']).toMatchObject({ context: { value: 1 } });
+      expect(messages.filter(({ type }) => type === '@xstate.event')).length.at.most(10_000);
+      for (const socket of server.clients) socket.close();
+    }
+    expect(await node.end()).toBe(0);
+  });
+
+  it('serves and exits while the receiver reads nothing', async () => {
+    const { url, connections } = await listen(0, (socket) => socket.pause());
+    const node = startNode(url);
+    await expect.poll(() => connections.length, PATIENT).toBe(1);
+    for (let value = 0; value < 3000; value += 1) node.write(`key ${value}`, value);
+    await node.answered();
+    expect(await node.end()).toBe(0);
+  });
+});
+
+describe('a cluster with --inspect-url', () => {
+  it('is sent by sim, with the senders of messages and with crashes', async () => {
+    const { url, connections } = await listen(0);
+    const run = '--seed 1 -w lin-kv --node-count 3 --time-limit 2 --rate 5 --nemesis kill@2'.split(' ');
+    const watched = await runCommand(simCommand, [...run, '--json', '--inspect-url', url]);
+    expect([watched.status, watched.stderr]).toEqual([0, '']);
+    const messages = connections.flat();
+    expect(Object.keys(replay(messages))).toEqual(expect.arrayContaining(['n0 raft', 'n1 raft', 'n2 raft']));
+    const vote = messages.find(
+      ({ type, event }) => type === '@xstate.event' && event?.type === 'vote.request',
+    );
+    expect(vote?.sourceId).toMatch(/^n\d raft$/);
+    expect(messages.some(({ snapshot }) => snapshot?.status === 'stopped')).toBe(true);
+  });
+
+  it('is sent by test', async () => {
+    const { url, connections } = await listen(0);
+    const store = mkdtempSync(join(tmpdir(), 'actorum-stately-'));
+    onTestFinished(() => rmSync(store, { recursive: true }));
+    const run = '-w lww-kv --mode vv --node-count 2 --time-limit 1 --rate 20 --json'.split(' ');
+    const args = [...run, '--store', store, '--inspect-url', url];
+    expect((await runCommand(testCommand, args)).status).toBe(0);
+    const actors = Object.keys(replay(connections.flat()));
+    for (const node of ['n0', 'n1'])
+      expect(actors).toContainEqual(expect.stringContaining(`${node} siblings `));
+  });
+
+  it.each(['localhost:8080', 'http://localhost:8080', 'ws://', 'ws://host:99999'])(
+    'refuses %s',
+    async (url) => {
+      const { status, stderr } = await runCommand(simCommand, ['--inspect-url', url]);
+      expect([status, stderr]).toEqual([2, expect.stringContaining(`"${url}"; it takes ws://HOST:PORT`)]);
+    },
+  );
+});
