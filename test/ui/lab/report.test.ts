@@ -41,14 +41,14 @@ describe('the report of the lab', () => {
     });
     expect(hashes).toMatchInlineSnapshot(`
       [
-        "skew-loss 8be7f3cf2036d3cf",
-        "causal-skew 312634beef049e2e",
-        "backward-step e871367f45300cf9",
-        "tombstone 800d0e19a5ca91a5",
-        "metadata 55f9d73e22f405b8",
-        "siblings 010da70d46b26ee6",
-        "commit-wait 82cb6af4d4190662",
-        "amnesia e05ccd36dfbf3306",
+        "skew-loss 8216b9dc41885da5",
+        "causal-skew 3edbcdc8eaa4177b",
+        "backward-step 336a42dc0e8155c7",
+        "tombstone 7a8b0ab25f581abc",
+        "metadata 3a8dcec7776c5d4a",
+        "siblings 175cdb2660477ebc",
+        "commit-wait 035db7730dc2f5ca",
+        "amnesia 5e79e17755d7ebbb",
       ]
     `);
   });
