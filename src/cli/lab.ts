@@ -1,12 +1,12 @@
 import { writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { makeDirectory } from '../host/make-directory.ts';
-import { EXPERIMENTS } from '../ui/lab/experiments/index.ts';
-import { dataOf, runLab, surprises } from '../ui/lab/lab.ts';
-import { figuresOf, tablesOf } from '../ui/lab/report/figures.ts';
-import { page } from '../ui/lab/report/page.ts';
-import { STRATEGIES } from '../ui/lab/strategies/index.ts';
-import { printed } from '../ui/lab/terminal.ts';
+import { EXPERIMENTS } from '../lab/experiments/index.ts';
+import { dataOf, runLab, surprises } from '../lab/lab.ts';
+import { figuresOf, tablesOf } from '../lab/report/figures.ts';
+import { page } from '../lab/report/page.ts';
+import { STRATEGIES } from '../lab/strategies/index.ts';
+import { printed } from '../lab/terminal.ts';
 import { UsageError, writing } from '../util/usage.ts';
 import { choices, command, helpList, integer, parse, seed } from './command.ts';
 import { showStatus } from './terminal.ts';

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { labCommand } from '../../src/cli/lab.ts';
-import { EXPERIMENTS } from '../../src/ui/lab/experiments/index.ts';
-import { runLab, surprises } from '../../src/ui/lab/lab.ts';
-import { STRATEGIES } from '../../src/ui/lab/strategies/index.ts';
+import { EXPERIMENTS } from '../../src/lab/experiments/index.ts';
+import { runLab, surprises } from '../../src/lab/lab.ts';
+import { STRATEGIES } from '../../src/lab/strategies/index.ts';
 import { UsageError } from '../../src/util/usage.ts';
 
 const DIST = fileURLToPath(new URL('../../dist', import.meta.url));

@@ -16,6 +16,7 @@ const LAYERS = [
   'stores',
   'server',
   'testing',
+  'lab',
   'ui',
   'cli',
 ];
@@ -34,13 +35,13 @@ const TESTING = [
 ];
 
 /** The folders of src/ui/, in the same kind of order. */
-const UI = ['charts', 'lab', 'inspect', 'console', 'play'];
+const UI = ['charts', 'inspect', 'console', 'play'];
 
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
-  '^src/(util|runtime|protocol|client|storage|replica|actors|trace|maelstrom/handlers)/',
+  '^src/(util|runtime|protocol|client|storage|replica|actors|trace|lab|maelstrom/handlers)/',
   '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
-  '^src/ui/(charts|console|lab|play|inspect/page)/',
+  '^src/ui/(charts|console|play|inspect/page)/',
 ];
 
 /** Parts of those folders that run only in Node. */

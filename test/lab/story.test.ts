@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { exchange } from '../../../src/ui/lab/script.ts';
-import { tell } from '../../../src/ui/lab/story.ts';
-import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
+import { exchange } from '../../src/lab/script.ts';
+import { tell } from '../../src/lab/story.ts';
+import { STRATEGIES } from '../../src/lab/strategies/index.ts';
 import { NODES, SETTINGS, shownBy } from './histories.ts';
 
 describe('a simulated history', () => {

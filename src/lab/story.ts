@@ -1,7 +1,7 @@
-import { invariant } from '../../../machines/assert.ts';
-import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
-import type { Json } from '../../../machines/json.ts';
-import { DueQueue } from '../../util/due-queue.ts';
+import { invariant } from '../../machines/assert.ts';
+import type { VersionVector } from '../../machines/clocks/version-vector.ts';
+import type { Json } from '../../machines/json.ts';
+import { DueQueue } from '../util/due-queue.ts';
 import { type Anomalies, findAnomalies, pastOf, type TrueWrite, type TrueWrites } from './causality.ts';
 import { EPOCH_MS, type Script, type Step } from './script.ts';
 import type { Context, Replica, Strategy, StrategySettings, Version } from './strategies/strategy.ts';

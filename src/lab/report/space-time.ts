@@ -1,6 +1,6 @@
 import { group } from 'd3-array';
-import { element, line, text } from '../../../util/html/markup.ts';
-import type { Drawing } from '../../../util/html/plot.ts';
+import { element, line, text } from '../../util/html/markup.ts';
+import type { Drawing } from '../../util/html/plot.ts';
 import type { Happening, Story, StoryEvent } from '../story.ts';
 
 const AXIS = 84;

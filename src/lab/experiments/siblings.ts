@@ -1,4 +1,4 @@
-import { Prng } from '../../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import { after, exchange, type Script, type Step } from '../script.ts';
 import { type Story, tell } from '../story.ts';
 import {

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Script } from '../../../src/ui/lab/script.ts';
-import { tell } from '../../../src/ui/lab/story.ts';
-import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
-import type { Strategy } from '../../../src/ui/lab/strategies/strategy.ts';
+import type { Script } from '../../src/lab/script.ts';
+import { tell } from '../../src/lab/story.ts';
+import { STRATEGIES } from '../../src/lab/strategies/index.ts';
+import type { Strategy } from '../../src/lab/strategies/strategy.ts';
 import { histories, leftBy, pastsOf, SETTINGS, scriptOf, shownBy } from './histories.ts';
 
 /**

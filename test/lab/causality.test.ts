@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { findAnomalies, pastOf, type TrueWrite } from '../../../src/ui/lab/causality.ts';
+import { findAnomalies, pastOf, type TrueWrite } from '../../src/lab/causality.ts';
 
 type Writes = Map<string, TrueWrite>;
 

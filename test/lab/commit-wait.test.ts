@@ -1,12 +1,12 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { chainScript, inversionsIn } from '../../../src/ui/lab/experiments/commit-wait.ts';
-import { runLab, surprises } from '../../../src/ui/lab/lab.ts';
-import type { Script } from '../../../src/ui/lab/script.ts';
-import { type Story, tell } from '../../../src/ui/lab/story.ts';
-import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
-import { commitWait } from '../../../src/ui/lab/strategies/last-writer-wins.ts';
-import { wall } from '../../../src/ui/lab/strategies/wall.ts';
+import { chainScript, inversionsIn } from '../../src/lab/experiments/commit-wait.ts';
+import { runLab, surprises } from '../../src/lab/lab.ts';
+import type { Script } from '../../src/lab/script.ts';
+import { type Story, tell } from '../../src/lab/story.ts';
+import { STRATEGIES } from '../../src/lab/strategies/index.ts';
+import { commitWait } from '../../src/lab/strategies/last-writer-wins.ts';
+import { wall } from '../../src/lab/strategies/wall.ts';
 import { histories, NODES, SETTINGS } from './histories.ts';
 
 function settings(uncertaintyMs: number) {

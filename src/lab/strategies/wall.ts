@@ -1,8 +1,8 @@
-import { nextTimestamp } from '../../../../machines/clocks/wall.ts';
-import type { Json } from '../../../../machines/json.ts';
-import { type LwwEvent, lwwRegisterMachine } from '../../../../machines/register/lww.machine.ts';
-import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
-import { createStepper } from '../../../runtime/step.ts';
+import { nextTimestamp } from '../../../machines/clocks/wall.ts';
+import type { Json } from '../../../machines/json.ts';
+import { type LwwEvent, lwwRegisterMachine } from '../../../machines/register/lww.machine.ts';
+import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
+import { createStepper } from '../../runtime/step.ts';
 import { EPOCH_MS } from '../script.ts';
 import type { Strategy } from './strategy.ts';
 

@@ -1,5 +1,5 @@
-import { dataElement, htmlDocument } from '../../../util/html/document.ts';
-import { escaped, table } from '../../../util/html/markup.ts';
+import { dataElement, htmlDocument } from '../../util/html/document.ts';
+import { escaped, table } from '../../util/html/markup.ts';
 import { OUTCOMES, type Verdict } from '../experiments/experiment.ts';
 import { EXPERIMENTS } from '../experiments/index.ts';
 import { dataOf, type Found, holds, type Results } from '../lab.ts';

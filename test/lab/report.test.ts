@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { dataOf, runLab, surprises } from '../../../src/ui/lab/lab.ts';
-import { figuresOf, tablesOf } from '../../../src/ui/lab/report/figures.ts';
-import { page } from '../../../src/ui/lab/report/page.ts';
-import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
-import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
-import { LAYOUT, type Layout } from '../../support/layout.ts';
-import { SOAK, soakOnly } from '../../support/more.ts';
+import { dataOf, runLab, surprises } from '../../src/lab/lab.ts';
+import { figuresOf, tablesOf } from '../../src/lab/report/figures.ts';
+import { page } from '../../src/lab/report/page.ts';
+import { STRATEGIES } from '../../src/lab/strategies/index.ts';
+import { findBrowser, NO_BROWSER, startBrowser, watch } from '../support/browser.ts';
+import { LAYOUT, type Layout } from '../support/layout.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 
-const DOCS = fileURLToPath(new URL('../../../docs', import.meta.url));
+const DOCS = fileURLToPath(new URL('../../docs', import.meta.url));
 const MENDED = 'npm run lab';
 
 /** The gate leaves out the slowest experiment, which metadata.test.ts covers. */

@@ -1,5 +1,5 @@
 import { groups, sum } from 'd3-array';
-import { Prng } from '../../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import { gather, type Script, type Step } from '../script.ts';
 import { tell } from '../story.ts';
 import type { Strategy } from '../strategies/strategy.ts';

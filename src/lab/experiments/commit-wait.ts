@@ -1,5 +1,5 @@
 import { mean, sum } from 'd3-array';
-import { Prng } from '../../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import { after, type Script, type Step } from '../script.ts';
 import { type Story, tell } from '../story.ts';
 import type { Strategy } from '../strategies/strategy.ts';

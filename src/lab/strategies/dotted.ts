@@ -1,12 +1,9 @@
-import { EMPTY_VECTOR, join, type VersionVector } from '../../../../machines/clocks/version-vector.ts';
-import type { Json } from '../../../../machines/json.ts';
-import type { Owner } from '../../../../machines/register/owner.ts';
-import {
-  type SiblingsEvent,
-  siblingsRegisterMachine,
-} from '../../../../machines/register/siblings.machine.ts';
-import type { Versions } from '../../../../machines/register/versions.ts';
-import { createStepper } from '../../../runtime/step.ts';
+import { EMPTY_VECTOR, join, type VersionVector } from '../../../machines/clocks/version-vector.ts';
+import type { Json } from '../../../machines/json.ts';
+import type { Owner } from '../../../machines/register/owner.ts';
+import { type SiblingsEvent, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
+import type { Versions } from '../../../machines/register/versions.ts';
+import { createStepper } from '../../runtime/step.ts';
 import { joinVectorContexts, printVector, type Strategy } from './strategy.ts';
 
 const stepper = createStepper(siblingsRegisterMachine);

@@ -1,4 +1,4 @@
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
 import { type Context, printVector, type Replica, type Strategy, type Version } from './strategy.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { compare } from '../../../../machines/clocks/version-vector.ts';
+import { compare } from '../../../machines/clocks/version-vector.ts';
 import type { Loss } from '../causality.ts';
 import type { Story } from '../story.ts';
 import type { Strategy, StrategySettings, Version } from '../strategies/strategy.ts';

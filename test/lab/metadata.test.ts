@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { settingsFor } from '../../../src/ui/lab/experiments/experiment.ts';
-import { metadataScript } from '../../../src/ui/lab/experiments/metadata.ts';
-import { type Story, tell } from '../../../src/ui/lab/story.ts';
-import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
+import { settingsFor } from '../../src/lab/experiments/experiment.ts';
+import { metadataScript } from '../../src/lab/experiments/metadata.ts';
+import { type Story, tell } from '../../src/lab/story.ts';
+import { STRATEGIES } from '../../src/lab/strategies/index.ts';
 
 const SEEDS = [1, 2, 3, 4];
 const CAP = 10;

@@ -1,5 +1,5 @@
-import { element, text } from '../../../util/html/markup.ts';
-import { type Drawing, svg } from '../../../util/html/plot.ts';
+import { element, text } from '../../util/html/markup.ts';
+import { type Drawing, svg } from '../../util/html/plot.ts';
 import { FIGURE_STYLE } from './style.ts';
 
 /** The smallest scale of a picture on a narrow page. At this scale, two lanes fit into 400 pixels. */

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { LabOptions, Outcome } from '../../../src/ui/lab/experiments/experiment.ts';
-import { gapOf } from '../../../src/ui/lab/experiments/schedules.ts';
-import { runLab, surprises } from '../../../src/ui/lab/lab.ts';
-import { STRATEGIES } from '../../../src/ui/lab/strategies/index.ts';
-import { MORE } from '../../support/more.ts';
+import type { LabOptions, Outcome } from '../../src/lab/experiments/experiment.ts';
+import { gapOf } from '../../src/lab/experiments/schedules.ts';
+import { runLab, surprises } from '../../src/lab/lab.ts';
+import { STRATEGIES } from '../../src/lab/strategies/index.ts';
+import { MORE } from '../support/more.ts';
 
 /** All experiments except the two slow ones, which `commit-wait.test.ts` and `metadata.test.ts` cover. */
 const QUICK = ['skew-loss', 'causal-skew', 'backward-step', 'tombstone', 'siblings', 'amnesia'];

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
-import { gather, type Script, type Step } from '../../../src/ui/lab/script.ts';
-import type { Story } from '../../../src/ui/lab/story.ts';
-import type { StrategySettings } from '../../../src/ui/lab/strategies/strategy.ts';
+import { gather, type Script, type Step } from '../../src/lab/script.ts';
+import type { Story } from '../../src/lab/story.ts';
+import type { StrategySettings } from '../../src/lab/strategies/strategy.ts';
 
 /** Random histories of one key, and their expected result by the definition of happens-before. */
 

@@ -4,7 +4,7 @@ import {
   increment,
   join,
   type VersionVector,
-} from '../../../../machines/clocks/version-vector.ts';
+} from '../../../machines/clocks/version-vector.ts';
 import { joinVectorContexts, printVector, type Strategy } from './strategy.ts';
 
 type Held = {

@@ -1,4 +1,4 @@
-import { Prng } from '../../../util/prng.ts';
+import { Prng } from '../../util/prng.ts';
 import { after, exchange, type Step } from '../script.ts';
 import { tell } from '../story.ts';
 import type { Strategy, StrategySettings } from '../strategies/strategy.ts';
