@@ -1,4 +1,5 @@
-import type { ActorRow, OutboxMessage, StoredStep } from './durable/changes.ts';
+import type { OutboxMessage } from './durable/changes.ts';
+import type { EncodedRow, EncodedStep } from './durable/encoding.ts';
 import type { Json } from './json.ts';
 
 /**
@@ -14,7 +15,7 @@ export type BackupRecord =
       readonly index: number;
       readonly since: number;
       readonly steps: readonly [first: number, next: number];
-      readonly row: ActorRow;
+      readonly row: EncodedRow;
     }
   /** A step in the history of an actor. `before` is the index of the step before it, or 0. */
   | {
@@ -22,9 +23,9 @@ export type BackupRecord =
       readonly number: number;
       readonly index: number;
       readonly before: number;
-      readonly step: StoredStep;
+      readonly step: EncodedStep;
     }
-  /** An event in the outbox, with its place in its commit. */
+  /** An event in the outbox, with its position in its commit. */
   | { readonly message: OutboxMessage; readonly index: number; readonly place: number }
-  /** The idempotency records of a series of requests: its floor, and the first result of each number. */
+  /** The idempotency records of a client: `floor` is its `ackedBelow`, and `results` has the stored result of each number. */
   | { readonly requests: string; readonly floor: number; readonly results: readonly Json[] };

@@ -6,21 +6,41 @@ export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
 
 /** Reads a key. Here and below, keys and values are any JSON. */
 export type ReadOperation = { readonly type: 'read'; readonly key: Json };
-/**
- * The name of a request that an application may repeat. It is applied once, and each repetition gets the first outcome.
- */
-export type Once = {
-  /** One client, for example. Its requests are numbered. */
+
+/** Identifies a request that a client may retry. The request is applied once, and each retry gets the same outcome. */
+export type IdempotencyKey = {
+  /** The name of a client that numbers its requests. For a plain key it is the key itself, and both numbers are 0. */
+  readonly clientId: string;
+  readonly number: number;
+  /** The client has an answer for each request with a lower number, and never retries such a request. */
+  readonly ackedBelow: number;
+};
+
+/** An idempotency key on the wire and on disk: `series` names the client, which never retries a number below `floor`. */
+export type EncodedIdempotencyKey = {
   readonly series: string;
   readonly number: number;
-  /** The client has an answer for each request with a lower number, and never repeats it. */
   readonly floor: number;
 };
+
+export function encodeIdempotencyKey({
+  clientId,
+  number,
+  ackedBelow,
+}: IdempotencyKey): EncodedIdempotencyKey {
+  return { series: clientId, number, floor: ackedBelow };
+}
+
+export function decodeIdempotencyKey({ series, number, floor }: EncodedIdempotencyKey): IdempotencyKey {
+  return { clientId: series, number, ackedBelow: floor };
+}
+
 /** Optional properties of changes. */
 type Change = {
   /** Only if the key was last written at this index of the log; 0: only if it does not exist. */
   readonly ifIndex?: number;
-  readonly once?: Once;
+  /** The idempotency key. */
+  readonly once?: EncodedIdempotencyKey;
 };
 /** Sets the value of a key. */
 export type WriteOperation = Change & { readonly type: 'write'; readonly key: Json; readonly value: Json };

@@ -1197,7 +1197,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an event for an actor is applied again when it is repeated',
     file: 'src/actors/owner.ts',
-    search: 'if (request !== undefined) request.first = first;',
+    search: 'if (request !== undefined) request.storedResult = storedResult;',
     replace: '',
     ...DEPLOYS,
   },

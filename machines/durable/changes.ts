@@ -1,19 +1,19 @@
 import { canonical } from '../json.ts';
-import type { ActorView, Once, Outcome } from '../operations.ts';
+import type { ActorView, IdempotencyKey, Outcome } from '../operations.ts';
 
-/** What the owner of durable actors commits to its store. A store copies these data. It reads only the `summaryOf` a row. */
+/** What the owner of durable actors commits to its store. A store only copies these data, and indexes each row's summary. */
 
-/** A durable actor with its children, between two steps. `src/actors/record.ts` describes the texts. */
-export type ActorRow = readonly [
+/** A durable actor with its children, between two steps. `src/actors/record.ts` describes the two texts. */
+export type ActorRow = {
   /** What clients see, as JSON: `{"value", "context", "status", "output"}`. */
-  view: string,
-  /** All that the owner needs besides the view, as JSON: version, children, timers. Empty for nothing. */
-  details: string,
-  /** When the next timer is due, in milliseconds since 1970; null without one. */
-  dueMs: number | null,
+  readonly view: string;
+  /** What the owner needs besides the view, as JSON: version, children and timers. Empty if there is none of these. */
+  readonly details: string;
+  /** When the next timer is due, in milliseconds since 1970; null without a timer. */
+  readonly dueMs: number | null;
   /** A new owner must load the actor, because it has open invocations or is suspended. */
-  needsRecovery: boolean,
-];
+  readonly needsRecovery: boolean;
+};
 
 /** What lists select actors by. `value` is the canonical JSON of the state value; `version` is empty without one. */
 export type ActorSummary = {
@@ -22,8 +22,15 @@ export type ActorSummary = {
   readonly version: string;
 };
 
-/** A step in the history of an actor: the JSON fields of its time and its cause, and what it has led to. */
-export type StoredStep = readonly [cause: string, view: string, emitted: string];
+/** A step in the history of an actor. */
+export type StoredStep = {
+  /** The time, the cause and the event of the step, as JSON fields without braces. */
+  readonly cause: string;
+  /** The view of the actor after the step. */
+  readonly view: string;
+  /** The events that the step emitted, as a JSON list. */
+  readonly emitted: string;
+};
 
 /** An event in the outbox: one top-level actor has sent it, and another one has not taken it yet. */
 export type OutboxMessage = {
@@ -48,26 +55,27 @@ export type ActorChange = {
   readonly timeMs: number;
   /** Null deletes the actor. Left out if it stays as it is. */
   readonly row?: ActorRow | null;
-  /** The events that the step has emitted, as a JSON list. A row without it is no step: the actor keeps its index. */
+  /** The events that the step has emitted, as a JSON list. If a row comes without it, no step ran, and the actor keeps its index. */
   readonly emitted?: string;
   /** For the history: the `cause` of a `StoredStep`, and how many steps to keep. Present with `emitted`. */
-  readonly step?: readonly [cause: string, limit: number];
+  readonly step?: { readonly cause: string; readonly limit: number };
   /** Messages to add to the outbox, in order. */
   readonly sent?: readonly OutboxMessage[];
   /** The ids of messages to remove from the outbox. */
   readonly taken?: readonly string[];
   /** The idempotency record. Without an `outcome`, the answer consists of `row` and `emitted`. */
-  readonly request?: { readonly once: Once; readonly hash: number; readonly outcome?: Outcome };
+  readonly request?: {
+    readonly idempotencyKey: IdempotencyKey;
+    readonly hash: number;
+    readonly outcome?: Outcome;
+  };
   /** The cause of the step, for the checker. Only clusters under test record it. */
   readonly cause?: string;
 };
 
-/** A change as an entry of the log. Only the leader of its term appends it, and no node forwards it. */
-export type CommitOperation = ActorChange & { readonly type: 'commit' };
-
 /** The answer to the request that has led to this change. */
 export function outcomeOf({ request, row, emitted = '[]' }: ActorChange): Outcome {
-  return request?.outcome ?? { type: 'send_ok', view: row?.[0] ?? '', emitted };
+  return request?.outcome ?? { type: 'send_ok', view: row?.view ?? '', emitted };
 }
 
 /** The state value and the status of a view. They come first, so the context is not parsed. */
@@ -85,7 +93,7 @@ export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
 }
 
 /** Every node calls this for each row, so a malformed one must not throw. */
-export function summaryOf([view, details]: ActorRow): ActorSummary {
+export function summaryOf({ view, details }: ActorRow): ActorSummary {
   try {
     const { value = null, status } = headOf(view);
     const version = details === '' ? undefined : /^\{"version":("(?:[^"\\]|\\.)*")/.exec(details)?.[1];
@@ -95,13 +103,13 @@ export function summaryOf([view, details]: ActorRow): ActorSummary {
   }
 }
 
-/** A deletion removes a whole history. It counts as so many bytes, so that checkpoints follow in time. */
+/** A deletion removes a whole history. It counts as this many bytes, so that checkpoints follow in time. */
 const DELETION_BYTES = 2000;
 
 /** About how many bytes a change takes in a message. */
 export function bytesOf({ name, row, emitted = '', step, sent = [], cause = '' }: ActorChange): number {
-  let bytes = 200 + name.length + emitted.length + (step?.[0].length ?? 0) + cause.length;
+  let bytes = 200 + name.length + emitted.length + (step?.cause.length ?? 0) + cause.length;
   for (const { from, to, event } of sent) bytes += 60 + from.length + to.length + event.length;
   if (row === null) return bytes + DELETION_BYTES;
-  return row === undefined ? bytes : bytes + row[0].length + row[1].length;
+  return row === undefined ? bytes : bytes + row.view.length + row.details.length;
 }

@@ -1,4 +1,4 @@
-import type { CommitOperation } from '../durable/changes.ts';
+import type { CommitOperation } from '../durable/encoding.ts';
 import type {
   ActorOperation,
   AtMostOnceOperation,

@@ -25,15 +25,15 @@ export function historyOf(
   timeMs: number,
 ): NonNullable<ActorChange['step']> {
   const limit = types.get(partsOf(name)[0])?.historySteps ?? null;
-  if (limit === 0) return ['', 0];
+  if (limit === 0) return { cause: '', limit };
   const from = cause.type === 'message' ? `,"from":${JSON.stringify(cause.message.from)}` : '';
   const text = `"time":${timeMs},"cause":"${cause.type}"${from},"event":${eventText(types, cause, before, event)}`;
-  const fitting = DEFAULT_LIMIT.characters / (text.length + (row?.[0].length ?? 0) + emitted.length);
-  return [text, limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting))];
+  const fitting = DEFAULT_LIMIT.characters / (text.length + (row?.view.length ?? 0) + emitted.length);
+  return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
 }
 
 /** An item of a history as JSON. */
-export function historyText(index: number, [cause, view, emitted]: StoredStep): string {
+export function historyText(index: number, { cause, view, emitted }: StoredStep): string {
   return `{"index":${index},${cause === '' ? '' : `${cause},`}${view.slice(1, -1)},"emitted":${emitted}}`;
 }
 

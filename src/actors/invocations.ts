@@ -154,7 +154,7 @@ export class Invocations {
    * @param result of the step that has led to the row
    */
   follow(name: string, row: ActorRow | null, { forCallbacks: events = [], live }: StepResult): void {
-    if (row?.[3] !== true && !this.#actors.has(name)) return;
+    if (row?.needsRecovery !== true && !this.#actors.has(name)) return;
     const wanted = new Map(invocationsOf(row).map((child) => [child.key, child]));
     const actor =
       this.#actors.get(name) ??

@@ -6,9 +6,9 @@ import {
   outcomeOf,
 } from '../../machines/durable/changes.ts';
 import { withoutTypes } from '../../machines/json.ts';
-import { type ActorOperation, ERROR, type Once, type Outcome } from '../../machines/operations.ts';
-import type { Notice } from '../replica/notices.ts';
-import { reusedKey } from '../replica/raft/idempotency.ts';
+import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
+import { buildReusedKeyError } from '../protocol/idempotency.ts';
+import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { innerFrames } from '../util/format.ts';
 import { hash } from '../util/hash.ts';
@@ -27,12 +27,12 @@ import type { ActorStore, Loaded } from './store.ts';
 export type Reply = (outcome: Outcome, index: number) => void;
 
 type Request = {
-  readonly once: Once | null;
+  readonly idempotencyKey: IdempotencyKey | null;
   readonly hash: number;
   readonly ifIndex: number | undefined;
   readonly reply: Reply;
   /** Set for a request that was answered before. */
-  first: Loaded['first'];
+  storedResult: Loaded['storedResult'];
 };
 
 type Job = {
@@ -164,28 +164,29 @@ export class Owner {
 
   /**
    * Carries out a request, once. All its copies get the first answer.
-   * @param once its idempotency key; null for a request that has no copies
+   * @param idempotencyKey its idempotency key; null for a request that has no copies
    * @param reply called after the commit; never if the ownership ends before
    */
-  request(op: ActorOperation, once: Once | null, reply: Reply): void {
+  request(op: ActorOperation, idempotencyKey: IdempotencyKey | null, reply: Reply): void {
     const name = nameOf(op.actor, op.id);
     const { ifIndex } = op;
-    if (once === null) return this.#submit(name, op, { once, hash: 0, ifIndex, first: null, reply });
-    const id = `${once.number} ${once.series}`;
+    if (idempotencyKey === null)
+      return this.#submit(name, op, { idempotencyKey, hash: 0, ifIndex, storedResult: null, reply });
+    const id = `${idempotencyKey.number} ${idempotencyKey.clientId}`;
     const copies = this.#copies.get(id);
     // A request for another actor is no copy, and that actor may move to another owner meanwhile.
     if (copies !== undefined)
       return void copies.push((index) =>
         this.#actors.has(name) || this.#holds(name)
-          ? this.request(op, once, reply)
-          : reply(reusedKey(once), index),
+          ? this.request(op, idempotencyKey, reply)
+          : reply(buildReusedKeyError(idempotencyKey), index),
       );
     this.#copies.set(id, []);
     this.#submit(name, op, {
-      once,
+      idempotencyKey,
       hash: hash(0, `${op.type} ${ifIndex} ${name} ${contentOf(op)}`),
       ifIndex,
-      first: null,
+      storedResult: null,
       reply: (outcome, index) => {
         const waiting = this.#copies.get(id) ?? [];
         this.#copies.delete(id);
@@ -303,13 +304,13 @@ export class Owner {
     if (actor.jobs > MAX_JOBS && cause.type === 'invocation') return;
     this.#actors.set(name, actor);
     actor.jobs += 1;
-    this.#store.load(name, request?.once ?? null, ({ row, index, first }) => {
+    this.#store.load(name, request?.idempotencyKey ?? null, ({ row, index, storedResult }) => {
       if (actor.row === undefined) {
         actor.row = row;
         actor.index = index;
       }
-      if (request !== undefined) request.first = first;
-      if (actor.row?.[2] != null)
+      if (request !== undefined) request.storedResult = storedResult;
+      if (actor.row?.dueMs != null)
         this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
       if (cause.type === 'due') actor.dueJobs += 1;
       this.#queue.push({ actor, cause, request });
@@ -324,7 +325,7 @@ export class Owner {
   /** Timers that are overdue, for example after an outage, fire before anything that comes later. */
   #queueDueTimers(actor: LoadedActor, untilMs: number): void {
     const { row } = actor;
-    if (actor.dueJobs > 0 || row == null || row[2] === null || row[2] > untilMs) return;
+    if (actor.dueJobs > 0 || row == null || row.dueMs === null || row.dueMs > untilMs) return;
     for (const { dueMs } of detailsOf(row).timers ?? []) {
       if (dueMs > untilMs) break;
       actor.jobs += 1;
@@ -417,7 +418,7 @@ export class Owner {
         result.emitted === undefined ? undefined : historyOf(types, name, cause, row, result, context.nowMs);
       return { job, cause, context, before: row, result, history };
     };
-    if (request !== undefined && request.first !== null) return ended({});
+    if (request !== undefined && request.storedResult !== null) return ended({});
     if (request?.ifIndex !== undefined && request.ifIndex !== index) {
       const text = `${titleOf(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
       return ended({ refusal: { type: 'error', code: ERROR.preconditionFailed, text } });
@@ -425,7 +426,7 @@ export class Owner {
     if (cause.type === 'message' && (isHolding || this.#outbox.isHolding(name)))
       return ended({ isHeld: true });
     if (cause.type === 'due') {
-      const timer = row?.[2] != null && row[2] <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
+      const timer = row?.dueMs != null && row.dueMs <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
       if (timer === undefined) return ended({});
       if (fault === null) monitor?.timer(name, context.nowMs - timer.dueMs);
       cause = { type: 'timer', key: timer.key };
@@ -516,7 +517,7 @@ export class Owner {
       timeMs: context.nowMs,
     };
     // A repeated request writes nothing. Its commit proves that this owner still owns the actor.
-    if (request !== undefined && request.first !== null) return change;
+    if (request !== undefined && request.storedResult !== null) return change;
     if (row !== undefined) change.row = row;
     if (emitted !== undefined) change.emitted = emitted;
     if (history !== undefined) change.step = history;
@@ -528,10 +529,10 @@ export class Owner {
     if (taken.length > 0) change.taken = taken.map(({ id }) => id);
     if (request === undefined && row === undefined && taken.length === 0) return null;
     // A repetition of a request that has come too early must run again.
-    if (request?.once != null && refusal?.code !== ERROR.temporarilyUnavailable) {
-      const { once, hash } = request;
+    if (request?.idempotencyKey != null && refusal?.code !== ERROR.temporarilyUnavailable) {
+      const { idempotencyKey, hash } = request;
       const outcome = outcomeWithoutStep(cause, result);
-      change.request = outcome === undefined ? { once, hash } : { once, hash, outcome };
+      change.request = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     }
     if (this.#host.types.standIns !== null) change.cause = recordedCause(cause, before, result);
     return change;
@@ -547,11 +548,12 @@ export class Owner {
       actor.writes -= 1;
       if (actor.latest === result && row !== null) actor.index = index;
       this.#invocations.follow(name, row, result);
-      if (row?.[2] != null) this.#pollAt(row[2]);
+      if (row?.dueMs != null) this.#pollAt(row.dueMs);
       if (row !== null && emitted !== undefined) this.#host.observer()?.(this.#stepOf(done, row, emitted));
     }
     if (sent !== undefined && this.#store.share === undefined) this.#outbox.add(sent);
-    if (request?.first === null) request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
+    if (request?.storedResult === null)
+      request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
     else if (request !== undefined) this.#repeat(request, before, index);
     this.#finish(done);
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
@@ -576,16 +578,20 @@ export class Owner {
   }
 
   /** Answers a request that was answered before. */
-  #repeat({ first, once, hash, reply }: Request, row: ActorRow | null, index: number): void {
+  #repeat(
+    { storedResult: first, idempotencyKey, hash, reply }: Request,
+    row: ActorRow | null,
+    index: number,
+  ): void {
     if (first === 'expired' || first === null) {
       const text = 'the request was answered before, and its outcome is no longer known';
       return reply({ type: 'error', code: ERROR.timeout, text }, index);
     }
     const { outcome } = first;
-    if (first.hash !== hash) return reply(reusedKey(once as Once), index);
+    if (first.hash !== hash) return reply(buildReusedKeyError(idempotencyKey as IdempotencyKey), index);
     if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, first.index);
     // The record of a large actor lacks its state, and the history no longer has it. Only the index and the emitted events are those of the first time.
-    reply({ ...outcome, view: row?.[0] ?? DELETED_VIEW, isPresent: true }, first.index);
+    reply({ ...outcome, view: row?.view ?? DELETED_VIEW, isPresent: true }, first.index);
   }
 
   #stepOf({ job, cause, result }: CompletedJob, row: ActorRow, emitted: string): ActorStep {

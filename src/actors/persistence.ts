@@ -94,7 +94,7 @@ export function save(live: LiveActor): ActorRow {
     ? viewText(value, status, JSON.stringify(context), JSON.stringify(output ?? null))
     : richText({ value, status, context: context ?? null, output: output ?? null });
   const row = rowOf(view, details as Details);
-  if (row[0].length + row[1].length <= MAX_ROW_LENGTH) return row;
+  if (row.view.length + row.details.length <= MAX_ROW_LENGTH) return row;
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
 }
 

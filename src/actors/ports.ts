@@ -1,7 +1,7 @@
 import type { AnyStateNode } from 'xstate';
 import type { OutboxMessage } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
-import type { Notice } from '../replica/notices.ts';
+import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Timers } from '../runtime/ports.ts';
 import type { ActorTypes } from './actor-types.ts';

@@ -1,14 +1,16 @@
 import { Subject } from 'rxjs';
+import { type ActorChange, type ActorRow, bytesOf } from '../../machines/durable/changes.ts';
+import { encodeChange } from '../../machines/durable/encoding.ts';
 import {
-  type ActorChange,
-  type ActorRow,
-  bytesOf,
-  type CommitOperation,
-} from '../../machines/durable/changes.ts';
-import type { Once, Outcome, ReadActorOperation, StepLogOperation } from '../../machines/operations.ts';
+  decodeIdempotencyKey,
+  type IdempotencyKey,
+  type Outcome,
+  type ReadActorOperation,
+  type StepLogOperation,
+} from '../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../machines/raft/events.ts';
 import type { Result } from '../../machines/requests/events.ts';
-import { scoped } from '../replica/raft/idempotency.ts';
+import { scopeToTarget } from '../protocol/idempotency.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../replica/raft/state-items.ts';
 import { type ActorHooks, STEP_LOG } from '../replica/raft/state-machine.ts';
@@ -123,11 +125,11 @@ export class RaftActors implements ActorHooks {
     this.#endOwnership();
   }
 
-  onCommit(change: CommitOperation, index: number, term: number): void {
+  onCommit(change: ActorChange, index: number, term: number): void {
     if (this.commits.observed) emit(this.commits, { change, index });
     const ownership = this.#ownership;
     if (ownership?.term !== term) return;
-    if (change.row !== undefined) ownership.timers.follow(change.name, change.row?.[2] ?? null);
+    if (change.row !== undefined) ownership.timers.follow(change.name, change.row?.dueMs ?? null);
     ownership.callbacks[ownership.next++]?.(index);
     if (2 * ownership.next >= ownership.callbacks.length)
       Object.assign(ownership, { callbacks: ownership.callbacks.slice(ownership.next), next: 0 });
@@ -202,21 +204,22 @@ export class RaftActors implements ActorHooks {
   #storeFor(term: number, timers: DueTimers<string>): ActorStore {
     const { state } = this.#replica;
     const { tables } = state;
-    const firstOf = (name: string, once: Once | null): Loaded['first'] => {
-      const found = once && state.idempotency.find(once);
+    const findResult = (name: string, key: IdempotencyKey | null): Loaded['storedResult'] => {
+      const found = key && state.idempotency.find(key);
       if (found === null || found === 'expired') return found;
-      const [index, outcome, hash] = found;
-      if (outcome.type !== 'send_ok' || outcome.view !== '') return { index, outcome, hash };
+      const { index, outcome, hash } = found;
+      if (outcome.type !== 'send_ok' || outcome.view !== '') return found;
+      // The view was too large for the idempotency record. The history may still have it.
       const [entry] = tables.history(name, index - 1).steps();
-      return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step[1] : '' }, hash };
+      return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step.view : '' }, hash };
     };
     const epoch = `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`;
     return {
       epochOf: () => epoch,
-      load: (name, once, done) =>
+      load: (name, key, done) =>
         unlessDamaged(() => {
           const { row = null, index = 0 } = tables.get(name) ?? {};
-          done({ row, index, first: firstOf(name, once) });
+          done({ row, index, storedResult: findResult(name, key) });
         }),
       commit: (changes, done) => {
         const { unappended, callbacks } = this.#ownership as Ownership;
@@ -239,16 +242,16 @@ export class RaftActors implements ActorHooks {
 }
 
 function entryOf(change: ActorChange, term: number): Entry {
-  return { term, op: { type: 'commit', ...change }, origin: null, number: 0, bytes: bytesOf(change) };
+  return { term, op: encodeChange(change), origin: null, number: 0, bytes: bytesOf(change) };
 }
 
 /**
  * The idempotency key of a request. Its node repeats it after a lost message or a change of leader, so a request without a
  * key gets one from its origin. No key of a client has a line break.
  */
-function keyOf({ origin, number, op }: OwnerRequest): Once {
+function keyOf({ origin, number, op }: OwnerRequest): IdempotencyKey {
   const { once } = op;
   if (once === undefined)
-    return { series: `${origin.node}\n${origin.incarnation}`, number, floor: origin.floor };
-  return scoped(once, nameOf(op.actor, op.id));
+    return { clientId: `${origin.node}\n${origin.incarnation}`, number, ackedBelow: origin.floor };
+  return scopeToTarget(decodeIdempotencyKey(once), nameOf(op.actor, op.id));
 }

@@ -26,7 +26,7 @@ export function present(
   row: ActorRow,
 ): Shown {
   const stored = showAsStored(types, name, row);
-  if (stored !== null && (row[1] === '' || detailsOf(row).children === undefined)) return stored;
+  if (stored !== null && (row.details === '' || detailsOf(row).children === undefined)) return stored;
   const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
   const reason = `${titleOf(name)} cannot be read: its migration has passed its deadline of ${sandbox.deadlineMs} ms`;
   let shown: Shown | undefined;
@@ -43,7 +43,7 @@ export function lookOf(
 ): Outcome {
   return {
     type: 'look_ok',
-    view: row[0],
+    view: row.view,
     takes,
     details: explanationOf(row, sinceMs, nowMs),
     written: index,

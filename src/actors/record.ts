@@ -83,7 +83,7 @@ export type TimerRecord = {
   readonly isShadowed?: true;
 };
 
-/** The second text of an `ActorRow`. Empty fields are left out, because there may be millions of actors. */
+/** The `details` of an `ActorRow`. Empty fields are left out, because there may be millions of actors. */
 export type Details = MachineRecord & {
   readonly children?: readonly ChildRecord[];
   /** In the order in which they fire. */
@@ -110,22 +110,22 @@ export type Data = {
 };
 
 export function viewOf(row: ActorRow): ActorView {
-  return JSON.parse(withoutTypes(row[0])) as ActorView;
+  return JSON.parse(withoutTypes(row.view)) as ActorView;
 }
 
 export function detailsOf(row: ActorRow): Details {
-  return row[1] === '' ? {} : (JSON.parse(row[1]) as Details);
+  return row.details === '' ? {} : (JSON.parse(row.details) as Details);
 }
 
 /** @param view the view as JSON */
 export function rowOf(view: string, details: Details): ActorRow {
   const text = JSON.stringify(details);
-  if (text === '{}') return [view, '', null, false];
+  if (text === '{}') return { view, details: '', dueMs: null, needsRecovery: false };
   const isSuspended = details.suspended !== undefined;
   const runs = !isSuspended && details.isPaused === undefined;
   const dueMs = (runs ? details.timers?.[0]?.dueMs : null) ?? null;
   const isInvoking = runs && (details.children ?? []).some(({ invocation }) => invocation !== undefined);
-  return [view, text, dueMs, isSuspended || isInvoking];
+  return { view, details: text, dueMs, needsRecovery: isSuspended || isInvoking };
 }
 
 /** The JSON text of a view. It begins with value and status, so that lists need not parse the context. */
@@ -155,7 +155,7 @@ function withStatus(view: string, status: string, output: string | null): string
 
 /** The row with the status `paused`. */
 export function pausedRow(row: ActorRow): ActorRow {
-  return rowOf(withStatus(row[0], 'paused', null), { ...detailsOf(row), isPaused: true });
+  return rowOf(withStatus(row.view, 'paused', null), { ...detailsOf(row), isPaused: true });
 }
 
 /**
@@ -168,7 +168,7 @@ export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): st
   const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
   const contexts = children.some(({ value }) => value !== undefined) ? childContextsOf(data) : [];
   const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
-  const { status } = headOf(row[0]);
+  const { status } = headOf(row.view);
   return JSON.stringify({
     version,
     since: sinceMs || null,
@@ -224,12 +224,12 @@ const RESTING = {
 } as const;
 
 export function restingStateOf(row: ActorRow | null): Resting {
-  return row === null ? 'absent' : RESTING[headOf(row[0]).status];
+  return row === null ? 'absent' : RESTING[headOf(row.view).status];
 }
 
 /** The children whose work should run. A suspended or paused actor has none. */
 export function invocationsOf(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
-  if (row === null || !row[3]) return [];
+  if (row === null || !row.needsRecovery) return [];
   const { children = [], suspended } = detailsOf(row);
   return suspended === undefined
     ? (children.filter(({ invocation }) => invocation !== undefined) as never)

@@ -1,4 +1,5 @@
 import type { ActorChange, ActorRow } from '../../machines/durable/changes.ts';
+import { type CommitOperation, decodeChange } from '../../machines/durable/encoding.ts';
 import type { JsonEvent } from '../../machines/operations.ts';
 import { hash } from '../util/hash.ts';
 import type { Cause, Edit, StepResult } from './step.ts';
@@ -9,11 +10,15 @@ import { plainText } from './values.ts';
  * invocations end. The step log gives the checker that order, so it needs no search.
  */
 
-export type StepLogEntry = readonly [index: number, change: ActorChange & { readonly cause: string }];
+/** A committed change, with its `RecordedCause` as JSON. */
+export type StepLogEntry = {
+  readonly index: number;
+  readonly change: ActorChange & { readonly cause: string };
+};
 
 /** The answer to a `StepLogOperation`. */
 export type StepLogPage = {
-  /** Each `StepLogEntry` as JSON. */
+  /** The entries, for `decodeStepLogEntry`. */
   readonly entries: readonly string[];
   /** The page has all entries up to this index. */
   readonly through: number;
@@ -33,6 +38,11 @@ export type RecordedCause = {
   readonly failure?: string;
 };
 
+export function decodeStepLogEntry(text: string): StepLogEntry {
+  const [index, op] = JSON.parse(text) as readonly [number, CommitOperation];
+  return { index, change: decodeChange(op) as StepLogEntry['change'] };
+}
+
 /** @param before the row on which the step ran */
 export function recordedCause(
   cause: Cause | Edit,
@@ -51,5 +61,5 @@ export function recordedCause(
 }
 
 export function hashOf(row: ActorRow | null): number {
-  return row === null ? 0 : hash(hash(0, row[0]), row[1]);
+  return row === null ? 0 : hash(hash(0, row.view), row.details);
 }

@@ -6,6 +6,7 @@ import {
   durableActorMachine,
   type Resting,
 } from '../../machines/durable/durable-actor.machine.ts';
+import { encodeRow } from '../../machines/durable/encoding.ts';
 import type { Json } from '../../machines/json.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
 import { richText } from '../client/values.ts';
@@ -138,7 +139,7 @@ export function step(
   let ran: MachineRun | null = null;
   if (effects[0]?.type === 'run') {
     const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
-    const seed = () => `${name} ${context.token} ${row?.[0]}`;
+    const seed = () => `${name} ${context.token} ${row?.view}`;
     ran = types.standIns === null ? run() : types.standIns.isolate(context.nowMs, seed, run);
     ({ effects } = stepper.step(snapshot, ran.ended));
   }
@@ -174,7 +175,7 @@ function suspended(row: ActorRow, reason: string, stack?: string): Pick<StepResu
     suspended: reason,
     ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }),
   };
-  return { row: rowOf(failedView(row[0], reason), details), emitted: '[]' };
+  return { row: rowOf(failedView(row.view, reason), details), emitted: '[]' };
 }
 
 /** An actor in messages: `order o-17`. */
@@ -259,7 +260,7 @@ function runMachine(
       emitted: emitted.length === 0 ? '[]' : `[${emitted.map(richText)}]`,
       sent: messagesOf(instances, context),
       forCallbacks: both((live) => live.forCallbacks),
-      live: stored?.[3] ? last : undefined,
+      live: stored?.needsRecovery ? last : undefined,
     };
     checkSize(row, ran);
     for (const live of instances) live.phase = 'ended';
@@ -399,7 +400,7 @@ function refusalOf(
     const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
     return { type: 'error', code: ERROR.keyDoesNotExist, text: `${title} does not exist${advice}` };
   }
-  const { value = null, status = 'error' } = shown == null ? {} : headOf(shown[0]);
+  const { value = null, status = 'error' } = shown == null ? {} : headOf(shown.view);
   const takes = status === 'active' && !ran?.failure?.isUnreadable ? takenBy(type.machine, value) : [];
   const refused = (text: string) =>
     ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
@@ -435,7 +436,7 @@ export type Shown = {
 /** Shows an actor without running the user's code; null if the row has another version, or an unknown state. */
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
   const type = types.get(partsOf(name)[0]);
-  const { value, status } = headOf(row[0]);
+  const { value, status } = headOf(row.view);
   if (type === undefined || (detailsOf(row).version ?? '') !== type.version) return null;
   if (nodesOf(type.machine, value) === null) return null;
   return { row, takes: status === 'active' ? takenBy(type.machine, value) : [] };
@@ -450,7 +451,7 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
     const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
     const migrated = load(live, row) ? save(live) : row;
     const shown = isHalted ? row : migrated;
-    const { value, status } = headOf(shown[0]);
+    const { value, status } = headOf(shown.view);
     return { row: shown, takes: status === 'active' ? takenBy(type.machine, value) : [] };
   } catch (error) {
     return unreadable(row, `${titleOf(name)} cannot be read by this code: ${reasonOf(error)}`);
@@ -460,8 +461,8 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
 }
 
 /** Shows an actor that the code cannot read. */
-export function unreadable([view, ...rest]: ActorRow, reason: string): Shown {
-  return { row: [failedView(view, reason), ...rest], takes: [], fault: reason };
+export function unreadable(row: ActorRow, reason: string): Shown {
+  return { row: { ...row, view: failedView(row.view, reason) }, takes: [], fault: reason };
 }
 
 /** Carries out an edit. A suspended or paused actor stays as it is. */
@@ -470,7 +471,7 @@ export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expir
   if (details.suspended !== undefined || details.isPaused) return {};
   if (edit.type === 'suspend') {
     const failure = { text: edit.reason, isUnreadable: false };
-    return row[3] ? { ...suspended(row, edit.reason), failure } : {};
+    return row.needsRecovery ? { ...suspended(row, edit.reason), failure } : {};
   }
   const { children = [] } = details;
   const counted = children.map((child) => {
@@ -478,7 +479,7 @@ export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expir
     return invocation === undefined ? child : { ...child, invocation };
   });
   if (counted.every((child, position) => child === children[position])) return {};
-  return { row: rowOf(row[0], { ...details, children: counted }) };
+  return { row: rowOf(row.view, { ...details, children: counted }) };
 }
 
 /** @throws Unstorable if no follower could receive the step */
@@ -488,7 +489,7 @@ function checkSize(row: ActorRow, { emitted = '', sent = [] }: MachineRun): void
   if (length > MAX_ROW_LENGTH)
     throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
   // A character takes at most three bytes, also with its escape.
-  if (3 * (length + row[0].length + row[1].length) <= MAX_STEP_BYTES) return;
-  if (bytesOfJson([row, emitted, sent]) > MAX_STEP_BYTES)
+  if (3 * (length + row.view.length + row.details.length) <= MAX_STEP_BYTES) return;
+  if (bytesOfJson([encodeRow(row), emitted, sent]) > MAX_STEP_BYTES)
     throw new Unstorable('its state and the events that it sends and emits have more than 12 MB together');
 }

@@ -1,5 +1,6 @@
 import type { ActorChange, ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
-import type { Once, Outcome } from '../../machines/operations.ts';
+import type { IdempotencyKey } from '../../machines/operations.ts';
+import type { StoredResult } from '../protocol/idempotency.ts';
 
 /**
  * Where an owner keeps its actors. One object serves one ownership: a term of a Raft leader, or a session of a worker on
@@ -20,7 +21,7 @@ export type ActorStore = {
     isFull(name: string): boolean;
   };
   /** Reads an actor, and the idempotency record of a request for it. The owner uses the row only if it has none itself. */
-  load(name: string, once: Once | null, done: (loaded: Loaded) => void): void;
+  load(name: string, idempotencyKey: IdempotencyKey | null, done: (loaded: Loaded) => void): void;
   /**
    * Commits changes in order. The commit is fenced: a change counts only if this ownership still holds, and only if all
    * its earlier changes count.
@@ -56,8 +57,5 @@ export type Loaded = {
   /** The index of its latest step; 0 if it does not exist. */
   readonly index: number;
   /** The first result of the request. `expired`: its client has declared it answered. Null for a new request. */
-  readonly first:
-    | { readonly index: number; readonly outcome: Outcome; readonly hash: number }
-    | 'expired'
-    | null;
+  readonly storedResult: StoredResult | 'expired' | null;
 };

@@ -1,4 +1,4 @@
-import type { ActorRow } from '../../machines/durable/changes.ts';
+import { decodeRow, type EncodedRow } from '../../machines/durable/encoding.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
 import type { Sandbox } from '../actors/ports.ts';
 import { nameOf } from '../actors/record.ts';
@@ -15,7 +15,7 @@ import { Progress } from './terminal.ts';
 
 /** `actorum actors check-upgrade`: loads the stored actors of a cluster under other code, in this process. */
 
-type Stored = ListedActor & { readonly stored: ActorRow };
+type ListedRow = ListedActor & { readonly stored: EncodedRow };
 
 /** The actors of a type and a version that do not fit for the same reason. */
 type Misfits = {
@@ -75,7 +75,7 @@ export async function checkActors(
     for (const { type } of kept) {
       const request = { type: 'actors', key: type, path: `/actors/${partOf('type', type)}` };
       // With a limit, the client asks for the longest pages.
-      for await (const { items } of pagesOf<Stored>(
+      for await (const { items } of pagesOf<ListedRow>(
         connection,
         request,
         { stored: 'true' },
@@ -116,7 +116,7 @@ class Check {
     return this.#overdue >= MAX_OVERDUE;
   }
 
-  take(type: string, page: readonly Stored[]): void {
+  take(type: string, page: readonly ListedRow[]): void {
     const sandbox = this.#sandbox;
     const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
     const problems: (string | undefined)[] = [];
@@ -125,7 +125,7 @@ class Check {
       const ended = sandbox.run((hasTime) => {
         for (const { id, stored } of page.slice(problems.length)) {
           const name = nameOf(type, id);
-          problems.push(sandbox.as(name, () => show(this.#types, name, stored, context)).fault);
+          problems.push(sandbox.as(name, () => show(this.#types, name, decodeRow(stored), context)).fault);
           if (!hasTime()) return;
         }
       });
@@ -139,10 +139,10 @@ class Check {
     }
     this.checked += problems.length;
     for (const [index, problem] of problems.entries())
-      if (problem !== undefined) this.#add(type, page[index] as Stored, problem);
+      if (problem !== undefined) this.#add(type, page[index] as ListedRow, problem);
   }
 
-  #add(type: string, { id, version }: Stored, problem: string): void {
+  #add(type: string, { id, version }: ListedRow, problem: string): void {
     let reason = problem.replace(`${type} ${id} cannot be read by this code: `, '').slice(0, 1000);
     const keyOf = (text: string) => JSON.stringify([type, version, text]);
     // A number within a word belongs to a name, such as that of the state `step2`.

@@ -2,9 +2,9 @@ import type { Observable } from 'rxjs';
 import { invariant } from '../../machines/assert.ts';
 import type { MaelstromEffect, MaelstromEvent } from '../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
+import type { Notice } from '../protocol/notice.ts';
 import { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import { Member } from '../replica/member.ts';
-import type { Notice } from '../replica/notices.ts';
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
 import {
   type Applied,

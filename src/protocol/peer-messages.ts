@@ -3,7 +3,7 @@ import { hasLog } from '../../machines/operations.ts';
 import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import { type Protocol, read } from './messages.ts';
-import { isActorRow, isOutboxMessage, isRestoreOperation, isStateItem } from './state-items.ts';
+import { isEncodedRow, isOutboxMessage, isRestoreOperation, isStateItem } from './state-items.ts';
 import { type Fields, isBody, isCount, isFields, isListOf, isStorable } from './values.ts';
 
 /**
@@ -221,7 +221,7 @@ function isActorChange({ name, timeMs, row, emitted, step, sent, taken, request,
   return (
     isText(name) &&
     isClock(timeMs) &&
-    (row == null || isActorRow(row)) &&
+    (row == null || isEncodedRow(row)) &&
     isText(emitted ?? '') &&
     (step === undefined || (Array.isArray(step) && isText(step[0]) && isCount(step[1]))) &&
     isText(cause ?? '') &&

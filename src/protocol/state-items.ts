@@ -5,12 +5,12 @@ import { isCount, isFields, isStorable } from './values.ts';
 const count = v.custom<number>(isCount);
 const summary = v.object({ value: v.string(), status: v.string(), version: v.string() });
 const typed = v.object({ type: v.string() });
-/** The idempotency records of a series. */
+/** The idempotency records of a client. */
 const results = v.array(v.tuple([count, v.tuple([count, typed, v.number()])]));
 const steps = v.array(v.strictTuple([count, count, count, v.string(), v.string(), v.string()]));
 
-/** Whether this is an `ActorRow`. Nodes copy its texts without parsing them. */
-export function isActorRow(value: unknown): boolean {
+/** Whether this is an `EncodedRow`. Nodes copy its texts without parsing them. */
+export function isEncodedRow(value: unknown): boolean {
   if (!Array.isArray(value) || value.length !== 4) return false;
   const [view, details, dueMs, needsRecovery] = value;
   const hasTexts = typeof view === 'string' && typeof details === 'string';
@@ -29,7 +29,7 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['once/', v.tuple([count, count, results])],
   [
     'actors/',
-    v.tuple([count, v.tuple([v.custom(isActorRow), v.number(), v.tuple([count, count, count]), steps])]),
+    v.tuple([count, v.tuple([v.custom(isEncodedRow), v.number(), v.tuple([count, count, count]), steps])]),
   ],
   ['blocks/', v.tuple([count, steps])],
   ['history/', v.tuple([count, v.tuple([count, v.string(), v.string(), v.string()])])],
@@ -63,7 +63,7 @@ const RECORDS = new Map<string | undefined, v.GenericSchema>([
       index: count,
       since: v.number(),
       steps: v.tuple([count, count]),
-      row: v.custom(isActorRow),
+      row: v.custom(isEncodedRow),
     }),
   ],
   [

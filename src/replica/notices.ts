@@ -3,25 +3,7 @@ import type { RaftMessage } from '../../machines/raft/events.ts';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
-
-/** A message for the operator, which becomes a log line. */
-export type Notice = {
-  readonly kind:
-    | 'log lost'
-    | 'log restored'
-    | 'impossible message'
-    | 'foreign message'
-    | 'unreadable message'
-    | 'failed actor'
-    | 'held event'
-    | 'actor log'
-    | 'clock skew';
-  readonly text: string;
-  /** The durable actor that it concerns, as `type/id`. */
-  readonly actor?: string | undefined;
-  /** The sender of a foreign message, and the identity of its cluster. */
-  readonly stranger?: { readonly from: string; readonly cluster: string };
-};
+import type { Notice } from '../protocol/notice.ts';
 
 /** `node` has lost log entries that it had acknowledged, or has them again. */
 export function recoveryNotice(node: string, isOver: boolean): Notice {

@@ -1,6 +1,11 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { AnyEventObject } from 'xstate';
-import { type ActorOperation, ERROR } from '../../machines/operations.ts';
+import {
+  type ActorOperation,
+  decodeIdempotencyKey,
+  ERROR,
+  encodeIdempotencyKey,
+} from '../../machines/operations.ts';
 import type { ActorType } from '../actors/actor-types.ts';
 import { unknownEvent } from '../actors/reads.ts';
 import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts';
@@ -59,8 +64,10 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encoded(actors, call[field as keyof ActorCall], field) : null;
   let limited = ask === null ? null : (await ask(questionOf(call))).limited;
-  if (ask !== null && call.once !== undefined)
-    call = { ...call, once: ownedBy(nameOf(call.actor, call.id), call.once) };
+  if (ask !== null && call.once !== undefined) {
+    const key = ownedBy(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
+    call = { ...call, once: encodeIdempotencyKey(key) };
+  }
   if (call.type === 'send' && type.schemas?.input !== undefined && !type.isExplicit)
     await checkImplicitInput(actors, type.schemas.input, call);
   const op =
@@ -68,7 +75,7 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
       ? withConditions(
           { type: 'send', actor: call.actor, id: call.id, event: text as string } as const,
           call.ifIndex ?? null,
-          call.once ?? null,
+          call.once === undefined ? null : decodeIdempotencyKey(call.once),
         )
       : ((text === null ? call : { ...call, [field]: text }) as ActorOperation);
   const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>

@@ -42,7 +42,7 @@ export class ActorMonitor implements Monitor {
         ...attributesOf(type, id),
         'actorum.cause': cause.type,
         ...(typeof event?.type === 'string' && { 'actorum.event': event.type }),
-        ...(row && { 'actorum.state': stateText(headOf(row[0]).value) }),
+        ...(row && { 'actorum.state': stateText(headOf(row.view).value) }),
         ...(refusal && { 'actorum.refusal': refusal.text }),
       });
     }

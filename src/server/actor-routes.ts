@@ -1,5 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { ERROR } from '../../machines/operations.ts';
+import { encodeRow } from '../../machines/durable/encoding.ts';
+import { ERROR, encodeIdempotencyKey } from '../../machines/operations.ts';
 import { historyText } from '../actors/history.ts';
 import { RICH_JSON, revive } from '../client/values.ts';
 import { wallMs, yieldToEventLoop } from '../host/clock.ts';
@@ -20,7 +21,16 @@ import type { ActorFilter, FoundActor, ListOptions, Page } from './actor-service
 import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
 import { isDenial } from './authorization.ts';
 import { HttpError, malformed, unavailable } from './errors.ts';
-import { etag, indexIn, jsonIn, keyIn, onceOf, queryIn, repetitionIn, wantsEvents } from './headers.ts';
+import {
+  etag,
+  indexIn,
+  jsonIn,
+  keyIn,
+  parseIdempotencyHeaders,
+  parseIdempotencyKey,
+  queryIn,
+  wantsEvents,
+} from './headers.ts';
 import { conditionIn, pageOf, pageText, watch, withConditions } from './key-routes.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
 import { QUERIES } from './route-schemas.ts';
@@ -157,7 +167,7 @@ async function change(
   queryIn(request, []);
   const { index, body } = await callActor(
     caller,
-    withConditions(call, conditionIn(request), repetitionIn(request)),
+    withConditions(call, conditionIn(request), parseIdempotencyHeaders(request)),
   );
   reply.header('actorum-index', index).type(JSON_TYPE);
   if (call.type !== 'remove') reply.header('etag', etag(index));
@@ -198,11 +208,11 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const { items, hasMore, index, isTruncated } = found;
   // An earlier step may belong to another user.
   const grants = dependsOnActor
-    ? await Promise.all(items.map(({ step }) => grantFor(caller, question, step[1])))
+    ? await Promise.all(items.map(({ step }) => grantFor(caller, question, step.view)))
     : items.map(() => audience);
   const texts = items.flatMap(({ index: at, step }, position) => {
     const grant = grants[position];
-    return grant ? shownTo({ ...audience, limited: grant.limited }, historyText(at, step), step[1]) : [];
+    return grant ? shownTo({ ...audience, limited: grant.limited }, historyText(at, step), step.view) : [];
   });
   return pageText(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
 }
@@ -295,7 +305,9 @@ async function list(
     }
     const page = { after, limit, withRows: isStored };
     const { items, hasMore, index } = await readablePage(caller, type, filter, page, request);
-    const texts = items.map(({ actor, row }) => JSON.stringify(isStored ? { ...actor, stored: row } : actor));
+    const texts = items.map(({ actor, row }) =>
+      JSON.stringify(isStored ? { ...actor, stored: row && encodeRow(row) } : actor),
+    );
     return pageText(reply, texts, hasMore ? nextOf(items.at(-1)?.position ?? '') : null, index);
   }
   const { groups, index } = await caller.actors.counts(type, filter, seen);
@@ -324,7 +336,7 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   if (type === 'replace') checkState(fields);
   // Each actor has its own record of the key. A numbered key would have one record for all of them.
   const key = request.headers['idempotency-key'];
-  const repetition = key === undefined ? {} : { once: onceOf(key) };
+  const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
   const found = await readablePage(caller, actor, filter, { after, limit, withRows: false }, request);
   const page = found.items.map((item) => item.actor);
   // An actor that has had a step since the list may no longer match, and these two cannot be undone.

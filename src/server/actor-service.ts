@@ -4,7 +4,7 @@ import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/op
 import type { ActorTypes } from '../actors/actor-types.ts';
 import { isActiveIn } from '../actors/migration.ts';
 import type { Deploy } from '../actors/ports.ts';
-import type { HistoryEntry } from '../replica/raft/actor-tables.ts';
+import type { HistoryEntry } from '../protocol/stored-actors.ts';
 
 /**
  * The actors of a cluster, as the HTTP interface sees them. The Raft store and PostgreSQL both implement it.

@@ -1,5 +1,5 @@
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
-import type { Notice } from '../replica/notices.ts';
+import type { Notice } from '../protocol/notice.ts';
 import type { Ports } from '../runtime/ports.ts';
 
 type Body = Parameters<Ports['wire']['send']>[2];

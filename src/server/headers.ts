@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import type { Json } from '../../machines/json.ts';
-import type { Once } from '../../machines/operations.ts';
+import type { IdempotencyKey } from '../../machines/operations.ts';
 import { inexactNumber, isPlainlyStorable, nestsTooDeep, storageFault } from '../protocol/values.ts';
 import { malformed } from './errors.ts';
 
@@ -98,31 +98,33 @@ export function indexIn(text: unknown, name: string): number | null {
  * A client with many requests numbers them: `Idempotency-Key: CLIENT-17`. With `Idempotency-Floor: 12` it says that it
  * never repeats one before 12, so that the cluster can forget those at once, and not only after an hour.
  */
-export function repetitionIn({ headers }: FastifyRequest): Once | null {
+export function parseIdempotencyHeaders({ headers }: FastifyRequest): IdempotencyKey | null {
   const name = headers['idempotency-key'];
-  return name === undefined ? null : onceOf(name, indexIn(headers['idempotency-floor'], 'Idempotency-Floor'));
+  return name === undefined
+    ? null
+    : parseIdempotencyKey(name, indexIn(headers['idempotency-floor'], 'Idempotency-Floor'));
 }
 
-/** @see repetitionIn */
-export function onceOf(name: unknown, floor: number | null = null): Once {
+/** @see parseIdempotencyHeaders */
+export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = null): IdempotencyKey {
   if (typeof name !== 'string' || name === '' || name.length > IDEMPOTENCY_KEY_LIMIT) {
     throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
   }
-  if (floor === null) return { series: name, number: 0, floor: 0 };
+  if (ackedBelow === null) return { clientId: name, number: 0, ackedBelow: 0 };
   const cut = name.lastIndexOf('-') + 1;
   const digits = name.slice(cut);
-  if (cut < 2 || !/^\d{1,15}$/.test(digits) || Number(digits) < floor) {
+  if (cut < 2 || !/^\d{1,15}$/.test(digits) || Number(digits) < ackedBelow) {
     throw malformed('with Idempotency-Floor: N, Idempotency-Key must be a name, a dash and a number from N');
   }
-  return { series: name.slice(0, cut), number: Number(digits), floor };
+  return { clientId: name.slice(0, cut), number: Number(digits), ackedBelow };
 }
 
 /**
  * The idempotency key of a client that is not trusted with all keys and actors. A numbered key otherwise has one record
  * for all of them, and a client that guesses the name of another one could disturb its requests.
  */
-export function ownedBy(target: string, once: Once): Once {
-  return once.number === 0 && once.floor === 0 ? once : { ...once, series: `${target}\n${once.series}` };
+export function ownedBy(target: string, key: IdempotencyKey): IdempotencyKey {
+  return key.number === 0 && key.ackedBelow === 0 ? key : { ...key, clientId: `${target}\n${key.clientId}` };
 }
 
 /** The indexes in a list of ETags; `*` for any version. A proxy that compresses answers marks ETags with `W/`. */

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
+import { encodeIdempotencyKey } from '../../machines/operations.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
 import type { Replacement } from '../actors/persistence.ts';
 import type { Issue } from '../actors/schemas.ts';
@@ -9,7 +10,7 @@ import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-calls.ts';
 import type { ActorService } from './actor-service.ts';
 import { HttpError } from './errors.ts';
-import { indexIn, onceOf } from './headers.ts';
+import { indexIn, parseIdempotencyKey } from './headers.ts';
 import type { HttpServer } from './http.ts';
 import { checkOptions, type NodeOptions, type PostgresPool } from './options.ts';
 import { serve } from './serving.ts';
@@ -195,7 +196,9 @@ async function call(
       { actors: service, ask: null, isRich: true, headers: null },
       {
         ...given,
-        ...(idempotencyKey === undefined ? {} : { once: onceOf(idempotencyKey) }),
+        ...(idempotencyKey === undefined
+          ? {}
+          : { once: encodeIdempotencyKey(parseIdempotencyKey(idempotencyKey)) }),
         ...(ifIndex === undefined ? {} : { ifIndex: indexIn(String(ifIndex), 'ifIndex') ?? 0 }),
       },
     );

@@ -2,12 +2,14 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import {
   type ClientOperation,
   type DeleteOperation,
+  type EncodedIdempotencyKey,
   ERROR,
-  type Once,
+  encodeIdempotencyKey,
+  type IdempotencyKey,
   type WriteOperation,
 } from '../../machines/operations.ts';
+import { scopeToTarget } from '../protocol/idempotency.ts';
 import { RESTORING } from '../replica/raft/backup.ts';
-import { scoped } from '../replica/raft/idempotency.ts';
 import { type Answer, firstPage, type PreparedStream } from './actor-service.ts';
 import { asEvents, type ChangeStreams, type EventSink, type Watched } from './change-streams.ts';
 import {
@@ -25,8 +27,8 @@ import {
   jsonIn,
   keyIn,
   ownedBy,
+  parseIdempotencyHeaders,
   queryIn,
-  repetitionIn,
   versionsIn,
   wantsEvents,
 } from './headers.ts';
@@ -139,14 +141,15 @@ async function change(
   if (request.headers['actorum-context'] !== undefined)
     throw notSupported('Actorum-Context is for --workload lww-kv --mode vv; the Raft store takes If-Match');
   const ifIndex = conditionIn(request);
-  const once = repetitionIn(request);
+  const idempotencyKey = parseIdempotencyHeaders(request);
   queryIn(request, []);
   const length = typeof request.body === 'string' ? request.body.length : 0;
   const { outcome, index } = await node.request(
     withConditions(
       op,
       ifIndex,
-      once && scoped(isChecked ? ownedBy(PREFIX + op.key, once) : once, PREFIX + op.key),
+      idempotencyKey &&
+        scopeToTarget(isChecked ? ownedBy(PREFIX + op.key, idempotencyKey) : idempotencyKey, PREFIX + op.key),
     ),
     length + ENVELOPE_BYTES,
   );
@@ -157,10 +160,14 @@ async function change(
 }
 
 /** Adds the fields that are given to a new operation. A copy by spread would take several times as long. */
-export function withConditions<Op extends object>(op: Op, ifIndex: number | null, once: Once | null): Op {
-  const fields = op as { ifIndex?: number; once?: Once };
+export function withConditions<Op extends object>(
+  op: Op,
+  ifIndex: number | null,
+  idempotencyKey: IdempotencyKey | null,
+): Op {
+  const fields = op as { ifIndex?: number; once?: EncodedIdempotencyKey };
   if (ifIndex !== null) fields.ifIndex = ifIndex;
-  if (once !== null) fields.once = once;
+  if (idempotencyKey !== null) fields.once = encodeIdempotencyKey(idempotencyKey);
   return op;
 }
 

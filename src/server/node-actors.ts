@@ -4,7 +4,8 @@ import type { Outcome } from '../../machines/operations.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { RaftActors } from '../actors/raft-actors.ts';
 import { answerText, DELETED_VIEW, nameOf } from '../actors/record.ts';
-import type { ActorGroup, ActorTables, StoredActor } from '../replica/raft/actor-tables.ts';
+import type { StoredActor } from '../protocol/stored-actors.ts';
+import type { ActorGroup, ActorTables } from '../replica/raft/actor-tables.ts';
 import { type ActorCount, type ActorFilter, type FoundActor, selects, shown } from './actor-service.ts';
 import type { Change, RecordedChange } from './change-history.ts';
 
@@ -49,7 +50,7 @@ export class NodeActors {
     const history = this.#tables.history(key, after);
     function* changes() {
       for (const { index, step } of history.steps())
-        yield { index, key, value: answerText(index, step[1], 'emitted', step[2]) };
+        yield { index, key, value: answerText(index, step.view, 'emitted', step.emitted) };
     }
     return history.isComplete ? changes() : null;
   }
@@ -121,6 +122,6 @@ const COUNTED = 2000;
 
 /** A change as a client sees it: the actor after the step, and what it has emitted. */
 function changeOf({ name, row, emitted = '[]' }: ActorChange, index: number): Change {
-  const text = answerText(index, row?.[0] ?? DELETED_VIEW, 'emitted', emitted);
+  const text = answerText(index, row?.view ?? DELETED_VIEW, 'emitted', emitted);
   return { key: name, index, value: null, text };
 }

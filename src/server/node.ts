@@ -8,10 +8,10 @@ import type { ActorTypes } from '../actors/actor-types.ts';
 import type { OwnerHost, Sandbox } from '../actors/ports.ts';
 import { RaftActors } from '../actors/raft-actors.ts';
 import { titleOf } from '../actors/step.ts';
+import type { Notice } from '../protocol/notice.ts';
 import { Member } from '../replica/member.ts';
-import type { Notice } from '../replica/notices.ts';
 import { ABORTED_ITEMS, RESTORING, type RestoreStatus } from '../replica/raft/backup.ts';
-import { SWEPT_SERIES } from '../replica/raft/idempotency.ts';
+import { SWEPT_CLIENTS } from '../replica/raft/idempotency.ts';
 import { keyOf, nameOfKey, STRING_KEYS, sortable } from '../replica/raft/key-registers.ts';
 import { RaftReplica } from '../replica/raft/raft-replica.ts';
 import { type FrozenItems, unlessDamaged } from '../replica/raft/state-items.ts';
@@ -383,7 +383,7 @@ export class ClusterNode implements NodeCore {
       if (this.status().role !== 'leader' || !(isDue || isSweeping)) return;
       // A sweep changes many items, which count towards the next checkpoint.
       const op = { type: 'forget', minute: isDue ? minute + 1 : minute } as const;
-      this.ask(op, isSweeping ? 100 * SWEPT_SERIES : 0, ({ index }) =>
+      this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
         index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),
       );
     };

@@ -79,14 +79,14 @@ function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
       const page = firstPage(
         found.steps(),
         limit,
-        ({ step }) => step[0].length + step[1].length + step[2].length,
+        ({ step }) => step.cause.length + step.view.length + step.emitted.length,
       );
       return { ...page, isTruncated: found.isTruncated, index: revision() };
     },
     async list(type, filter, { after, limit, withRows }, seen) {
       await reach(seen);
       const all = actors.list(type, filter, after, limit + 1);
-      const page = firstPage(all, limit, ({ row }) => (withRows ? row[0].length + row[1].length : 0));
+      const page = firstPage(all, limit, ({ row }) => (withRows ? row.view.length + row.details.length : 0));
       const items = withRows ? page.items : page.items.map((item) => ({ ...item, row: null }));
       return { ...page, items, index: revision() };
     },

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import { partsOf } from '../actors/record.ts';
 import type { Logger } from '../host/log.ts';
-import type { Notice } from '../replica/notices.ts';
+import type { Notice } from '../protocol/notice.ts';
 import { UsageError } from '../util/usage.ts';
 import { type HttpServer, openHttp } from './http.ts';
 import type { NetworkNode } from './network-node.ts';

@@ -3,7 +3,7 @@ import type { Json } from '../../machines/json.ts';
 import type { ClientOperation } from '../../machines/operations.ts';
 import type { Membership } from '../../machines/raft/types.ts';
 import type { AttemptOutcome } from '../actors/ports.ts';
-import type { Notice } from '../replica/notices.ts';
+import type { Notice } from '../protocol/notice.ts';
 import type { FrozenItems } from '../replica/raft/state-items.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Addresses, PeerState } from '../transport/peer-transport.ts';

@@ -5,7 +5,7 @@ import {
   type OutboxMessage,
   outcomeOf,
 } from '../../machines/durable/changes.ts';
-import type { ActorOperation, ActorView, Once, Outcome } from '../../machines/operations.ts';
+import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { Owner } from '../../src/actors/owner.ts';
 import { NO_SANDBOX, type OwnerHost, type Sandbox } from '../../src/actors/ports.ts';
@@ -38,7 +38,7 @@ export class MemoryOwner {
   types!: ActorTypes;
   #owner: Owner | null = null;
   readonly #schedule = new Schedule();
-  readonly #requests = new Map<string, NonNullable<Loaded['first']>>();
+  readonly #requests = new Map<string, NonNullable<Loaded['storedResult']>>();
   readonly #sandbox: Sandbox;
   readonly #ports: Partial<OwnerHost>;
   #epoch = 0;
@@ -95,25 +95,25 @@ export class MemoryOwner {
   }
 
   /** Begins a request. The list gets its answer. */
-  begin(name: string, op: object, once?: Once): Answer[] {
+  begin(name: string, op: object, idempotencyKey?: IdempotencyKey): Answer[] {
     const [actor, id] = partsOf(name);
     const answers: Answer[] = [];
     this.#number += 1;
-    const key = once ?? { series: 'test', number: this.#number, floor: 0 };
+    const key = idempotencyKey ?? { clientId: 'test', number: this.#number, ackedBelow: 0 };
     this.#owner?.request({ actor, id, ...op } as ActorOperation, key, (outcome, index) =>
       answers.push(answerOf(outcome, index)),
     );
     return answers;
   }
 
-  async ask(name: string, op: object, once?: Once): Promise<Answer> {
-    const answers = this.begin(name, op, once);
+  async ask(name: string, op: object, idempotencyKey?: IdempotencyKey): Promise<Answer> {
+    const answers = this.begin(name, op, idempotencyKey);
     await this.settle();
     return answers[0] as Answer;
   }
 
-  send(name: string, event: object, once?: Once): Promise<Answer> {
-    return this.ask(name, { type: 'send', event: this.types.codec.encode(event, String) }, once);
+  send(name: string, event: object, idempotencyKey?: IdempotencyKey): Promise<Answer> {
+    return this.ask(name, { type: 'send', event: this.types.codec.encode(event, String) }, idempotencyKey);
   }
 
   create(name: string, input?: unknown): Promise<Answer> {
@@ -126,7 +126,7 @@ export class MemoryOwner {
   /** What a read shows; null for an actor that does not exist. */
   readActor(name: string): ActorView | null {
     const row = this.rows.get(name)?.[1];
-    return row === undefined ? null : JSON.parse(show(this.types, name, row, STILL).row[0]);
+    return row === undefined ? null : JSON.parse(show(this.types, name, row, STILL).row.view);
   }
 
   #own(machines: readonly AnyStateMachine[]): void {
@@ -168,28 +168,29 @@ export class MemoryOwner {
     };
     return {
       epochOf: () => `e${epoch}`,
-      load: (name, once, done) => {
+      load: (name, idempotencyKey, done) => {
         const [index = 0, row = null] = this.rows.get(name) ?? [];
-        const first = this.#requests.get(`${once?.number} ${once?.series}`) ?? null;
-        later(() => done({ row, index, first }));
+        const storedResult =
+          this.#requests.get(`${idempotencyKey?.number} ${idempotencyKey?.clientId}`) ?? null;
+        later(() => done({ row, index, storedResult }));
       },
       commit(changes, done) {
         waiting.push(...changes.map((change) => [change, done] as const));
         later(flush);
       },
       scan: (done) => {
-        const names = [...this.rows].flatMap(([name, [, row]]) => (row[3] ? [name] : []));
+        const names = [...this.rows].flatMap(([name, [, row]]) => (row.needsRecovery ? [name] : []));
         const messages = [...this.outbox.values()];
         later(() => done(names, messages));
       },
       finished: (_type, _beforeMs, _limit, done) => later(() => done([])),
       dueTimers: (nowMs, limit, done) => {
         const open = [...this.rows].filter(
-          ([name, [, row]]) => row[2] !== null && reported.get(name) !== row,
+          ([name, [, row]]) => row.dueMs !== null && reported.get(name) !== row,
         );
-        const due = open.filter(([, [, row]]) => (row[2] as number) <= nowMs).slice(0, limit);
+        const due = open.filter(([, [, row]]) => (row.dueMs as number) <= nowMs).slice(0, limit);
         for (const [name, [, row]] of due) reported.set(name, row);
-        const times = open.filter((one) => !due.includes(one)).map(([, [, row]]) => row[2] as number);
+        const times = open.filter((one) => !due.includes(one)).map(([, [, row]]) => row.dueMs as number);
         later(() =>
           done(
             due.map(([name]) => name),
@@ -209,7 +210,7 @@ export class MemoryOwner {
     for (const message of sent) this.outbox.set(message.id, message);
     for (const id of taken) this.outbox.delete(id);
     if (request !== undefined)
-      this.#requests.set(`${request.once.number} ${request.once.series}`, {
+      this.#requests.set(`${request.idempotencyKey.number} ${request.idempotencyKey.clientId}`, {
         index,
         outcome: outcomeOf(change),
         hash: request.hash,

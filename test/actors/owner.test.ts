@@ -156,7 +156,7 @@ describe('requests', () => {
 
   it('answers all copies of a request alike, also while the first is under way, and under a new owner', async () => {
     const owner = new MemoryOwner([counter]);
-    const once = { series: 'k', number: 0, floor: 0 };
+    const once = { clientId: 'k', number: 0, ackedBelow: 0 };
     const copies = [1, 2].map(() => owner.begin('t/a', { type: 'send', event: '{"type":"ADD"}' }, once));
     await owner.send('t/a', { type: 'ADD' });
     await owner.failover();
@@ -503,7 +503,7 @@ describe('timers', () => {
     for (let id = 0; id < 2500; id += 1) owner.begin(`t/${id}`, { type: 'create' });
     await owner.settle();
     await owner.advance(100);
-    expect([...owner.rows.values()].filter(([, row]) => row[0].includes('free'))).toHaveLength(2500);
+    expect([...owner.rows.values()].filter(([, row]) => row.view.includes('free'))).toHaveLength(2500);
   });
 });
 

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
+import { encodeIdempotencyKey } from '../../machines/operations.ts';
 import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { RaftCluster } from './raft-cluster.ts';
 
@@ -34,14 +35,14 @@ it('only the leader runs the machine, so other code on other nodes and a restart
 
 it('a leader that is cut off answers nothing, and its steps are gone', async () => {
   const cluster = await started(() => counter(1));
-  const once = { series: 'k', number: 0, floor: 0 };
+  const once = { clientId: 'k', number: 0, ackedBelow: 0 };
   await cluster.send('a', 'ADD', once);
   const old = cluster.leader;
   cluster.isolated = old;
   const ops = [
     ADD,
     { ...ADD, event: '{"type":"OTHER"}' },
-    { ...ADD, once },
+    { ...ADD, once: encodeIdempotencyKey(once) },
     { type: 'look', actor: 't', id: 'a' } as const,
   ];
   const answers = ops.map((op) => cluster.begin(op, old));
@@ -73,7 +74,8 @@ it('an event without an idempotency key is applied once while the leadership mov
 
 it('the same idempotency key for two actors is two requests', async () => {
   const cluster = await started(() => counter(1));
-  for (const id of ['a', 'b', 'a']) await cluster.send(id, 'ADD', { series: 'k', number: 0, floor: 0 });
+  for (const id of ['a', 'b', 'a'])
+    await cluster.send(id, 'ADD', { clientId: 'k', number: 0, ackedBelow: 0 });
   expect([cluster.stored('a'), cluster.stored('b')]).toMatchObject([all(1), all(1)]);
 });
 

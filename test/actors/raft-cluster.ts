@@ -1,5 +1,9 @@
 import type { AnyStateMachine } from 'xstate';
-import type { ClientOperation, Once } from '../../machines/operations.ts';
+import {
+  type ClientOperation,
+  encodeIdempotencyKey,
+  type IdempotencyKey,
+} from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import type { Answer } from '../../src/server/actor-service.ts';
 import { ClusterNode } from '../../src/server/node.ts';
@@ -59,9 +63,20 @@ export class RaftCluster {
     return answers;
   }
 
-  async send(id: string, type: string, once?: Once, via?: SimulatedHost): Promise<Answer | undefined> {
+  async send(
+    id: string,
+    type: string,
+    key?: IdempotencyKey,
+    via?: SimulatedHost,
+  ): Promise<Answer | undefined> {
     const answers = this.begin(
-      { type: 'send', actor: 't', id, event: JSON.stringify({ type }), ...(once && { once }) },
+      {
+        type: 'send',
+        actor: 't',
+        id,
+        event: JSON.stringify({ type }),
+        ...(key && { once: encodeIdempotencyKey(key) }),
+      },
       via,
     );
     await this.run(1000);

@@ -13,7 +13,7 @@ it('a repeated event gets its first answer', async () => {
   });
   const cluster = new RaftCluster(() => machine);
   await cluster.run();
-  const once = { series: 'ann', number: 0, floor: 0 };
+  const once = { clientId: 'ann', number: 0, ackedBelow: 0 };
   const first = await cluster.send('a', 'NEXT', once);
   expect(await cluster.send('a', 'NEXT')).toMatchObject({
     outcome: { view: expect.stringContaining('"token":2') },

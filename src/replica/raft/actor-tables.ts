@@ -1,14 +1,26 @@
 import type { BackupRecord } from '../../../machines/backup.ts';
 import {
   type ActorChange,
-  type ActorRow,
   type ActorSummary,
   type OutboxMessage,
-  type StoredStep,
   summaryOf,
 } from '../../../machines/durable/changes.ts';
+import {
+  decodeRow,
+  decodeStep,
+  type EncodedRow,
+  type EncodedStep,
+  encodeRow,
+} from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
+import {
+  groupKey,
+  type HistoryEntry,
+  type StoredActor,
+  TIME_DIGITS,
+  timeField,
+} from '../../protocol/stored-actors.ts';
 import { hash } from '../../util/hash.ts';
 import { merged } from '../../util/sorted-map.ts';
 import { fromSortable, sortable } from './key-registers.ts';
@@ -48,7 +60,6 @@ const RECOVER = 'recover/';
 export const ACTOR_PREFIXES = [ACTORS, BLOCKS, HISTORY, OUTBOX, COUNT, STATE, AGE, TIMERS, RECOVER];
 
 const NOTHING = [0, null] as const;
-const TIME_DIGITS = 16;
 /** Deletions are remembered by a hash of the name, so that their number is bounded. */
 const DELETION_BUCKETS = 4096;
 /** The most steps that one change removes from a history, after its limit was lowered. */
@@ -57,18 +68,6 @@ const MAX_TRIMMED = 100;
 const BLOCK = 8;
 const SHORT_STEP = 400;
 
-/** A committed actor. */
-export type StoredActor = {
-  readonly row: ActorRow;
-  /** The revision of its latest step. */
-  readonly index: number;
-  /** When it got its state value, in milliseconds since 1970. */
-  readonly sinceMs: number;
-  /** Its history has the steps with the numbers from `firstStep` up to, and without, `nextStep`. */
-  readonly firstStep: number;
-  readonly nextStep: number;
-};
-
 /** Where the steps of an actor are. */
 type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
   /** No step from this number on has an item of its own. */
@@ -76,13 +75,10 @@ type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
   /** The short steps of the block that is not full yet. */
   readonly open: readonly Step[];
 };
-type Step = readonly [number: number, revision: number, before: number, ...StoredStep];
+type Step = readonly [number: number, revision: number, before: number, ...EncodedStep];
 type Actor = StoredActor & History;
 
 const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
-
-/** A step in the history of an actor. */
-export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
 
 /** The actors of a type that have the same summary. */
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
@@ -91,10 +87,10 @@ type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string }
 type OutboxItem = readonly [number, readonly [position: number, OutboxMessage]];
 type ActorItem = readonly [
   number,
-  readonly [ActorRow, number, readonly [number, number, number], readonly Step[]],
+  readonly [EncodedRow, number, readonly [number, number, number], readonly Step[]],
 ];
 type BlockItem = readonly [number, readonly Step[]];
-type HistoryItem = readonly [number, readonly [before: number, ...StoredStep]];
+type HistoryItem = readonly [number, readonly [before: number, ...EncodedStep]];
 type CountItem = readonly [number, readonly [number, ActorSummary]];
 
 /** The durable actors in the replicated state, with their histories, the outbox, and the indexes. It runs no user code. */
@@ -124,8 +120,8 @@ export class ActorTables {
     let history: History = before ?? NO_HISTORY;
     if (step !== undefined) {
       if (summaries[0]?.value !== summaries[1].value) sinceMs = timeMs;
-      const [cause, limit] = step;
-      const own: Step = [history.nextStep, revision, before?.index ?? 0, cause, row[0], emitted ?? '[]'];
+      const { cause, limit } = step;
+      const own: Step = [history.nextStep, revision, before?.index ?? 0, cause, row.view, emitted ?? '[]'];
       history = this.#append(name, history, own, limit);
     }
     if (emitted !== undefined) index = revision;
@@ -145,7 +141,7 @@ export class ActorTables {
       } = record;
       // Each step of a backup has an item of its own.
       const history = { firstStep, nextStep, singleEnd: nextStep, open: [] };
-      this.#put(actor, this.get(actor), { row, index, sinceMs, ...history });
+      this.#put(actor, this.get(actor), { row: decodeRow(row), index, sinceMs, ...history });
     } else if ('history' in record)
       this.#items.set(stepName(HISTORY, record.history, record.number), [
         index,
@@ -170,9 +166,9 @@ export class ActorTables {
       if (from !== null) items.set(from, undefined);
       if (to !== null) items.add(to, NOTHING);
     };
-    const [dueBefore = null, dueAfter = null] = [before?.row[2], after?.row[2]];
+    const [dueBefore = null, dueAfter = null] = [before?.row.dueMs, after?.row.dueMs];
     if (dueBefore !== dueAfter) move(timerName(own, dueBefore), timerName(own, dueAfter));
-    move(before?.row[3] ? RECOVER + own : null, after?.row[3] ? RECOVER + own : null);
+    move(before?.row.needsRecovery ? RECOVER + own : null, after?.row.needsRecovery ? RECOVER + own : null);
 
     if (was?.value === is?.value && was?.status === is?.status && was?.version === is?.version) return;
     const cut = own.indexOf('/') + 1;
@@ -219,7 +215,7 @@ export class ActorTables {
       *steps() {
         for (let step = low; step < nextStep; step += 1) {
           const [, revision, , ...stored] = stepAt(step);
-          yield { index: revision, step: stored };
+          yield { index: revision, step: decodeStep(stored) };
         }
       },
     };
@@ -340,17 +336,11 @@ export class ActorTables {
   }
 }
 
-/** A short name for the actors of a type that have this summary. */
-export function groupKey(type: string, { status, value, version }: ActorSummary): string {
-  const text = `${type}${status} ${value} ${version}`;
-  return `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
-}
-
 /**
  * An item as records of a backup; null for one of an index.
  * @param items has the actor of a block
  */
-export function actorRecordsOf(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
+export function toBackupRecords(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
   if (name.startsWith(OUTBOX)) {
     const [index, [position, message]] = item as OutboxItem;
     return [{ message, index, place: position }];
@@ -359,7 +349,7 @@ export function actorRecordsOf(name: string, item: Json, items: FrozenItems): re
     const { row, index, sinceMs: since, firstStep, nextStep, open } = actorIn(item as ActorItem);
     const actor = fromSortable(name.slice(ACTORS.length));
     const steps = open.map((step) => stepRecord(actor, step));
-    return [{ actor, index, since, steps: [firstStep, nextStep], row }, ...steps];
+    return [{ actor, index, since, steps: [firstStep, nextStep], row: encodeRow(row) }, ...steps];
   }
   const cut = name.lastIndexOf('/');
   const actor = name.slice(name.indexOf('/') + 1, cut);
@@ -378,16 +368,11 @@ function stepRecord(history: string, [number, index, before, ...step]: Step): Ac
 }
 
 function actorIn([index, [row, sinceMs, [firstStep, nextStep, singleEnd], open]]: ActorItem): Actor {
-  return { row, index, sinceMs, firstStep, nextStep, singleEnd, open };
+  return { row: decodeRow(row), index, sinceMs, firstStep, nextStep, singleEnd, open };
 }
 
 function itemOf({ row, index, sinceMs, firstStep, nextStep, singleEnd, open }: Actor): ActorItem {
-  return [index, [row, sinceMs, [firstStep, nextStep, singleEnd], open]];
-}
-
-/** The position before all actors that have got their state at this time or later. */
-export function timeField(ms: number): string {
-  return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER)).padStart(TIME_DIGITS, '0');
+  return [index, [encodeRow(row), sinceMs, [firstStep, nextStep, singleEnd], open]];
 }
 
 function timerName(name: string, dueMs: number | null): string | null {

@@ -3,8 +3,8 @@ import type { Json } from '../../../machines/json.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import type { RegisterItem } from '../register-type.ts';
-import { ACTOR_PREFIXES, ACTORS, type ActorTables, actorRecordsOf, OUTBOX } from './actor-tables.ts';
-import { ONCE } from './idempotency.ts';
+import { ACTOR_PREFIXES, ACTORS, type ActorTables, OUTBOX, toBackupRecords } from './actor-tables.ts';
+import { REQUESTS } from './idempotency.ts';
 import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
 
@@ -12,7 +12,7 @@ import type { FrozenItems, StateItems } from './state-items.ts';
 
 const KEY_PREFIXES = [STRING_KEYS, OTHER_KEYS];
 /** All that a restore writes. */
-const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, ONCE];
+const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, REQUESTS];
 /** A page of a backup has about so many records, or characters. */
 const PAGE = { items: 500, characters: 256 * 1024 } as const;
 /** How many items one `abort` looks at. */
@@ -44,11 +44,11 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
 }
 
 function recordsOf([name, item]: StateItem, items: FrozenItems): readonly BackupRecord[] | null {
-  if (name.startsWith(ONCE)) {
+  if (name.startsWith(REQUESTS)) {
     const [, floor, results] = item as readonly [number, number, readonly Json[]];
-    return [{ requests: name.slice(ONCE.length), floor, results }];
+    return [{ requests: name.slice(REQUESTS.length), floor, results }];
   }
-  if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return actorRecordsOf(name, item, items);
+  if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return toBackupRecords(name, item, items);
   const [index, value] = item as RegisterItem;
   return [{ key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index }];
 }
@@ -128,7 +128,8 @@ export function applyRestore(
 function load(items: StateItems, tables: ActorTables, record: BackupRecord, revision: number): void {
   if ('key' in record) items.set(nameOfKey(record.key), [record.index, record.value]);
   // These records last for another hour.
-  else if ('requests' in record) items.set(ONCE + record.requests, [revision, record.floor, record.results]);
+  else if ('requests' in record)
+    items.set(REQUESTS + record.requests, [revision, record.floor, record.results]);
   else tables.load(record);
 }
 
@@ -143,7 +144,7 @@ function removeSome(items: StateItems, { after, began }: RestoreStatus): string 
     );
     // An empty cluster may have idempotency records of its own.
     for (const [name, [revision]] of page)
-      if (prefix !== ONCE || revision >= began) items.set(name, undefined);
+      if (prefix !== REQUESTS || revision >= began) items.set(name, undefined);
     if (page.length === ABORTED_ITEMS) return page.at(-1)?.[0] ?? null;
   }
   return null;

@@ -1,8 +1,10 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
-import { type CommitOperation, outcomeOf } from '../../../machines/durable/changes.ts';
+import { type ActorChange, outcomeOf } from '../../../machines/durable/changes.ts';
+import { type CommitOperation, decodeChange } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
+  decodeIdempotencyKey,
   ERROR,
   type LoggedOperation,
   type Outcome,
@@ -56,7 +58,7 @@ export type ActorHooks = {
   /** Called before the first entry of each term is applied. */
   onTerm(term: number): void;
   /** Called when a change is applied. */
-  onCommit(change: CommitOperation, index: number, term: number): void;
+  onCommit(change: ActorChange, index: number, term: number): void;
   /** Called when the restore of a backup begins or ends. */
   onRestore(): void;
   read(op: ReadActorOperation | StepLogOperation): Outcome;
@@ -262,16 +264,19 @@ export class ReplicatedState {
     const apply = () => this.#perform(op);
     if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
     // Stored hashes were computed from this form.
-    return this.idempotency.apply(op.once, JSON.stringify({ ...op, once: null, nowMs: null }), index, apply);
+    const request = JSON.stringify({ ...op, once: null, nowMs: null });
+    return this.idempotency.apply(decodeIdempotencyKey(op.once), request, index, apply);
   }
 
   /** Copies the result of a step. No code of the user runs here, so no deploy can change it. */
-  #commit(change: CommitOperation, term: number): void {
+  #commit(op: CommitOperation, term: number): void {
+    const change = decodeChange(op);
     const { request, cause } = change;
     const index = this.revision;
     this.tables.apply(change, index);
-    if (request !== undefined) this.idempotency.record(request.once, request.hash, index, outcomeOf(change));
-    if (cause !== undefined) this.items.add(STEP_LOG + index, [index, JSON.stringify([index, change])]);
+    if (request !== undefined)
+      this.idempotency.record(request.idempotencyKey, request.hash, index, outcomeOf(change));
+    if (cause !== undefined) this.items.add(STEP_LOG + index, [index, JSON.stringify([index, op])]);
     this.actors?.onCommit(change, index, term);
   }
 

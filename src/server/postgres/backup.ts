@@ -1,16 +1,18 @@
 import type { BackupRecord } from '../../../machines/backup.ts';
+import type { StoredStep } from '../../../machines/durable/changes.ts';
+import { encodeRow, encodeStep } from '../../../machines/durable/encoding.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
-import { seriesRecords } from '../../replica/raft/idempotency.ts';
+import { encodeClientRecords } from '../../protocol/idempotency.ts';
 import type { BackupStore } from '../backup-routes.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import {
   type ActorColumns,
+  decodeOutcome,
+  decodeRowColumns,
+  decodeStepColumns,
   fromText,
   MAX_TYPE_BYTES,
-  outcomeIn,
-  rowIn,
-  stepIn,
   toText,
   Writes,
 } from './rows.ts';
@@ -78,9 +80,9 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
     index: columns.index,
     since: columns.since_ms,
     steps: [columns.first_step, columns.next_step],
-    row: rowIn(columns),
+    row: encodeRow(decodeRowColumns(columns)),
   }));
-  yield* all<{ name: string; number: number; index: number; before: number } & Parameters<typeof stepIn>[0]>(
+  yield* all<{ name: string; number: number; index: number; before: number } & StoredStep>(
     'select s.* from $schema.steps s join $schema.actor_rows a using (name) where s.index >= a.born and s.number >= a.first_step',
     ['cause', 'view', 'emitted'],
     ({ name, number, index, before, ...step }) => ({
@@ -88,7 +90,7 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
       number,
       index,
       before,
-      step: stepIn(step),
+      step: encodeStep(decodeStepColumns(step)),
     }),
   );
   // The indexes of different senders cannot be compared, so the places give the order.
@@ -104,10 +106,15 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
      from $schema.requests group by key`,
     [],
     ({ series, floor, results }) =>
-      seriesRecords(
+      encodeClientRecords(
         fromText(series),
         floor,
-        results.map(([number, index, outcome, hash]) => [number, [index, outcomeIn(outcome), hash]]),
+        results.map(([number, index, outcome, hash]) => ({
+          number,
+          index,
+          outcome: decodeOutcome(outcome),
+          hash,
+        })),
       ),
   );
 }

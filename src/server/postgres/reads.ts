@@ -5,11 +5,18 @@ import type { OwnerHost } from '../../actors/ports.ts';
 import { ABSENT, duringDeploy, lookOf, present } from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
-import { timeField } from '../../replica/raft/actor-tables.ts';
+import { timeField } from '../../protocol/stored-actors.ts';
 import { type ActorFilter, type ActorService, PAGE_CHARACTERS, selects, shown } from '../actor-service.ts';
 import { type HttpError, unavailable } from '../errors.ts';
 import { type Database, DatabaseFailure } from './database.ts';
-import { type ActorColumns, fromText, partitionOf, rowIn, stepIn, toText } from './rows.ts';
+import {
+  type ActorColumns,
+  decodeRowColumns,
+  decodeStepColumns,
+  fromText,
+  partitionOf,
+  toText,
+} from './rows.ts';
 import type { Topology } from './worker.ts';
 
 type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'hasElsewhere'>;
@@ -72,7 +79,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
           index: null,
         };
       if (found.view === null) return { outcome: ABSENT, index: found.position };
-      const actor = present({ ...host, wallMs }, name, rowIn(found));
+      const actor = present({ ...host, wallMs }, name, decodeRowColumns(found));
       if (actor.fault !== undefined && host.deploy?.awaitsCode(name))
         return { outcome: duringDeploy(actor.fault), index: null };
       return {
@@ -103,7 +110,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
       const [first] = rows;
       if (first === undefined) return null;
       const items = rows.flatMap(({ index, ...step }) =>
-        index === null ? [] : { index, step: stepIn(step) },
+        index === null ? [] : { index, step: decodeStepColumns(step) },
       );
       const { latest } = first;
       const isTruncated = (first.index === null ? latest : first.before) > after;
@@ -140,7 +147,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
         return {
           actor,
           position: beforeMs === undefined ? id : `${timeField(sinceMs)}/${id}`,
-          row: withRows ? rowIn(columns) : null,
+          row: withRows ? decodeRowColumns(columns) : null,
         };
       });
       return { items, hasMore: rows.length > page.length, index: 0 };

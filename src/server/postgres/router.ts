@@ -1,10 +1,17 @@
 import { Subject } from 'rxjs';
 import { lengthen } from '../../../machines/long-strings.ts';
-import { type ActorOperation, ERROR, type Once, type Outcome } from '../../../machines/operations.ts';
+import {
+  type ActorOperation,
+  decodeIdempotencyKey,
+  ERROR,
+  encodeIdempotencyKey,
+  type IdempotencyKey,
+  type Outcome,
+} from '../../../machines/operations.ts';
 import { nameOf } from '../../actors/record.ts';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import type { Line } from '../../host/lines.ts';
-import { scoped } from '../../replica/raft/idempotency.ts';
+import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { Answer } from '../actor-service.ts';
@@ -63,7 +70,7 @@ export class Router {
   #connected: ReadonlySet<string> = new Set();
   #latestNumber = 0;
   /** No open call has a lower number. */
-  #floor = 1;
+  #ackedBelow = 1;
   #isRefreshing = false;
 
   /** @param own the name of this process */
@@ -128,14 +135,16 @@ export class Router {
     if (owner !== null && this.#worker.holds(name)) {
       call.at = this.#own;
       call.copies += 1;
-      return owner.request(op, keyOf(op, name), (outcome, index) => this.#end(number, outcome, index));
+      return owner.request(op, scopeKey(op, name), (outcome, index) => this.#end(number, outcome, index));
     }
     const to = this.#routes[partitionOf(name)];
     call.at = to !== undefined && this.#connected.has(to) ? to : null;
     if (call.at === null) return;
     // No key of a client has a line break.
-    if (op.once === undefined)
-      call.op = { ...op, once: { series: `${this.#own}\n`, number, floor: this.#floor } };
+    if (op.once === undefined) {
+      const key = { clientId: `${this.#own}\n`, number, ackedBelow: this.#ackedBelow };
+      call.op = { ...op, once: encodeIdempotencyKey(key) };
+    }
     call.sentMs = monotonicMs();
     call.copies += 1;
     this.#send(call.at, { type: 'request', number, op: call.op });
@@ -147,7 +156,7 @@ export class Router {
     if (owner === null || !this.#worker.holds(name)) return this.#send(from, { type: 'moved', number });
     const request = { from, number };
     this.#served.set(request, name);
-    owner.request(op, keyOf(op, name), (outcome, index) => {
+    owner.request(op, scopeKey(op, name), (outcome, index) => {
       this.#served.delete(request);
       this.#send(from, { type: 'answer', number, outcome, index });
     });
@@ -244,7 +253,7 @@ export class Router {
     this.#connected = new Set(
       this.#transport.peers().flatMap(({ id, isConnected }) => (isConnected ? id : [])),
     );
-    this.#floor = this.#calls.keys().next().value ?? this.#latestNumber + 1;
+    this.#ackedBelow = this.#calls.keys().next().value ?? this.#latestNumber + 1;
     let isWaiting = false;
     for (const call of this.#calls.values()) {
       const { name, at, sentMs, endMs } = call;
@@ -278,6 +287,6 @@ export class Router {
   }
 }
 
-function keyOf({ once }: ActorOperation, name: string): Once | null {
-  return once === undefined ? null : scoped(once, name);
+function scopeKey({ once }: ActorOperation, name: string): IdempotencyKey | null {
+  return once === undefined ? null : scopeToTarget(decodeIdempotencyKey(once), name);
 }

@@ -9,10 +9,11 @@ import {
   type StoredStep,
   summaryOf,
 } from '../../../machines/durable/changes.ts';
+import { decodeRow, decodeStep } from '../../../machines/durable/encoding.ts';
 import type { Outcome } from '../../../machines/operations.ts';
 import { DELETED_VIEW } from '../../actors/record.ts';
-import { groupKey, type StoredActor, timeField } from '../../replica/raft/actor-tables.ts';
-import { type First, remembered, resultsIn } from '../../replica/raft/idempotency.ts';
+import { decodeClientRecord, type StoredResult, trimOutcome } from '../../protocol/idempotency.ts';
+import { groupKey, type StoredActor, timeField } from '../../protocol/stored-actors.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
 
@@ -48,14 +49,14 @@ export const MAX_TYPE_BYTES = 512;
 const MAX_KEY_LENGTH = 200;
 
 /** The columns `key` and `series` of an idempotency record. */
-export function keyOf(series: string): { readonly key: string; readonly series: string | null } {
-  const text = toText(series);
+export function encodeClientId(clientId: string): { readonly key: string; readonly series: string | null } {
+  const text = toText(clientId);
   if (text.length <= MAX_KEY_LENGTH) return { key: text, series: null };
   return { key: `\x01#${createHash('sha256').update(text).digest('base64')}`, series: text };
 }
 
 /** An actor as the table has it. */
-export type Stored = StoredActor & {
+export type PostgresActor = StoredActor & {
   readonly born: number;
   readonly summary: ActorSummary;
   readonly key: string;
@@ -76,7 +77,7 @@ export type ActorColumns = {
   readonly details: string;
 };
 
-export function storedIn(columns: ActorColumns): Stored {
+export function decodeActor(columns: ActorColumns): PostgresActor {
   const {
     index,
     born,
@@ -85,34 +86,32 @@ export function storedIn(columns: ActorColumns): Stored {
     since_ms: sinceMs,
     summary: key,
   } = columns;
-  const row = rowIn(columns);
+  const row = decodeRowColumns(columns);
   return { row, index, sinceMs, firstStep, nextStep, born, summary: summaryOf(row), key };
 }
 
-export function rowIn(columns: Pick<ActorColumns, 'view' | 'details'> & Partial<ActorColumns>): ActorRow {
-  return [
-    fromText(columns.view),
-    fromText(columns.details),
-    columns.due_ms ?? null,
-    columns.needs_recovery ?? false,
-  ];
+export function decodeRowColumns(
+  columns: Pick<ActorColumns, 'view' | 'details'> & Partial<ActorColumns>,
+): ActorRow {
+  return {
+    view: fromText(columns.view),
+    details: fromText(columns.details),
+    dueMs: columns.due_ms ?? null,
+    needsRecovery: columns.needs_recovery ?? false,
+  };
 }
 
-export function stepIn({
-  cause,
-  view,
-  emitted,
-}: { [name in 'cause' | 'view' | 'emitted']: string }): StoredStep {
-  return [fromText(cause), fromText(view), fromText(emitted)];
+export function decodeStepColumns({ cause, view, emitted }: StoredStep): StoredStep {
+  return { cause: fromText(cause), view: fromText(view), emitted: fromText(emitted) };
 }
 
 /** The column `outcome` of an idempotency record. The texts of a step are JSON already, so they are not escaped again. */
-function outcomeText(outcome: Outcome): string {
+function encodeOutcome(outcome: Outcome): string {
   if (outcome.type !== 'send_ok') return JSON.stringify(outcome);
   return `${outcome.emitted.length} ${toText(outcome.emitted)}${toText(outcome.view)}`;
 }
 
-export function outcomeIn(column: string): Outcome {
+export function decodeOutcome(column: string): Outcome {
   if (column.startsWith('{')) return JSON.parse(column);
   const [length, text] = [Number.parseInt(column, 10), fromText(column.slice(column.indexOf(' ') + 1))];
   return { type: 'send_ok', view: text.slice(length), emitted: text.slice(0, length) };
@@ -129,7 +128,7 @@ type List = (string | number | boolean | null)[];
 /** What one transaction writes. */
 export class Writes {
   /** The latest state of each actor that has changed; null if it is deleted. */
-  readonly #actors = new Map<string, Stored | null>();
+  readonly #actors = new Map<string, PostgresActor | null>();
   readonly #counts = new Map<string, Count>();
   readonly #steps: List = [];
   readonly #garbage: List = [];
@@ -138,18 +137,21 @@ export class Writes {
   readonly #taken: List = [];
 
   /** Adds a change. @returns the actor after it */
-  apply(change: ActorChange, index: number, before: Stored | null): Stored | null {
+  apply(change: ActorChange, index: number, before: PostgresActor | null): PostgresActor | null {
     const { name, row, sent, taken, request } = change;
     if (sent !== undefined)
       for (const [position, message] of sent.entries()) this.#send(message, index, position);
     if (taken !== undefined) for (const id of taken) this.#taken.push(toText(id));
     if (request !== undefined) {
-      const { series, number } = request.once;
-      this.#remember(series, number, [index, remembered(outcomeOf(change), 0), request.hash]);
+      const { clientId, number } = request.idempotencyKey;
+      const outcome = trimOutcome(outcomeOf(change), 0);
+      this.#remember(clientId, number, { index, outcome, hash: request.hash });
     }
     if (row === undefined || (row === null && before === null)) return before;
     const after =
-      row === null ? this.#delete(name, index, before as Stored) : this.#advance(change, row, index, before);
+      row === null
+        ? this.#delete(name, index, before as PostgresActor)
+        : this.#advance(change, row, index, before);
     this.#put(name, before, after);
     return after;
   }
@@ -157,7 +159,8 @@ export class Writes {
   /** Adds a record of a backup. */
   load(record: Exclude<BackupRecord, { key: unknown }>): void {
     if ('actor' in record) {
-      const { actor: name, row, index, since, steps } = record;
+      const { actor: name, index, since, steps } = record;
+      const row = decodeRow(record.row);
       const summary = summaryOf(row);
       const [key, sinceMs] = [groupKey(prefixOf(name), summary), Number(timeField(since))];
       this.#put(name, null, {
@@ -171,12 +174,12 @@ export class Writes {
         key,
       });
     } else if ('history' in record)
-      this.#step(record.history, record.index, record.number, record.before, record.step);
+      this.#step(record.history, record.index, record.number, record.before, decodeStep(record.step));
     else if ('message' in record) this.#send(record.message, record.index, record.place);
     else {
-      const { series, results } = resultsIn(record);
-      for (const [number, first] of results) this.#remember(series, number, first);
-      if (record.floor > 0) this.#request(series, -1, record.floor, 0, '');
+      const { clientId, ackedBelow, results } = decodeClientRecord(record);
+      for (const result of results) this.#remember(clientId, result.number, result);
+      if (ackedBelow > 0) this.#request(clientId, -1, ackedBelow, 0, '');
     }
   }
 
@@ -191,7 +194,7 @@ export class Writes {
       else {
         const { row, index, born, firstStep, nextStep, sinceMs, key } = actor;
         rows.push(toText(name), partitionOf(name), index, born, firstStep, nextStep, sinceMs);
-        rows.push(row[2], row[3], key, toText(row[0]), toText(row[1]));
+        rows.push(row.dueMs, row.needsRecovery, key, toText(row.view), toText(row.details));
       }
     }
     for (const { type, summary, count, value, status, version } of this.#counts.values())
@@ -206,17 +209,21 @@ export class Writes {
     { name, timeMs, emitted, step }: ActorChange,
     row: ActorRow,
     own: number,
-    before: Stored | null,
-  ): Stored {
+    before: PostgresActor | null,
+  ): PostgresActor {
     const [now, was] = [summaryOf(row), before?.summary];
     const isAlike = was?.value === now.value && was.status === now.status && was.version === now.version;
     const summary = isAlike ? was : now;
-    const key = isAlike ? (before as Stored).key : groupKey(prefixOf(name), summary);
+    const key = isAlike ? (before as PostgresActor).key : groupKey(prefixOf(name), summary);
     let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
     if (step !== undefined) {
-      const [cause, limit] = step;
+      const { cause, limit } = step;
       if (was?.value !== summary.value) sinceMs = Math.ceil(timeMs);
-      this.#step(name, own, nextStep++, before?.index ?? 0, [cause, row[0], emitted ?? '[]']);
+      this.#step(name, own, nextStep++, before?.index ?? 0, {
+        cause,
+        view: row.view,
+        emitted: emitted ?? '[]',
+      });
       // A history is trimmed in parts of a quarter of its limit.
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
@@ -226,14 +233,14 @@ export class Writes {
     return { row, index, sinceMs, firstStep, nextStep, born, summary, key };
   }
 
-  #delete(name: string, index: number, before: Stored): null {
-    this.#step(name, index, -1, before.index, ['', DELETED_VIEW, '[]']);
+  #delete(name: string, index: number, before: PostgresActor): null {
+    this.#step(name, index, -1, before.index, { cause: '', view: DELETED_VIEW, emitted: '[]' });
     this.#discard(name, index, before.nextStep);
     this.#discard(name, index, null);
     return null;
   }
 
-  #put(name: string, before: Stored | null, after: Stored | null): void {
+  #put(name: string, before: PostgresActor | null, after: PostgresActor | null): void {
     this.#actors.set(name, after);
     if (before?.key === after?.key) return;
     for (const [actor, by] of [
@@ -258,7 +265,7 @@ export class Writes {
     index: number,
     number: number,
     before: number,
-    [cause, view, emitted]: StoredStep,
+    { cause, view, emitted }: StoredStep,
   ): void {
     this.#steps.push(toText(name), index, number, before, toText(cause), toText(view), toText(emitted));
   }
@@ -274,12 +281,12 @@ export class Writes {
     );
   }
 
-  #remember(series: string, number: number, [index, outcome, hash]: First): void {
-    this.#request(series, number, index, hash, outcomeText(outcome));
+  #remember(clientId: string, number: number, { index, outcome, hash }: StoredResult): void {
+    this.#request(clientId, number, index, hash, encodeOutcome(outcome));
   }
 
-  #request(name: string, number: number, index: number, hash: number, outcome: string): void {
-    const { key, series } = keyOf(name);
+  #request(clientId: string, number: number, index: number, hash: number, outcome: string): void {
+    const { key, series } = encodeClientId(clientId);
     this.#requests.push(key, series, number, index, hash, outcome);
   }
 

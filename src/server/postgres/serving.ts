@@ -8,7 +8,7 @@ import { openSandbox } from '../../actors/user-code.ts';
 import { pause, sleep } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
-import type { Notice } from '../../replica/notices.ts';
+import type { Notice } from '../../protocol/notice.ts';
 import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../../transport/tcp.ts';
 import { UsageError } from '../../util/usage.ts';

@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache';
 import { type ActorChange, bytesOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
 import type { Claim } from '../../../machines/durable/ownership.machine.ts';
-import type { Once, Outcome } from '../../../machines/operations.ts';
+import type { IdempotencyKey, Outcome } from '../../../machines/operations.ts';
 import { DueTimers } from '../../actors/due-timers.ts';
 import { nameOf } from '../../actors/record.ts';
 import type { ActorStore, Loaded } from '../../actors/store.ts';
@@ -10,12 +10,12 @@ import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import {
   type ActorColumns,
+  decodeActor,
+  decodeOutcome,
+  encodeClientId,
   fromText,
-  keyOf,
-  outcomeIn,
+  type PostgresActor,
   partitionOf,
-  type Stored,
-  storedIn,
   toText,
   Writes,
 } from './rows.ts';
@@ -40,7 +40,7 @@ type Partition = {
 type Entry = {
   readonly partition: Partition;
   /** The actor after all changes that the owner has passed on; undefined until it is loaded. */
-  stored: Stored | null | undefined;
+  stored: PostgresActor | null | undefined;
   /**
    * The hashes of all idempotency keys of its own that have a record. A key with another hash is new, and needs no read.
    * Null if they are not known.
@@ -52,7 +52,7 @@ type Entry = {
 type Load = {
   readonly name: string;
   readonly entry: Entry;
-  readonly once: Once | null;
+  readonly idempotencyKey: IdempotencyKey | null;
   done(loaded: Loaded): void;
 };
 
@@ -60,7 +60,7 @@ type Load = {
  * What a session knows about the numbered requests of a client. Most of them are new, and this shows it without a read. Only
  * this session writes records for its actors, so all others are from before it has read `highest`.
  */
-type Series = { highest: number; floor: number; committed: number[] };
+type KnownNumbers = { highest: number; ackedBelow: number; committed: number[] };
 
 /** Changes that one transaction commits. Their indexes follow each other. */
 type Batch = {
@@ -76,7 +76,7 @@ type Batch = {
 
 const BATCH = { changes: 2000, bytes: 4 * 1024 * 1024 } as const;
 const MAX_LOADS = 500;
-const MAX_SERIES = 10_000;
+const MAX_CLIENTS = 10_000;
 /** A series with so many numbers above its floor is read again. */
 const MAX_COMMITTED = 1000;
 /** Each request of an actor with more idempotency keys needs a read. */
@@ -99,7 +99,7 @@ export class PostgresStore implements ActorStore {
   /** The actors that the owner works on. */
   readonly #open = new TransientMap<string, Entry>();
   readonly #cache = new LRUCache<string, Entry>({ maxSize: CACHE_BYTES });
-  readonly #series = new LRUCache<string, Series>({ max: MAX_SERIES });
+  readonly #clients = new LRUCache<string, KnownNumbers>({ max: MAX_CLIENTS });
   #loads: Load[] = [];
   /** The first batch may be under way. The last one takes further changes, unless it is. */
   readonly #batches: Batch[] = [];
@@ -111,9 +111,9 @@ export class PostgresStore implements ActorStore {
   #unmarked: readonly { readonly id: string; readonly epoch: number }[] = [];
   #isFetchDue = false;
   /** The series whose highest number is not known yet. */
-  readonly #unread = new Map<string, Series>();
+  readonly #unreadClients = new Map<string, KnownNumbers>();
   /** The floors of idempotency keys that the database does not have yet, by their series. */
-  readonly floors = new Map<string, number>();
+  readonly ackedBelow = new Map<string, number>();
   /** The worker knows the code of so many sessions. The messages of a later one wait for the next renewal. */
   knownJoins = 0;
 
@@ -127,7 +127,7 @@ export class PostgresStore implements ActorStore {
     holds: (name: string) => this.#partitions.get(partitionOf(name))?.isDraining === false,
     forget: (name: string) => {
       const entry = this.#open.get(name) as Entry;
-      const [view = '', details = ''] = entry.stored?.row ?? [];
+      const { view = '', details = '' } = entry.stored?.row ?? {};
       const bytes = ENTRY_BYTES + view.length + details.length + 8 * (entry.keys?.length ?? 0);
       // The cache takes a new size only with a new object. The margin lets most steps keep theirs.
       if (bytes > entry.bytes || this.#cache.peek(name) !== entry)
@@ -161,7 +161,7 @@ export class PostgresStore implements ActorStore {
     const { id } = this.#session;
     for (const [number, epoch] of claims)
       this.#partitions.set(number, { number, epoch, token: id + epoch.toString(36), isDraining: false });
-    this.#series.clear();
+    this.#clients.clear();
     this.#inTurn(async () => {
       this.#timers = new DueTimers();
     });
@@ -179,7 +179,7 @@ export class PostgresStore implements ActorStore {
       if (isDraining) this.#partitions.delete(number);
   }
 
-  load(name: string, key: Once | null, done: (loaded: Loaded) => void): void {
+  load(name: string, key: IdempotencyKey | null, done: (loaded: Loaded) => void): void {
     let entry = this.#open.get(name);
     if (entry === undefined) {
       const [cached, partition] = [
@@ -190,10 +190,10 @@ export class PostgresStore implements ActorStore {
         cached?.partition === partition ? cached : { partition, stored: undefined, keys: null, bytes: 0 };
       this.#open.set(name, entry);
     }
-    const once = key === null || this.#isNew(key, name, entry) ? null : key;
-    if (entry.stored !== undefined && once === null && this.#loads.length === 0)
-      return done(loadedOf(entry, null));
-    if (this.#loads.push({ name, entry, once, done }) === 1)
+    const idempotencyKey = key === null || this.#isNew(key, name, entry) ? null : key;
+    if (entry.stored !== undefined && idempotencyKey === null && this.#loads.length === 0)
+      return done(toLoaded(entry, null));
+    if (this.#loads.push({ name, entry, idempotencyKey, done }) === 1)
       afterThisTurn(() => this.#session.run(() => this.#loadAll()));
   }
 
@@ -202,10 +202,10 @@ export class PostgresStore implements ActorStore {
       const entry = this.#open.get(change.name) as Entry;
       const index = ++this.#latestIndex;
       const batch = this.#batchFor(index);
-      entry.stored = batch.writes.apply(change, index, entry.stored as Stored | null);
-      const once = change.request?.once;
-      if (once?.number === 0) noteKey(entry, once);
-      else if (once !== undefined) this.#note(once);
+      entry.stored = batch.writes.apply(change, index, entry.stored as PostgresActor | null);
+      const idempotencyKey = change.request?.idempotencyKey;
+      if (idempotencyKey?.number === 0) noteKey(entry, idempotencyKey);
+      else if (idempotencyKey !== undefined) this.#noteNumber(idempotencyKey);
       batch.partitions.add(entry.partition);
       batch.changes.push(change);
       batch.callbacks.push(done);
@@ -297,39 +297,41 @@ export class PostgresStore implements ActorStore {
     );
   }
 
-  #isNew({ series, number }: Once, name: string, { keys }: Entry): boolean {
-    if (number === 0) return keys !== null && isOwnKey(name, series) && !keys.includes(hash(0, series) | 0);
-    const known = this.#series.get(series);
+  #isNew({ clientId, number }: IdempotencyKey, name: string, { keys }: Entry): boolean {
+    if (number === 0)
+      return keys !== null && isOwnKey(name, clientId) && !keys.includes(hash(0, clientId) | 0);
+    const known = this.#clients.get(clientId);
     if (known !== undefined)
-      return number > known.highest && number >= known.floor && !known.committed.includes(number);
-    const fresh = { highest: Number.POSITIVE_INFINITY, floor: 0, committed: [] };
-    this.#series.set(series, fresh);
-    if (this.#unread.size === 0) this.#inTurn(() => this.#readSeries());
-    this.#unread.set(series, fresh);
+      return number > known.highest && number >= known.ackedBelow && !known.committed.includes(number);
+    const fresh = { highest: Number.POSITIVE_INFINITY, ackedBelow: 0, committed: [] };
+    this.#clients.set(clientId, fresh);
+    if (this.#unreadClients.size === 0) this.#inTurn(() => this.#readHighestNumbers());
+    this.#unreadClients.set(clientId, fresh);
     return false;
   }
 
-  async #readSeries(): Promise<void> {
-    const unread = [...this.#unread];
+  async #readHighestNumbers(): Promise<void> {
+    const unread = [...this.#unreadClients];
     // In its turn, the read sees all changes but these, which may be older than their series.
     for (const { changes } of this.#batches)
       for (const { request } of changes)
-        if (request !== undefined && this.#unread.has(request.once.series)) this.#note(request.once);
-    this.#unread.clear();
+        if (request !== undefined && this.#unreadClients.has(request.idempotencyKey.clientId))
+          this.#noteNumber(request.idempotencyKey);
+    this.#unreadClients.clear();
     const rows = await this.#rows<{ highest: number }>('highest_numbers', [
-      unread.map(([series]) => keyOf(series).key),
+      unread.map(([clientId]) => encodeClientId(clientId).key),
     ]);
     for (const [position, [, known]] of unread.entries())
       known.highest = rows[position]?.highest ?? known.highest;
   }
 
-  #note({ series, number, floor }: Once): void {
-    const known = number > 0 ? this.#series.peek(series) : undefined;
+  #noteNumber({ clientId, number, ackedBelow }: IdempotencyKey): void {
+    const known = number > 0 ? this.#clients.peek(clientId) : undefined;
     if (known === undefined) return;
-    known.floor = Math.max(known.floor, floor);
+    known.ackedBelow = Math.max(known.ackedBelow, ackedBelow);
     if (known.committed.push(number) % 64 === 0)
-      known.committed = known.committed.filter((one) => one >= known.floor);
-    if (known.committed.length > MAX_COMMITTED) this.#series.delete(series);
+      known.committed = known.committed.filter((one) => one >= known.ackedBelow);
+    if (known.committed.length > MAX_COMMITTED) this.#clients.delete(clientId);
   }
 
   get #held(): readonly Partition[] {
@@ -374,10 +376,13 @@ export class PostgresStore implements ActorStore {
     this.#batches.shift();
     const receivers = new Set<number>();
     for (const [position, { name, row, sent, request }] of changes.entries()) {
-      if (row !== undefined) this.#timers.follow(name, row?.[2] ?? null);
+      if (row !== undefined) this.#timers.follow(name, row?.dueMs ?? null);
       if (sent !== undefined) for (const { to } of sent) receivers.add(partitionOf(to));
-      if (request !== undefined && request.once.floor > (this.floors.get(request.once.series) ?? 0))
-        this.floors.set(request.once.series, request.once.floor);
+      if (
+        request !== undefined &&
+        request.idempotencyKey.ackedBelow > (this.ackedBelow.get(request.idempotencyKey.clientId) ?? 0)
+      )
+        this.ackedBelow.set(request.idempotencyKey.clientId, request.idempotencyKey.ackedBelow);
       callbacks[position]?.(firstIndex + position);
     }
     for (const number of receivers) {
@@ -393,13 +398,13 @@ export class PostgresStore implements ActorStore {
   async #loadAll(): Promise<void> {
     while (this.#loads.length > 0) {
       const loads = this.#loads.slice(0, MAX_LOADS);
-      const [firsts] = await Promise.all([this.#firstsOf(loads), this.#fill(loads)]);
-      for (const load of loads) load.done(loadedOf(load.entry, firsts.get(load) ?? null));
+      const [results] = await Promise.all([this.#readStoredResults(loads), this.#readRows(loads)]);
+      for (const load of loads) load.done(toLoaded(load.entry, results.get(load) ?? null));
       this.#loads = this.#loads.slice(loads.length);
     }
   }
 
-  async #fill(loads: readonly Load[]): Promise<void> {
+  async #readRows(loads: readonly Load[]): Promise<void> {
     const missing = new Map(
       loads.flatMap(({ name, entry }) => (entry.stored === undefined ? [[toText(name), entry]] : [])),
     );
@@ -411,35 +416,40 @@ export class PostgresStore implements ActorStore {
     const rows = await this.#rows<Row>('load_actors', [[...missing.keys()]]);
     for (const row of rows) {
       const entry = missing.get(row.name) as Entry;
-      entry.stored = row.view === null ? null : storedIn(row);
+      entry.stored = row.view === null ? null : decodeActor(row);
       entry.keys = row.has_keys ? null : [];
     }
-    if (rows.length < missing.size) return this.#fill(loads);
+    if (rows.length < missing.size) return this.#readRows(loads);
   }
 
-  async #firstsOf(loads: readonly Load[]): Promise<ReadonlyMap<Load, Loaded['first']>> {
-    const keyed = loads.filter((load): load is Load & { once: Once } => load.once !== null);
-    const firsts = new Map<Load, Loaded['first']>();
-    if (keyed.length === 0) return firsts;
+  async #readStoredResults(loads: readonly Load[]): Promise<ReadonlyMap<Load, Loaded['storedResult']>> {
+    const keyed = loads.filter(
+      (load): load is Load & { idempotencyKey: IdempotencyKey } => load.idempotencyKey !== null,
+    );
+    const results = new Map<Load, Loaded['storedResult']>();
+    if (keyed.length === 0) return results;
     const rows = await this.#rows<{ place: number; index: number; hash: number; outcome: string | null }>(
       'load_requests',
-      [keyed.map(({ once }) => keyOf(once.series).key), keyed.map(({ once }) => once.number)],
+      [
+        keyed.map(({ idempotencyKey }) => encodeClientId(idempotencyKey.clientId).key),
+        keyed.map(({ idempotencyKey }) => idempotencyKey.number),
+      ],
     );
     for (const { place, index, hash, outcome } of rows) {
       const load = keyed[place - 1] as Load;
       if (outcome !== null)
-        firsts.set(load, {
+        results.set(load, {
           index,
           hash,
-          outcome: await this.#withView(load.name, index, outcomeIn(outcome)),
+          outcome: await this.#restoreView(load.name, index, decodeOutcome(outcome)),
         });
-      else if (!firsts.has(load)) firsts.set(load, 'expired');
+      else if (!results.has(load)) results.set(load, 'expired');
     }
-    return firsts;
+    return results;
   }
 
   /** The record of a large actor lacks its state. The history may still have it. */
-  async #withView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
+  async #restoreView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
     if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
     const text = 'select view from $schema.steps where name = $1 and index = $2';
     const [step] = await this.#session.retry(() =>
@@ -453,15 +463,15 @@ export class PostgresStore implements ActorStore {
  * Whether `load_actors` would have seen a record of this series, and no other actor writes one. The column has only the hash
  * of a long series, and one with a second line break fits two actors.
  */
-function isOwnKey(name: string, series: string): boolean {
-  const hasOneBreak = series.indexOf('\n') === series.lastIndexOf('\n');
-  return hasOneBreak && series.startsWith(`${name}\n`) && keyOf(series).series === null;
+function isOwnKey(name: string, clientId: string): boolean {
+  const hasOneBreak = clientId.indexOf('\n') === clientId.lastIndexOf('\n');
+  return hasOneBreak && clientId.startsWith(`${name}\n`) && encodeClientId(clientId).series === null;
 }
 
-function noteKey(entry: Entry, { series }: Once): void {
-  if (entry.keys !== null && entry.keys.push(hash(0, series) | 0) > MAX_KEYS) entry.keys = null;
+function noteKey(entry: Entry, { clientId }: IdempotencyKey): void {
+  if (entry.keys !== null && entry.keys.push(hash(0, clientId) | 0) > MAX_KEYS) entry.keys = null;
 }
 
-function loadedOf({ stored }: Entry, first: Loaded['first']): Loaded {
-  return { row: stored?.row ?? null, index: stored?.index ?? 0, first };
+function toLoaded({ stored }: Entry, storedResult: Loaded['storedResult']): Loaded {
+  return { row: stored?.row ?? null, index: stored?.index ?? 0, storedResult };
 }

@@ -16,7 +16,7 @@ import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 import { type Codes, RollingDeploy } from './deploy.ts';
-import { keyOf, PARTITIONS } from './rows.ts';
+import { encodeClientId, PARTITIONS } from './rows.ts';
 import { columnsOf, Session } from './session.ts';
 import { PostgresStore } from './store.ts';
 
@@ -369,8 +369,11 @@ export class Worker {
   #sweepAfter(ownership: Ownership, delayMs: number): void {
     const { session, store } = ownership;
     const sweep = async () => {
-      const floors = [...store.floors].map(([series, floor]) => ({ ...keyOf(series), floor }));
-      store.floors.clear();
+      const floors = [...store.ackedBelow].map(([clientId, floor]) => ({
+        ...encodeClientId(clientId),
+        floor,
+      }));
+      store.ackedBelow.clear();
       const values = [
         floors.map(({ key }) => key),
         floors.map(({ series }) => series),

@@ -1,7 +1,7 @@
 import { excerpt, type Json, sameJson, withoutTypes } from '../../../machines/json.ts';
 import { viewOf } from '../../actors/record.ts';
-import type { StepLogEntry, StepLogPage } from '../../actors/step-log.ts';
-import { REPEATED_STATE_LENGTH } from '../../replica/raft/idempotency.ts';
+import { decodeStepLogEntry, type StepLogPage } from '../../actors/step-log.ts';
+import { MAX_VIEW_LENGTH } from '../../protocol/idempotency.ts';
 import { counted } from '../../util/format.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { type Operation, operations } from '../histories/operations.ts';
@@ -41,8 +41,7 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
   }
   const replay = new Replay(scenario);
   try {
-    for (const { entries } of pages)
-      for (const entry of entries) replay.apply(JSON.parse(entry) as StepLogEntry);
+    for (const { entries } of pages) for (const entry of entries) replay.apply(decodeStepLogEntry(entry));
     const asked = all.filter(({ f }) => f === 'send' || f === 'read');
     checkOrder(replay, asked);
     for (const operation of asked) checkAnswer(replay, operation);
@@ -150,7 +149,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
     const position = versions.findLastIndex(({ index }) => index === applied.index);
     const own = versions[position];
     // A repeated event for a large actor is answered with a later state.
-    const isLarge = own !== undefined && own.row[0].length > REPEATED_STATE_LENGTH;
+    const isLarge = own !== undefined && own.row.view.length > MAX_VIEW_LENGTH;
     const shown = versions.slice(position, isLarge ? undefined : position + 1);
     allowed =
       own === undefined

@@ -1,6 +1,5 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
-import type { ActorRow } from '../../../machines/durable/changes.ts';
-import { headOf } from '../../../machines/durable/changes.ts';
+import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
   type ActorType,
@@ -97,7 +96,7 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
     if (failure !== undefined) return failure.text.includes(' cannot be stored: ');
     if (row == null) return false;
     const children = detailsOf(row).children?.map(({ value }) => value);
-    const key = JSON.stringify([headOf(row[0]).value, children]);
+    const key = JSON.stringify([headOf(row.view).value, children]);
     const count = visits.get(key) ?? 0;
     visits.set(key, count + 1);
     if (count < CONTEXTS && rows.length < MAX_STATES) rows.push(row);
@@ -110,7 +109,7 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
   );
   take(null, { type: 'create' }, 'create');
   for (const row of rows) {
-    const { value, status } = headOf(row[0]);
+    const { value, status } = headOf(row.view);
     if (status !== 'active') continue;
     for (const event of takenBy(machine, value).filter(isSent)) {
       // This cause passes the event as it is, so that the reads of its fields show.

@@ -1,6 +1,6 @@
 import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { excerpt } from '../../../machines/json.ts';
-import type { JsonEvent, Once } from '../../../machines/operations.ts';
+import type { IdempotencyKey, JsonEvent } from '../../../machines/operations.ts';
 import { statesOf } from '../../actors/actor-types.ts';
 import { detailsOf, invocationsOf, partsOf, restingStateOf, viewOf } from '../../actors/record.ts';
 import { hashOf, type RecordedCause, type StepLogEntry } from '../../actors/step-log.ts';
@@ -45,7 +45,7 @@ export const SETTLE_MS = 8000;
 const STORY_LINES = 20;
 
 /** The name of a request in histories. */
-export const formatOnce = ({ series, number }: Once) => `${series} ${number}`;
+export const formatKey = ({ clientId, number }: IdempotencyKey) => `${clientId} ${number}`;
 
 /**
  * Follows the changes of a step log, one at a time. It checks that each step ran on the committed state of its actor and had a
@@ -107,7 +107,7 @@ export class Replay {
   }
 
   /** @throws Finding */
-  apply([index, change]: StepLogEntry): void {
+  apply({ index, change }: StepLogEntry): void {
     const { name: actor, row, emitted, request, sent = [], taken = [], timeMs } = change;
     const cause = JSON.parse(change.cause) as RecordedCause;
     const known = this.#actors[actor];
@@ -122,14 +122,14 @@ export class Replay {
       this.#anyAttemptMs = timeMs;
     }
     if (request !== undefined) {
-      const first = this.requests.get(formatOnce(request.once));
+      const first = this.requests.get(formatKey(request.idempotencyKey));
       if (first !== undefined)
         throw new Finding(
           'applied-twice',
           actor,
           `${actor} got the same request at index ${first.index} and at index ${index}`,
         );
-      this.requests.set(formatOnce(request.once), { index, actor });
+      this.requests.set(formatKey(request.idempotencyKey), { index, actor });
       this.counts[row === undefined ? 'refused' : 'events'] += 1;
     }
     for (const id of taken) this.#outbox.delete(id);

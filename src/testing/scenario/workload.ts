@@ -1,5 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
-import { type ActorView, ERROR } from '../../../machines/operations.ts';
+import { type ActorView, ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
 import { takenBy } from '../../actors/actor-types.ts';
 import { partsOf } from '../../actors/record.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
@@ -16,7 +16,7 @@ import {
   type Workload,
 } from '../workloads/workload.ts';
 import { checkActors, type Sent } from './checker.ts';
-import { formatOnce, SETTLE_MS } from './replay.ts';
+import { formatKey, SETTLE_MS } from './replay.ts';
 import { type Copy, CREATE, type Scenario } from './scenario.ts';
 import { requestsOf, typeOf } from './world.ts';
 
@@ -101,8 +101,9 @@ class ActorClients implements Clients {
     const { to: key, event } = prng.pick(taken.length > 0 && prng.chance(AIMS) ? taken : events);
     const [actor, id] = partsOf(key);
     this.#eventCount += 1;
-    const once = { series: `c${client}`, number: this.#eventCount, floor: this.#eventCount };
-    const value: Sent = { event: JSON.parse(plainText(event)), name: formatOnce(once) };
+    const idempotencyKey = { clientId: `c${client}`, number: this.#eventCount, ackedBelow: this.#eventCount };
+    const once = encodeIdempotencyKey(idempotencyKey);
+    const value: Sent = { event: JSON.parse(plainText(event)), name: formatKey(idempotencyKey) };
     const request =
       event === CREATE
         ? { type: 'create', actor, id, once }

@@ -46,7 +46,7 @@ export function typeOf({ types }: Scenario, name: string): ActorType {
 
 /** The active states of an actor. */
 export function nodesIn(scenario: Scenario, name: string, row: ActorRow): readonly AnyStateNode[] {
-  return nodesOf(typeOf(scenario, name).machine, headOf(row[0]).value) ?? [];
+  return nodesOf(typeOf(scenario, name).machine, headOf(row.view).value) ?? [];
 }
 
 /** Whether a failure is a finding. Guessed events may be nonsense, but a class instance cannot be stored with any data. */
@@ -108,7 +108,7 @@ export function requestsOf(
 ): Copy['events'] {
   const starters = [...names.values()].filter((name) => {
     const { row } = firstStateOf(scenario, name);
-    return row[2] !== null || row[3] || restingStateOf(row) === 'done' || events.length === 0;
+    return row.dueMs !== null || row.needsRecovery || restingStateOf(row) === 'done' || events.length === 0;
   });
   return [...events, ...starters.map((to) => ({ to, event: CREATE }))];
 }
@@ -126,7 +126,7 @@ export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): Any
   const live = new LiveActor(types, types.get(partsOf(name)[0]) as ActorType, name, STILL);
   load(live, row);
   live.phase = 'discarded';
-  const snapshot = { ...snapshotOf(live.root), status: headOf(row[0]).status } as AnyMachineSnapshot;
+  const snapshot = { ...snapshotOf(live.root), status: headOf(row.view).status } as AnyMachineSnapshot;
   snapshots.set(row, snapshot);
   return snapshot;
 }

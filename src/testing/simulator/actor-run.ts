@@ -112,6 +112,6 @@ export class ActorRun extends LogRun {
 
 function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {
   const row = replica.state.tables.get(name)?.row;
-  const isCommitted = row?.[1].includes(JSON.stringify(key)) ?? false;
+  const isCommitted = row?.details.includes(JSON.stringify(key)) ?? false;
   invariant(isCommitted, 'an invocation starts after its commit', () => ({ node: id, key }));
 }

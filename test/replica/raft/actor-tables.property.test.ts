@@ -2,8 +2,10 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { BackupRecord } from '../../../machines/backup.ts';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
+import { encodeRow } from '../../../machines/durable/encoding.ts';
 import { isStateItem } from '../../../src/protocol/state-items.ts';
-import { ActorTables, type HistoryEntry } from '../../../src/replica/raft/actor-tables.ts';
+import type { HistoryEntry } from '../../../src/protocol/stored-actors.ts';
+import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 
@@ -23,12 +25,12 @@ const command = fc.oneof(
   fc.constant('restore'),
 );
 
-const rowOf = (context: string): ActorRow => [
-  `{"value":"a","status":"active","context":"${context}"}`,
-  '',
-  null,
-  false,
-];
+const rowOf = (context: string): ActorRow => ({
+  view: `{"value":"a","status":"active","context":"${context}"}`,
+  details: '',
+  dueMs: null,
+  needsRecovery: false,
+});
 
 function backupOf(items: StateItems): BackupRecord[] {
   return [...backupPages(items.freeze(null))].flat().map((line) => JSON.parse(line));
@@ -53,8 +55,14 @@ it('histories of short and long steps are lists with a limit, also after a resto
         } else {
           for (const size of one.steps) {
             const row = rowOf(`${++index}`.padEnd(size === 'long' ? 500 : 0));
-            tables.apply({ name: one.actor, timeMs: 0, row, emitted: '[]', step: ['c', one.limit] }, index);
-            const all = [...(model.get(one.actor) ?? []), { index, step: ['c', row[0], '[]'] as const }];
+            tables.apply(
+              { name: one.actor, timeMs: 0, row, emitted: '[]', step: { cause: 'c', limit: one.limit } },
+              index,
+            );
+            const all = [
+              ...(model.get(one.actor) ?? []),
+              { index, step: { cause: 'c', view: row.view, emitted: '[]' } },
+            ];
             model.set(one.actor, all.slice(Math.max(0, all.length - one.limit)));
           }
         }
@@ -77,17 +85,20 @@ it('histories of short and long steps are lists with a limit, also after a resto
 it('a restored history goes on in blocks, and eight short steps make one item', () => {
   const items = new StateItems();
   const tables = new ActorTables(items);
-  tables.load({ actor: 't/a', index: 2, since: 0, steps: [0, 2], row: rowOf('') });
+  tables.load({ actor: 't/a', index: 2, since: 0, steps: [0, 2], row: encodeRow(rowOf('')) });
   for (const number of [0, 1])
     tables.load({
       history: 't/a',
       number,
       index: number + 1,
       before: number,
-      step: ['c', rowOf('')[0], '[]'],
+      step: ['c', rowOf('').view, '[]'],
     });
   for (let index = 3; index <= 17; index += 1)
-    tables.apply({ name: 't/a', timeMs: 0, row: rowOf(''), emitted: '[]', step: ['c', 16] }, index);
+    tables.apply(
+      { name: 't/a', timeMs: 0, row: rowOf(''), emitted: '[]', step: { cause: 'c', limit: 16 } },
+      index,
+    );
   expect(Array.from(tables.history('t/a', 0).steps(), ({ index }) => index)).toEqual(
     Array.from({ length: 16 }, (_, i) => i + 2),
   );

@@ -1,15 +1,15 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { IdempotencyRecords, ONCE, SWEPT_SERIES } from '../../../src/replica/raft/idempotency.ts';
+import { IdempotencyRecords, REQUESTS, SWEPT_CLIENTS } from '../../../src/replica/raft/idempotency.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { RaftCluster } from '../../actors/raft-cluster.ts';
 
-const once = (series: string) => ({ series, number: 0, floor: 0 });
+const once = (clientId: string) => ({ clientId, number: 0, ackedBelow: 0 });
 
 it('a record lasts at least 60 minutes of the replicated clock, and is gone after 71', () => {
   const items = new StateItems();
   const records = new IdempotencyRecords(items);
-  const each = SWEPT_SERIES / 4;
+  const each = SWEPT_CLIENTS / 4;
   let index = 0;
   for (let minute = 1; minute <= 90; minute += 1) {
     for (let i = 0; i < each; i += 1)
@@ -21,13 +21,13 @@ it('a record lasts at least 60 minutes of the replicated clock, and is gone afte
     expect([records.clock.minute, has(Math.min(59, minute - 1)), has(71)]).toEqual([minute, true, false]);
   }
   records.flush();
-  expect([...items.scan(ONCE)].length).toBeLessThanOrEqual(71 * each);
+  expect([...items.scan(REQUESTS)].length).toBeLessThanOrEqual(71 * each);
 });
 
 it('no item grows with the long results of a series, and each is repeated alike until the floor passes it', () => {
   const items = new StateItems();
   const records = new IdempotencyRecords(items);
-  const numbered = (number: number, floor = 1) => ({ series: 'c-', number, floor });
+  const numbered = (number: number, ackedBelow = 1) => ({ clientId: 'c-', number, ackedBelow });
   const outcomeOf = (number: number) => {
     const text = `"${number}${'x'.repeat(10_000)}"`;
     return number % 2 === 0
@@ -37,14 +37,18 @@ it('no item grows with the long results of a series, and each is repeated alike 
   for (let number = 1; number <= 200; number += 1)
     records.record(numbered(number), 7, number, outcomeOf(number));
   records.flush();
-  expect(Math.max(...Array.from(items.scan(ONCE), (item) => JSON.stringify(item).length))).toBeLessThan(
+  expect(Math.max(...Array.from(items.scan(REQUESTS), (item) => JSON.stringify(item).length))).toBeLessThan(
     30_000,
   );
   for (const number of [1, 2, 199, 200])
-    expect(new IdempotencyRecords(items).find(numbered(number))).toEqual([number, outcomeOf(number), 7]);
+    expect(new IdempotencyRecords(items).find(numbered(number))).toEqual({
+      index: number,
+      outcome: outcomeOf(number),
+      hash: 7,
+    });
   records.record(numbered(201, 201), 7, 201, { type: 'write_ok' });
   records.flush();
-  expect([records.find(numbered(200)), [...items.scan(ONCE)].length]).toEqual(['expired', 1]);
+  expect([records.find(numbered(200)), [...items.scan(REQUESTS)].length]).toEqual(['expired', 1]);
 });
 
 it('the leader advances that clock once a minute, and a restart does not hasten it', async () => {

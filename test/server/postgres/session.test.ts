@@ -9,11 +9,11 @@ import { PostgresStore } from '../../../src/server/postgres/store.ts';
 
 /** The store of a session on a scripted database, for orders of events that a real one seldom shows. */
 
-const once = (series: string, number: number) => ({ series, number, floor: 1 });
-const change = (series: string, number: number): ActorChange => ({
+const once = (clientId: string, number: number) => ({ clientId, number, ackedBelow: 1 });
+const change = (clientId: string, number: number): ActorChange => ({
   name: 'a/b',
   timeMs: 0,
-  request: { once: once(series, number), hash: 0, outcome: { type: 'delete_ok' } },
+  request: { idempotencyKey: once(clientId, number), hash: 0, outcome: { type: 'delete_ok' } },
 });
 
 async function turns(): Promise<void> {
@@ -47,8 +47,8 @@ function scripted(read: () => Promise<unknown[]>) {
 
 it('does not take a numbered request for new if its commit has queued behind the read of its series', async () => {
   const { store, commits, lookups } = scripted(async () => []);
-  const load = (series: string, number: number) => {
-    store.load('a/b', once(series, number), () => {});
+  const load = (clientId: string, number: number) => {
+    store.load('a/b', once(clientId, number), () => {});
     return turns();
   };
   await load('client', 5);

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import order from '../../../examples/order/order.ts';
 import seats from '../../../examples/seats/seats.ts';
+import { encodeChange } from '../../../machines/durable/encoding.ts';
 import {
+  decodeStepLogEntry,
   hashOf,
   type RecordedCause,
   type StepLogEntry,
@@ -16,15 +18,15 @@ const { scenario, history } = simulateActors(order, 1, CALM);
 const pageIn = ({ f, type, value }: HistoryEvent) =>
   f === 'step_log' && type === 'ok' ? (value as StepLogPage) : null;
 const stepLogIn = (events: readonly HistoryEvent[]) =>
-  events.flatMap((event) => pageIn(event)?.entries ?? []).map((text) => JSON.parse(text) as StepLogEntry);
+  events.flatMap((event) => pageIn(event)?.entries ?? []).map(decodeStepLogEntry);
 const stepLog = stepLogIn(history);
-const causeOf = ([, { cause }]: StepLogEntry) => JSON.parse(cause) as RecordedCause;
+const causeOf = ({ change: { cause } }: StepLogEntry) => JSON.parse(cause) as RecordedCause;
 const timer = stepLog.findLast((entry) => causeOf(entry).type === 'timer') as StepLogEntry;
 const result = stepLog.find((entry) => causeOf(entry).type === 'invocation') as StepLogEntry;
-const sent = stepLog.find(([, { row, request }]) => row && request) as StepLogEntry;
+const sent = stepLog.find(({ change: { row, request } }) => row && request) as StepLogEntry;
 
 function withStepLog(entries: readonly StepLogEntry[], events = history): readonly HistoryEvent[] {
-  const texts = entries.map((entry) => JSON.stringify(entry));
+  const texts = entries.map(({ index, change }) => JSON.stringify([index, encodeChange(change)]));
   return events.map((event) => {
     const page = pageIn(event);
     return page === null
@@ -48,14 +50,14 @@ function withAnswer(
 
 /** The step once more, on the last state of its actor. */
 function again(entry: StepLogEntry, all = stepLog, events = history) {
-  const [, change] = entry;
-  const last = all.findLast(([, { name, row }]) => name === change.name && row)?.[1].row ?? null;
+  const { change } = entry;
+  const last = all.findLast(({ change: { name, row } }) => name === change.name && row)?.change.row ?? null;
   const cause = JSON.stringify({ ...causeOf(entry), before: hashOf(last) });
-  return withStepLog([...all, [99_999, { ...change, cause }]], events);
+  return withStepLog([...all, { index: 99_999, change: { ...change, cause } }], events);
 }
 const endingBefore = (entry: StepLogEntry) =>
   withStepLog(
-    stepLog.filter(([index, { name }]) => name === entry[1].name && index < entry[0]),
+    stepLog.filter(({ index, change }) => change.name === entry.change.name && index < entry.index),
     history.filter(({ f }) => f === 'step_log'),
   );
 const isSnapshot = (value: unknown) => typeof value === 'object' && value !== null;
@@ -90,7 +92,7 @@ it.each([
     'an answered event that is gone',
     'LOST EVENT',
     withStepLog(
-      stepLog.filter(([, { name }]) => name !== sent[1].name),
+      stepLog.filter(({ change }) => change.name !== sent.change.name),
       history.filter(({ f }) => f !== 'read'),
     ),
   ],
@@ -131,13 +133,15 @@ describe('events between actors', () => {
   const all = stepLogIn(run.history);
   const marks = (spoiled: readonly HistoryEvent[]) => checkActors(run.scenario, spoiled).headlines[0]?.mark;
   const message = all.find((entry) => causeOf(entry).type === 'message') as StepLogEntry;
-  const [index, change] = all.find(([, { sent }]) =>
+  const { index, change } = all.find(({ change: { sent } }) =>
     sent?.some(({ id }) => id === causeOf(message).key),
   ) as StepLogEntry;
   const [first] = change.sent ?? [];
   const withSent = (sent: unknown[]) =>
     withStepLog(
-      all.map((entry) => (entry[0] === index ? ([index, { ...change, sent }] as StepLogEntry) : entry)),
+      all.map((entry) =>
+        entry.index === index ? ({ index, change: { ...change, sent } } as StepLogEntry) : entry,
+      ),
       run.history,
     );
 

@@ -1,0 +1,85 @@
+import {
+  decodeIdempotencyKey,
+  type EncodedIdempotencyKey,
+  encodeIdempotencyKey,
+  type Outcome,
+} from '../operations.ts';
+import type { ActorChange, ActorRow, StoredStep } from './changes.ts';
+
+/**
+ * The compact forms in which the Raft log, snapshots and backups hold rows, steps and changes. All other code uses the
+ * objects of `changes.ts`. Do not change these forms: they are on the wire and on disk.
+ */
+
+export type EncodedRow = readonly [
+  view: string,
+  details: string,
+  dueMs: number | null,
+  needsRecovery: boolean,
+];
+
+export type EncodedStep = readonly [cause: string, view: string, emitted: string];
+
+/** An `ActorChange` as a log entry. Only the leader of the entry's term appends it, and no node forwards it. */
+export type CommitOperation = Omit<ActorChange, 'row' | 'step' | 'request'> & {
+  readonly type: 'commit';
+  readonly row?: EncodedRow | null;
+  readonly step?: readonly [cause: string, limit: number];
+  readonly request?: {
+    readonly once: EncodedIdempotencyKey;
+    readonly hash: number;
+    readonly outcome?: Outcome;
+  };
+};
+
+type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
+
+export function encodeRow({ view, details, dueMs, needsRecovery }: ActorRow): EncodedRow {
+  return [view, details, dueMs, needsRecovery];
+}
+
+export function decodeRow([view, details, dueMs, needsRecovery]: EncodedRow): ActorRow {
+  return { view, details, dueMs, needsRecovery };
+}
+
+export function encodeStep({ cause, view, emitted }: StoredStep): EncodedStep {
+  return [cause, view, emitted];
+}
+
+export function decodeStep([cause, view, emitted]: EncodedStep): StoredStep {
+  return { cause, view, emitted };
+}
+
+export function encodeChange(change: ActorChange): CommitOperation {
+  const { name, timeMs, row, emitted, step, sent, taken, request, cause } = change;
+  const op: Mutable<CommitOperation> = { type: 'commit', name, timeMs };
+  if (row !== undefined) op.row = row && encodeRow(row);
+  if (emitted !== undefined) op.emitted = emitted;
+  if (step !== undefined) op.step = [step.cause, step.limit];
+  if (sent !== undefined) op.sent = sent;
+  if (taken !== undefined) op.taken = taken;
+  if (request !== undefined) {
+    const { hash, outcome } = request;
+    const once = encodeIdempotencyKey(request.idempotencyKey);
+    op.request = outcome === undefined ? { once, hash } : { once, hash, outcome };
+  }
+  if (cause !== undefined) op.cause = cause;
+  return op;
+}
+
+export function decodeChange(op: CommitOperation): ActorChange {
+  const { name, timeMs, row, emitted, step, sent, taken, request, cause } = op;
+  const change: Mutable<ActorChange> = { name, timeMs };
+  if (row !== undefined) change.row = row && decodeRow(row);
+  if (emitted !== undefined) change.emitted = emitted;
+  if (step !== undefined) change.step = { cause: step[0], limit: step[1] };
+  if (sent !== undefined) change.sent = sent;
+  if (taken !== undefined) change.taken = taken;
+  if (request !== undefined) {
+    const { hash, outcome } = request;
+    const idempotencyKey = decodeIdempotencyKey(request.once);
+    change.request = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
+  }
+  if (cause !== undefined) change.cause = cause;
+  return change;
+}

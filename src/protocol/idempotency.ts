@@ -1,0 +1,121 @@
+import type { BackupRecord } from '../../machines/backup.ts';
+import { type Json, lengthOf } from '../../machines/json.ts';
+import { ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
+
+/** The rules for idempotency records that the Raft store and the PostgreSQL store share, and their form in a backup. */
+
+/** The result of a request, which a store keeps so that each retry of the request gets the same answer. */
+export type StoredResult = {
+  /** The index at which the request was applied. */
+  readonly index: number;
+  readonly outcome: Outcome;
+  /** A hash of the request. It detects a different request that reuses the idempotency key. */
+  readonly hash: number;
+};
+
+/** A `StoredResult` as snapshots and backups hold it. */
+export type EncodedResult = readonly [index: number, outcome: Outcome, hash: number];
+/** The results of one client, by their request numbers, as snapshots and backups hold them. */
+export type EncodedResults = readonly (readonly [number: number, result: EncodedResult])[];
+
+type NumberedResult = StoredResult & { readonly number: number };
+type ClientRecord = Extract<BackupRecord, { requests: string }>;
+
+/** The most results that the Raft store keeps for a client that does not acknowledge its answers. */
+export const MAX_RESULTS = 10_000;
+/** A stored result includes the view of its actor only if the view has at most this many characters. */
+export const MAX_VIEW_LENGTH = 2048;
+/** Only this many results of one client include a view. */
+const MAX_VIEWS = 1000;
+/**
+ * All results of a client are one record, which must fit into a message between nodes and into a part of a restore.
+ * A result that is longer than this, not counting its view, moves to an overflow record of its own.
+ */
+const MAX_INLINE_LENGTH = { first: 100_000, later: 160 } as const;
+/** Replaces the outcome of a result that has moved to an overflow record. */
+export const OVERFLOWED = { type: 'send_ok', view: '', emitted: '' } as const;
+
+export function encodeResult({ index, outcome, hash }: StoredResult): EncodedResult {
+  return [index, outcome, hash];
+}
+
+export function decodeResult([index, outcome, hash]: EncodedResult): StoredResult {
+  return { index, outcome, hash };
+}
+
+/**
+ * Makes a plain idempotency key valid only for the actor or the key that the request is for. A numbered key stays as it
+ * is, because a client numbers its requests across all actors and keys.
+ */
+export function scopeToTarget(key: IdempotencyKey, target: string): IdempotencyKey {
+  const isNumbered = key.number !== 0 || key.ackedBelow !== 0;
+  return isNumbered ? key : { ...key, clientId: `${target}\n${key.clientId}` };
+}
+
+/**
+ * Empties the view of an outcome if it is too large to store. A retry then reads the view from the actor's history.
+ * @param storedCount how many results of this client are stored already
+ */
+export function trimOutcome(outcome: Outcome, storedCount: number): Outcome {
+  if (outcome.type !== 'send_ok') return outcome;
+  if (storedCount < MAX_VIEWS && outcome.view.length <= MAX_VIEW_LENGTH) return outcome;
+  return { ...outcome, view: '' };
+}
+
+/**
+ * Whether an outcome is short enough for the record of its client. Otherwise it needs an overflow record.
+ * @param storedCount how many results of this client are stored already
+ */
+export function fitsInline(outcome: Outcome, storedCount: number): boolean {
+  const limit = storedCount === 0 ? MAX_INLINE_LENGTH.first : MAX_INLINE_LENGTH.later;
+  if (outcome.type === 'send_ok') return outcome.emitted.length <= limit;
+  return outcome.type !== 'error' || lengthOf(outcome as Json) <= limit;
+}
+
+export function isOverflowed([, outcome]: EncodedResult): boolean {
+  return outcome.type === 'send_ok' && outcome.emitted === '';
+}
+
+/** The name of an overflow record. That record has the same form as a client's, so sweeps and backups treat both alike. */
+export function overflowName(clientId: string, number: number): string {
+  return `\n${number}\n${clientId}`;
+}
+
+/** The backup records for the results of one client. They keep to the limits of the Raft store, so both stores load them. */
+export function encodeClientRecords(
+  clientId: string,
+  ackedBelow: number,
+  results: readonly NumberedResult[],
+): readonly ClientRecord[] {
+  const records: { requests: string; floor: number; results: EncodedResults }[] = [];
+  const lastDropped = results.at(-MAX_RESULTS - 1)?.number ?? -1;
+  const inline = results.slice(-MAX_RESULTS).map(({ number, index, outcome, hash }, position) => {
+    const result = encodeResult({ index, outcome: trimOutcome(outcome, position), hash });
+    if (fitsInline(outcome, position)) return [number, result] as const;
+    records.push({ requests: overflowName(clientId, number), floor: 0, results: [[number, result]] });
+    return [number, encodeResult({ index, outcome: OVERFLOWED, hash })] as const;
+  });
+  records.push({ requests: clientId, floor: Math.max(ackedBelow, lastDropped + 1), results: inline });
+  return records as unknown as ClientRecord[];
+}
+
+/** Reads a backup record of a client, or an overflow record. Results that have moved to an overflow record are left out. */
+export function decodeClientRecord({ requests, floor, results }: ClientRecord): {
+  readonly clientId: string;
+  readonly ackedBelow: number;
+  readonly results: readonly NumberedResult[];
+} {
+  return {
+    clientId: requests.replace(/^\n\d+\n/, ''),
+    ackedBelow: floor,
+    results: (results as unknown as EncodedResults)
+      .filter(([, result]) => !isOverflowed(result))
+      .map(([number, result]) => ({ number, ...decodeResult(result) })),
+  };
+}
+
+/** The error for a request that reuses the idempotency key of a different request. */
+export function buildReusedKeyError({ clientId }: IdempotencyKey): Outcome {
+  const text = `${JSON.stringify(clientId.split('\n').at(-1))} is the name of an earlier, different request`;
+  return { type: 'error', code: ERROR.abort, text };
+}

@@ -1,0 +1,18 @@
+/** A message for the operator, which becomes a log line. */
+export type Notice = {
+  readonly kind:
+    | 'log lost'
+    | 'log restored'
+    | 'impossible message'
+    | 'foreign message'
+    | 'unreadable message'
+    | 'failed actor'
+    | 'held event'
+    | 'actor log'
+    | 'clock skew';
+  readonly text: string;
+  /** The durable actor that it concerns, as `type/id`. */
+  readonly actor?: string | undefined;
+  /** The sender of a foreign message, and the identity of its cluster. */
+  readonly stranger?: { readonly from: string; readonly cluster: string };
+};

@@ -1,0 +1,32 @@
+import type { ActorRow, ActorSummary, StoredStep } from '../../machines/durable/changes.ts';
+import { hash } from '../util/hash.ts';
+
+/** What the Raft store and the PostgreSQL store both keep about an actor, and the index keys that both use. */
+
+/** A committed actor. */
+export type StoredActor = {
+  readonly row: ActorRow;
+  /** The index of its latest step. */
+  readonly index: number;
+  /** When it entered its state value, in milliseconds since 1970. */
+  readonly sinceMs: number;
+  /** The steps of an actor are numbered from 0. Its history holds those with `firstStep <= number < nextStep`. */
+  readonly firstStep: number;
+  readonly nextStep: number;
+};
+
+/** A step in the history of an actor, and the index at which it was committed. */
+export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
+
+export const TIME_DIGITS = 16;
+
+/** A time as a text of fixed length, so that such texts sort by time. It is rounded up to whole milliseconds. */
+export function timeField(ms: number): string {
+  return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER)).padStart(TIME_DIGITS, '0');
+}
+
+/** A short name for a group: the actors of one type that have the same status, state value and version. */
+export function groupKey(type: string, { status, value, version }: ActorSummary): string {
+  const text = `${type}${status} ${value} ${version}`;
+  return `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
+}
