@@ -3,9 +3,9 @@ import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../machines/operations.ts';
+import { HttpError } from '../actors/errors.ts';
 import { monotonicMs } from '../host/clock.ts';
 import { type ClientToken, isToken, type Rights } from '../host/token.ts';
-import { HttpError } from './errors.ts';
 
 /** Decides who may use the node. */
 

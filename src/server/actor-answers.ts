@@ -3,11 +3,11 @@ import { headOf } from '../../machines/durable/changes.ts';
 import { type Json, withoutTypes } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { CLUSTER_META, takenBy } from '../actors/actor-types.ts';
+import { HttpError } from '../actors/errors.ts';
 import { nodesOf } from '../actors/xstate-internals.ts';
 import { plainText, revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import { hookFailed, type Limited } from './authorization.ts';
-import { HttpError } from './errors.ts';
 
 /** What a client gets of an actor. Every snapshot passes through `shownTo` before it leaves a node. */
 

@@ -6,17 +6,17 @@ import {
   ERROR,
   encodeIdempotencyKey,
 } from '../../machines/operations.ts';
+import { traceRequest } from '../actors/actor-monitor.ts';
+import type { ActorService } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/actor-types.ts';
+import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { unknownEvent } from '../actors/reads.ts';
 import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts';
 import { type Schemas, type Validated, validated, validatedEvent } from '../actors/schemas.ts';
 import { revive } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import { type Audience, limitedRefusal, shownTo } from './actor-answers.ts';
-import { traceRequest } from './actor-monitor.ts';
-import type { ActorService } from './actor-service.ts';
 import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question } from './authorization.ts';
-import { HttpError, malformed, unavailable } from './errors.ts';
 import { checkKey, ownedBy } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './key-routes.ts';
 

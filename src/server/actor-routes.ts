@@ -1,6 +1,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeRow } from '../../machines/durable/encoding.ts';
 import { ERROR, encodeIdempotencyKey } from '../../machines/operations.ts';
+import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
+import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { historyText } from '../actors/history.ts';
 import { RICH_JSON, revive } from '../client/values.ts';
 import { wallMs, yieldToEventLoop } from '../host/clock.ts';
@@ -17,10 +19,8 @@ import {
   grantFor,
   readActor,
 } from './actor-calls.ts';
-import type { ActorFilter, FoundActor, ListOptions, Page } from './actor-service.ts';
 import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
 import { isDenial } from './authorization.ts';
-import { HttpError, malformed, unavailable } from './errors.ts';
 import {
   etag,
   indexIn,

@@ -1,15 +1,15 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { headOf } from '../../machines/durable/changes.ts';
 import { ERROR } from '../../machines/operations.ts';
+import type { ChangeSink } from '../actors/actor-service.ts';
 import { type ActorType, statesOf } from '../actors/actor-types.ts';
+import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { isActiveIn } from '../actors/migration.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { isCount, isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { shownTo, stateOf } from './actor-answers.ts';
 import { admit, type Caller, checkStatus, grantFor, readActor } from './actor-calls.ts';
-import type { ChangeSink } from './actor-service.ts';
-import { HttpError, malformed, unavailable } from './errors.ts';
 import { checkKey, etag, indexIn, jsonIn } from './headers.ts';
 import { beginEvents } from './key-routes.ts';
 import type { RouteContext } from './route-context.ts';

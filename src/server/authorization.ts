@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { AnyEventObject, StateValue } from 'xstate';
 import { ERROR } from '../../machines/operations.ts';
+import { HttpError } from '../actors/errors.ts';
 import { reasonOf } from '../actors/values.ts';
 import { isFields } from '../protocol/values.ts';
-import { HttpError } from './errors.ts';
 
 /** The `authorize` hook of an application. See docs/access.md. */
 

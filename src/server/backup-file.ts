@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { parseJson } from '../../machines/json.ts';
+import type { BackupPages } from '../actors/backup-store.ts';
 import { isFields } from '../protocol/values.ts';
 
 /**
@@ -12,7 +13,7 @@ const FORMAT = { format: 'actorum-backup', version: 2 } as const;
 /** The text of a backup, in pieces. @param pages the records as JSON */
 export async function* backupText(
   header: { readonly cluster: string; readonly index: number; readonly time: number },
-  pages: Iterable<readonly string[]> | AsyncIterable<readonly string[]>,
+  pages: BackupPages,
 ): AsyncGenerator<string, void> {
   const sum = createHash('sha256');
   const piece = (lines: readonly string[]) => {

@@ -2,12 +2,12 @@ import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../machines/json.ts';
 import type { RestoreOperation } from '../../machines/operations.ts';
+import type { BackupStore } from '../actors/backup-store.ts';
+import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isRestoreOperation } from '../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../protocol/values.ts';
-import type { Answer } from './actor-service.ts';
 import { backupText } from './backup-file.ts';
-import { HttpError, malformed, unavailable } from './errors.ts';
 import { failure } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
@@ -20,20 +20,6 @@ const IDLE_MS = 60_000;
 /** A part of a restore must fit into one message between nodes. It may hold the largest actor, with escapes. */
 const MAX_PART_BYTES = 15 * 1024 * 1024;
 const INDEX_GAP = 2 ** 32;
-
-export type BackupStore = {
-  /**
-   * Calls `send` with a state that has all that was acknowledged before, and keeps that state until `send` has ended.
-   * @throws HttpError when the store cannot answer
-   */
-  backup(
-    send: (
-      header: { readonly cluster: string; readonly index: number },
-      pages: Parameters<typeof backupText>[1],
-    ) => Promise<void>,
-  ): Promise<void>;
-  restore(op: RestoreOperation, bytes: number): Promise<Answer>;
-};
 
 export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
   const { authorize } = routes;
@@ -102,7 +88,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
 /**
  * Indexes jump at a restore, so that none of the old cluster names a write of the new one. They go on at the microseconds
  * since 1970, which also passes all that earlier restores have reached. If the clock is behind the backup, they go on far
- * above that. `join_cluster` of postgres/schema.ts has the same rule.
+ * above that. `join_cluster` of stores/postgres/schema.ts has the same rule.
  */
 function indexAfter(used: number): number {
   const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);

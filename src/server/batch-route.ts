@@ -1,10 +1,10 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { parseJson } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
+import { HttpError, malformed } from '../actors/errors.ts';
 import { RICH_JSON } from '../client/values.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { isFields, nestsTooDeep } from '../protocol/values.ts';
-import { HttpError, malformed } from './errors.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from './route-context.ts';
 
 /**

@@ -11,9 +11,9 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
+import type { ChangeSink } from '../actors/actor-service.ts';
 import { unlessDamaged } from '../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../runtime/ports.ts';
-import type { ChangeSink } from './actor-service.ts';
 import { ChangeHistory, type RecordedChange } from './change-history.ts';
 import type { NodeStatus, ServedNode } from './served-node.ts';
 

@@ -1,8 +1,8 @@
+import type { ActorService } from '../actors/actor-service.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
+import { notSupported, unavailable } from '../actors/errors.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
-import type { ActorService } from './actor-service.ts';
 import { addConflictRoutes } from './conflict-routes.ts';
-import { notSupported, unavailable } from './errors.ts';
 import { addPeerMetrics, metricsIn } from './metrics.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 import { conflictOperations } from './route-schemas.ts';

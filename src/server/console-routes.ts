@@ -5,9 +5,9 @@ import { gunzip } from 'node:zlib';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../machines/operations.ts';
 import type { ActorType } from '../actors/actor-types.ts';
+import { HttpError } from '../actors/errors.ts';
 import { consolePageFile } from '../host/package.ts';
 import { modelOf } from '../runtime/introspection/model.ts';
-import { HttpError } from './errors.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
 /** `/ui/`, the page of the console, and `/charts`, the charts that it draws. */

@@ -1,8 +1,8 @@
 import type { FastifyRequest } from 'fastify';
 import type { Json } from '../../machines/json.ts';
 import type { IdempotencyKey } from '../../machines/operations.ts';
+import { malformed } from '../actors/errors.ts';
 import { inexactNumber, isPlainlyStorable, nestsTooDeep, storageFault } from '../protocol/values.ts';
-import { malformed } from './errors.ts';
 
 /** Reads the parts of a request. Every function throws an `HttpError` that names what is wrong. */
 

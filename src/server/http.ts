@@ -7,17 +7,17 @@ import Fastify, {
   type FastifyRequest,
 } from 'fastify';
 import { ERROR } from '../../machines/operations.ts';
+import type { ActorService } from '../actors/actor-service.ts';
+import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { RICH_JSON } from '../client/values.ts';
 import { monotonicMs, NamedTimers, pause } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { type AccessOptions, checkToken, createRateLimit, originCheck, rightsOf } from './access.ts';
 import { snapshotOf } from './actor-calls.ts';
-import type { ActorService } from './actor-service.ts';
 import { type Authorize, askerOf } from './authorization.ts';
 import { addBatchRoute } from './batch-route.ts';
 import { addConsoleRoutes } from './console-routes.ts';
-import { HttpError, malformed, unavailable } from './errors.ts';
 import { wantsEvents } from './headers.ts';
 import { createMetrics } from './metrics.ts';
 import { OpenResponses } from './open-responses.ts';

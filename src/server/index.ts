@@ -1,18 +1,19 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
 import { encodeIdempotencyKey } from '../../machines/operations.ts';
+import type { ActorService } from '../actors/actor-service.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
+import { HttpError } from '../actors/errors.ts';
 import type { Replacement } from '../actors/persistence.ts';
 import type { Issue } from '../actors/schemas.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
 import { createLogger } from '../host/log.ts';
+import type { PostgresPool } from '../stores/postgres/pool.ts';
 import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-calls.ts';
-import type { ActorService } from './actor-service.ts';
-import { HttpError } from './errors.ts';
 import { indexIn, parseIdempotencyKey } from './headers.ts';
 import type { HttpServer } from './http.ts';
-import { checkOptions, type NodeOptions, type PostgresPool } from './options.ts';
+import { checkOptions, type NodeOptions } from './options.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/actor-types.ts';

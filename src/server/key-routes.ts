@@ -8,10 +8,7 @@ import {
   type IdempotencyKey,
   type WriteOperation,
 } from '../../machines/operations.ts';
-import { scopeToTarget } from '../protocol/idempotency.ts';
-import { RESTORING } from '../replica/raft/backup.ts';
-import { type Answer, firstPage, type PreparedStream } from './actor-service.ts';
-import { asEvents, type ChangeStreams, type EventSink, type Watched } from './change-streams.ts';
+import { type Answer, firstPage, type PreparedStream } from '../actors/actor-service.ts';
 import {
   changesGone,
   type HttpError,
@@ -20,7 +17,10 @@ import {
   operationFailed,
   preconditionFailed,
   unavailable,
-} from './errors.ts';
+} from '../actors/errors.ts';
+import { scopeToTarget } from '../protocol/idempotency.ts';
+import { RESTORING } from '../replica/raft/backup.ts';
+import { asEvents, type ChangeStreams, type EventSink, type Watched } from './change-streams.ts';
 import {
   etag,
   indexIn,

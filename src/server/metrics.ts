@@ -1,9 +1,9 @@
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Observable } from 'rxjs';
+import type { ActorCount } from '../actors/actor-service.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Backlog } from '../actors/ports.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
-import type { ActorCount } from './actor-service.ts';
 import { addHistogram, type Observe } from './histogram.ts';
 import type { ServedNode } from './served-node.ts';
 

@@ -2,6 +2,8 @@ import { type Observable, Subject } from 'rxjs';
 import type { ClientOperation } from '../../machines/operations.ts';
 import { isMember } from '../../machines/raft/membership.ts';
 import type { RaftSettings } from '../../machines/raft/settings.ts';
+import { ActorMonitor, type Measurement } from '../actors/actor-monitor.ts';
+import type { Answer } from '../actors/actor-service.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Sandbox } from '../actors/ports.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
@@ -15,10 +17,8 @@ import { FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
 import { PeerWire } from '../stores/peer-wire.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../transport/peer-transport.ts';
-import { ActorMonitor } from './actor-monitor.ts';
-import type { Answer } from './actor-service.ts';
 import { CLIENT, ClusterNode } from './node.ts';
-import type { Invitation, Measurement, ServedNode } from './served-node.ts';
+import type { Invitation, ServedNode } from './served-node.ts';
 
 export type NetworkNodeOptions = {
   readonly id: string;

@@ -4,7 +4,9 @@ import { type ClientOperation, ERROR } from '../../machines/operations.ts';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { matchOf } from '../../machines/raft/members-reply.ts';
 import { isVoter } from '../../machines/raft/membership.ts';
+import type { Answer } from '../actors/actor-service.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
+import { unavailable } from '../actors/errors.ts';
 import type { OwnerHost, Sandbox } from '../actors/ports.ts';
 import { RaftActors } from '../actors/raft-actors.ts';
 import { titleOf } from '../actors/step.ts';
@@ -21,10 +23,8 @@ import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '.
 import { type ActorStep, emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { TransientMap } from '../util/transient-map.ts';
-import type { Answer } from './actor-service.ts';
 import type { Change } from './change-history.ts';
 import { ClockSkew } from './clock-skew.ts';
-import { unavailable } from './errors.ts';
 import { NodeActors } from './node-actors.ts';
 import type { NodeStatus, StoredItem } from './served-node.ts';
 

@@ -1,10 +1,10 @@
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../machines/operations.ts';
+import { malformed, operationFailed, unavailable } from '../actors/errors.ts';
 import { pause } from '../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../protocol/messages.ts';
 import { isFields } from '../protocol/values.ts';
-import { malformed, operationFailed, unavailable } from './errors.ts';
 import { jsonIn } from './headers.ts';
 import { latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';

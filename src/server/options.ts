@@ -10,12 +10,10 @@ import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { readClientTokens } from '../host/token.ts';
 import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
+import type { PostgresPool } from '../stores/postgres/pool.ts';
 import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import type { Authorize } from './authorization.ts';
-
-/** A `Pool` of the `pg` driver. */
-export type PostgresPool = { connect(): Promise<unknown>; readonly totalCount: number };
 
 /** The options of `startNode`. `actorum serve` has the same ones: `--data-dir` is `dataDir`. */
 export type NodeOptions = {

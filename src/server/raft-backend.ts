@@ -1,9 +1,10 @@
+import { type ActorService, firstPage } from '../actors/actor-service.ts';
+import type { BackupStore } from '../actors/backup-store.ts';
 import { nameOf } from '../actors/record.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import { addActorRoutes } from './actor-routes.ts';
-import { type ActorService, firstPage } from './actor-service.ts';
-import { addBackupRoutes, type BackupStore } from './backup-routes.ts';
+import { addBackupRoutes } from './backup-routes.ts';
 import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
 import { addKeyRoutes, catchUp, ENVELOPE_BYTES, latestIndex, prepareStream } from './key-routes.ts';
 import { addRaftMetrics } from './metrics.ts';

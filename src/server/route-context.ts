@@ -1,11 +1,11 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify';
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../machines/operations.ts';
+import type { ActorService } from '../actors/actor-service.ts';
+import { HttpError } from '../actors/errors.ts';
 import type { Rights } from '../host/token.ts';
 import type { Timers } from '../runtime/ports.ts';
-import type { ActorService } from './actor-service.ts';
 import type { Ask, Question } from './authorization.ts';
-import { HttpError } from './errors.ts';
 import type { OpenResponses } from './open-responses.ts';
 import type { Operations } from './route-schemas.ts';
 

@@ -2,12 +2,12 @@ import type { Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation } from '../../machines/operations.ts';
 import type { Membership } from '../../machines/raft/types.ts';
-import type { AttemptOutcome } from '../actors/ports.ts';
+import type { Measurement } from '../actors/actor-monitor.ts';
+import type { Answer } from '../actors/actor-service.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { FrozenItems } from '../replica/raft/state-items.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Addresses, PeerState } from '../transport/peer-transport.ts';
-import type { Answer } from './actor-service.ts';
 import type { Change } from './change-history.ts';
 import type { NodeActors } from './node-actors.ts';
 
@@ -40,17 +40,6 @@ export type NodeStatus = {
   /** Why the node cannot serve; null if it can. */
   readonly failure: string | null;
 };
-
-/** What actors have done, for the metrics. */
-export type Measurement =
-  | { readonly kind: 'step' | 'timer'; readonly type: string; readonly ms: number }
-  | {
-      readonly kind: 'attempt';
-      readonly source: string;
-      readonly outcome: AttemptOutcome;
-      readonly ms: number;
-    }
-  | { readonly kind: 'retry'; readonly source: string };
 
 export type Invitation = { readonly cluster: string; readonly addresses: Addresses };
 

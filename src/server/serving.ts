@@ -41,7 +41,7 @@ export async function serve(
 ): Promise<Serving | null> {
   const { postgres } = options;
   if (postgres !== null) {
-    const { serveOnPostgres } = await import('./postgres/serving.ts');
+    const { serveOnPostgres } = await import('./postgres-backend.ts');
     return serveOnPostgres({ ...options, postgres }, types, log, ownsProcess);
   }
   if (options.conflict !== null) return serveConflictStore(options, options.conflict, log);

@@ -4,8 +4,8 @@ import {
   encodeIdempotencyKey,
   type IdempotencyKey,
 } from '../../machines/operations.ts';
+import type { Answer } from '../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
-import type { Answer } from '../../src/server/actor-service.ts';
 import { ClusterNode } from '../../src/server/node.ts';
 import { simulatedCore } from '../../src/testing/simulator/actor-run.ts';
 import { SimulatedHost } from '../../src/testing/simulator/host.ts';
@@ -86,7 +86,7 @@ export class RaftCluster {
   /** The view of an actor that each node has stored. */
   stored(id: string): unknown[] {
     const rowOf = ({ node }: SimulatedHost) => node?.raftReplica?.state.tables.get(`t/${id}`)?.row;
-    return this.hosts.map((host) => JSON.parse((rowOf(host) as string[] | undefined)?.[0] ?? 'null'));
+    return this.hosts.map((host) => JSON.parse(rowOf(host)?.view ?? 'null'));
   }
 
   async restart(): Promise<void> {

@@ -44,6 +44,8 @@ describe('the import rules', () => {
     ['src/testing/faults/up.ts', "export * from '../simulator/a.ts';", 'testing-layers'],
     ['src/ui/charts/up.ts', "import '../play/a.ts';", 'ui-layers'],
     ['src/stores/conflict/other.ts', "import '../raft/a.ts';", 'independent-stores'],
+    ['src/actors/raft.ts', "import type { A } from '../replica/node.ts';", 'independent-of-raft'],
+    ['src/stores/postgres/raft.ts', "import '../../replica/node.ts';", 'independent-of-raft'],
     ['src/attic/box.ts', '', 'known-folders'],
     ['src/testing/box.ts', '', 'known-folders'],
     ['src/server/egg.ts', "import type { Hen } from './hen.ts';", 'no-cycles'],

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { configsOf } from '../../src/server/postgres/url.ts';
+import { configsOf } from '../../src/stores/postgres/url.ts';
 
 /**
  * An error of a worker showed the password of a malformed URL of PostgreSQL, or a part of it.

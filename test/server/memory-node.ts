@@ -1,10 +1,10 @@
 import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
+import type { Answer } from '../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { nameOfKey } from '../../src/replica/raft/key-registers.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
-import type { Answer } from '../../src/server/actor-service.ts';
 import type { Change } from '../../src/server/change-history.ts';
 import type { NodeStatus, ServedNode, StoredItem } from '../../src/server/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';

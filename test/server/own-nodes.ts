@@ -7,7 +7,7 @@ import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server
 import { newSchema, sweep } from '../support/postgres.ts';
 import { freePorts } from '../support/served-cluster.ts';
 
-/** Whether postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
+/** Whether test/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
 export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
 
 /** The store of a single node that a whole file shares. A busy machine must not interrupt its steps. */

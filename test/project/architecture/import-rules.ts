@@ -45,7 +45,11 @@ const PORTABLE = [
 ];
 
 /** Parts of those folders that run only in Node. */
-const NODE_ONLY = ['^src/storage/files/', '^src/actors/user-code\\.ts$', '^src/testing/simulator/remote/'];
+const NODE_ONLY = [
+  '^src/storage/files/',
+  '^src/actors/(user-code|actor-monitor)\\.ts$',
+  '^src/testing/simulator/remote/',
+];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 
@@ -85,6 +89,13 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     comment: 'move the shared code, such as a type, into a file that imports none of them',
     from: {},
     to: { circular: true },
+  },
+  {
+    name: 'independent-of-raft',
+    comment:
+      'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/protocol/',
+    from: { path: '^src/(actors|stores/postgres)/', pathNot: '^src/actors/raft-actors\\.ts$' },
+    to: { path: '^src/(replica/|maelstrom/|stores/raft/|actors/raft-actors\\.ts$)' },
   },
   {
     name: 'pure-charts',

@@ -205,7 +205,7 @@ function stepDatabase(database: Database, event: Event, isFenced: boolean): read
   return [once, { local: { ...local, duplicates: local.duplicates - 1 }, sent: [...sent, copy], note: null }];
 }
 
-/** The functions of src/server/postgres/schema.ts. */
+/** The functions of src/stores/postgres/schema.ts. */
 function execute(
   database: Database,
   statement: Statement,

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { adminCommand } from '../../../src/cli/admin.ts';
 import { backupCommand } from '../../../src/cli/backup.ts';
 import { readServeOptions } from '../../../src/cli/serve.ts';
-import { configsOf } from '../../../src/server/postgres/url.ts';
+import { configsOf } from '../../../src/stores/postgres/url.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { hasPostgres, newSchema, PostgresServer } from '../../support/postgres.ts';
 import { DatabaseProxy } from './proxy.ts';

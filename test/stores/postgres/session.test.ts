@@ -2,10 +2,10 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ActorChange } from '../../../machines/durable/changes.ts';
 import { monotonicMs } from '../../../src/host/clock.ts';
-import type { Database } from '../../../src/server/postgres/database.ts';
-import { partitionOf } from '../../../src/server/postgres/rows.ts';
-import { Session } from '../../../src/server/postgres/session.ts';
-import { PostgresStore } from '../../../src/server/postgres/store.ts';
+import type { Database } from '../../../src/stores/postgres/database.ts';
+import { partitionOf } from '../../../src/stores/postgres/rows.ts';
+import { Session } from '../../../src/stores/postgres/session.ts';
+import { PostgresStore } from '../../../src/stores/postgres/store.ts';
 
 /** The store of a session on a scripted database, for orders of events that a real one seldom shows. */
 

@@ -4,7 +4,7 @@ import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
 import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
-import type { PostgresPool } from '../options.ts';
+import type { PostgresPool } from './pool.ts';
 import { MIGRATIONS } from './schema.ts';
 import { enforce } from './security.ts';
 import { configsOf } from './url.ts';

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
-import { Database } from '../../../src/server/postgres/database.ts';
+import { Database } from '../../../src/stores/postgres/database.ts';
+import { ownNodes } from '../../server/own-nodes.ts';
 import { newSchema } from '../../support/postgres.ts';
-import { ownNodes } from '../own-nodes.ts';
 import { alarm, listener, register } from './machines.ts';
 
 /** Workers in this process, for the tests of the PostgreSQL store. */

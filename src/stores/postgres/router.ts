@@ -8,13 +8,13 @@ import {
   type IdempotencyKey,
   type Outcome,
 } from '../../../machines/operations.ts';
+import type { Answer } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/record.ts';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import type { Line } from '../../host/lines.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import type { Answer } from '../actor-service.ts';
 import type { Database } from './database.ts';
 import { partitionOf } from './rows.ts';
 import type { Topology, Worker, WorkerEvent } from './worker.ts';

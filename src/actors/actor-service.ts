@@ -1,10 +1,10 @@
 import type { ActorRow, ActorSummary } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
-import type { ActorTypes } from '../actors/actor-types.ts';
-import { isActiveIn } from '../actors/migration.ts';
-import type { Deploy } from '../actors/ports.ts';
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
+import type { ActorTypes } from './actor-types.ts';
+import { isActiveIn } from './migration.ts';
+import type { Deploy } from './ports.ts';
 
 /**
  * The actors of a cluster, as the HTTP interface sees them. The Raft store and PostgreSQL both implement it.

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createLogger } from '../../../src/host/log.ts';
-import { Database } from '../../../src/server/postgres/database.ts';
+import { Database } from '../../../src/stores/postgres/database.ts';
 import type { UsageError } from '../../../src/util/usage.ts';
 import { type Certificate, createAuthority } from '../../support/certificates.ts';
 import { hasPostgres, PostgresServer } from '../../support/postgres.ts';

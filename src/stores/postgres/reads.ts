@@ -1,13 +1,19 @@
 import type { ActorSummary } from '../../../machines/durable/changes.ts';
 
 import { ERROR } from '../../../machines/operations.ts';
+import {
+  type ActorFilter,
+  type ActorService,
+  PAGE_CHARACTERS,
+  selects,
+  shown,
+} from '../../actors/actor-service.ts';
+import { type HttpError, unavailable } from '../../actors/errors.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
 import { ABSENT, duringDeploy, lookOf, present } from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
-import { type ActorFilter, type ActorService, PAGE_CHARACTERS, selects, shown } from '../actor-service.ts';
-import { type HttpError, unavailable } from '../errors.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 import {
   type ActorColumns,

@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
-import { MIGRATIONS } from '../../../src/server/postgres/schema.ts';
+import { MIGRATIONS } from '../../../src/stores/postgres/schema.ts';
 import { hasPostgres, newSchema } from '../../support/postgres.ts';
 
 /**

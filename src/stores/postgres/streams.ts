@@ -1,8 +1,8 @@
+import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
+import { changesGone, unavailable } from '../../actors/errors.ts';
 import { answerText, nameOf } from '../../actors/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import type { ChangeSink, PreparedStream } from '../actor-service.ts';
-import { changesGone, unavailable } from '../errors.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import { fromText, partitionOf, toText } from './rows.ts';

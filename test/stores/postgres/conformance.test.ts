@@ -2,7 +2,7 @@ import { describe } from 'vitest';
 import { soakOnly } from '../../support/more.ts';
 import { hasPostgres } from '../../support/postgres.ts';
 
-/** The conformance suite of the stores. These files run a second time, on PostgreSQL: see ../own-nodes.ts. */
+/** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
 const FILES = [
   'server/history-and-lists',
   ...soakOnly('server/repairs', 'cli/actors', 'server/authorization', 'client/ref'),

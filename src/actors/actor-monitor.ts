@@ -14,16 +14,25 @@ import {
 import { Subject } from 'rxjs';
 import { headOf } from '../../machines/durable/changes.ts';
 import type { ActorOperation } from '../../machines/operations.ts';
-import type { Monitor } from '../actors/ports.ts';
-import { partsOf } from '../actors/record.ts';
-import { reasonOf } from '../actors/values.ts';
 import { monotonicMs } from '../host/clock.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import type { Answer } from './actor-service.ts';
-import type { Measurement } from './served-node.ts';
+import type { AttemptOutcome, Monitor } from './ports.ts';
+import { partsOf } from './record.ts';
+import { reasonOf } from './values.ts';
 
-/** Times and spans of what actors do. Spans are created only while the process has an OpenTelemetry SDK. */
+/** What actors have done, for the metrics. */
+export type Measurement =
+  | { readonly kind: 'step' | 'timer'; readonly type: string; readonly ms: number }
+  | {
+      readonly kind: 'attempt';
+      readonly source: string;
+      readonly outcome: AttemptOutcome;
+      readonly ms: number;
+    }
+  | { readonly kind: 'retry'; readonly source: string };
 
+/** Measures what actors do, and traces it. It creates spans only while the process has an OpenTelemetry SDK. */
 export class ActorMonitor implements Monitor {
   readonly measurements = new Subject<Measurement>();
   /** The step that runs. The sandbox can interrupt it anywhere. */
