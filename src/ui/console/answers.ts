@@ -59,3 +59,27 @@ export type Workers = {
   readonly workers: readonly { id: string; address: string; partitions: number }[];
   readonly partitions: number;
 };
+export type ConflictNodes = {
+  readonly store: 'conflict';
+  readonly mode: string;
+  readonly nodes: readonly string[];
+  readonly unreachable: readonly string[];
+};
+
+/** `store` is left out by the Raft store, and only the conflict store has a `mode`. */
+export type Health = {
+  readonly node: string;
+  readonly store?: 'postgres' | 'conflict';
+  readonly mode?: string;
+};
+
+export type Register = {
+  readonly chart: string;
+  readonly state: string;
+  readonly versions: readonly ({ readonly value: Json } & (
+    | { readonly index: number }
+    | { readonly ts: number }
+    | { readonly vector: { readonly [actor: string]: number } }
+  ))[];
+  readonly context?: string;
+};

@@ -4,6 +4,7 @@ import type { Json } from '../../../machines/json.ts';
 import { abortable } from '../../client/abort.ts';
 import { RICH_JSON } from '../../client/values.ts';
 import { messageOf } from '../../util/format.ts';
+import type { Register } from './answers.ts';
 import { setClock } from './clock.ts';
 import { unmarked } from './kinds.ts';
 import { encoded } from './places.ts';
@@ -75,6 +76,22 @@ export function change<T>(method: string, path: string, body?: unknown, ifIndex?
   return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
 }
 
+/** Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. */
+export function changeKey(
+  method: 'PUT' | 'DELETE',
+  key: string,
+  seen: Register,
+  value?: unknown,
+): Promise<unknown> {
+  const [version] = seen.versions;
+  const headers: Record<string, string> = {};
+  if (seen.context !== undefined) headers['actorum-context'] = seen.context;
+  else if (version !== undefined && 'index' in version) headers['if-match'] = `"${version.index}"`;
+  else if (seen.chart === 'linear-register') headers['if-none-match'] = '*';
+  const content = value === undefined ? {} : { body: JSON.stringify(value) };
+  return request(`kv/${encoded(key)}`, { method, headers, ...content }).finally(() => changes.next());
+}
+
 /** @throws Refused for an id that a browser would remove from the path */
 export function pathOf(type: string, id: string): string {
   if (id === '.' || id === '..')
@@ -89,11 +106,15 @@ export type Polled<T> = {
 };
 
 /**
- * Reads once a second while the page is visible, and after each change.
+ * Reads once a second, or each `pollMs`, while the page is visible, and after each change.
  * @param read gets its previous result
  * @param key another one discards the result, and starts again
  */
-export function usePolled<T>(key: string, read: (signal: AbortSignal, before?: T) => Promise<T>): Polled<T> {
+export function usePolled<T>(
+  key: string,
+  read: (signal: AbortSignal, before?: T) => Promise<T>,
+  pollMs = POLL_MS,
+): Polled<T> {
   const [polled, setPolled] = useState<Polled<T> & { readonly key: string }>();
   useEffect(() => {
     let value: T | undefined;
@@ -109,7 +130,7 @@ export function usePolled<T>(key: string, read: (signal: AbortSignal, before?: T
       .pipe(
         startWith(null),
         switchMap((_, count) =>
-          document.hidden && count > 0 ? EMPTY : once.pipe(repeat({ delay: POLL_MS })),
+          document.hidden && count > 0 ? EMPTY : once.pipe(repeat({ delay: pollMs })),
         ),
       )
       .subscribe((result) => {
@@ -122,8 +143,8 @@ export function usePolled<T>(key: string, read: (signal: AbortSignal, before?: T
 }
 
 /** Polls one path. */
-export function useAnswer<T>(path: string): Polled<T> {
-  return usePolled(path, (signal) => request<T>(path, { signal }));
+export function useAnswer<T>(path: string, pollMs?: number): Polled<T> {
+  return usePolled(path, (signal) => request<T>(path, { signal }), pollMs);
 }
 
 /** Runs one action at a time, and keeps the text of its outcome. */

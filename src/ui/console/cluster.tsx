@@ -6,25 +6,22 @@ import { tint } from '../inspect/page/labels.ts';
 import { Player } from '../inspect/page/player.ts';
 import { listenTo } from '../inspect/page/source.ts';
 import { FIRST_VIEW } from '../inspect/page/view.ts';
-import type { RaftMembers, Workers } from './answers.ts';
-import { open, request, useAnswer } from './api.ts';
+import type { ConflictNodes, RaftMembers, Workers } from './answers.ts';
+import { open, useAnswer } from './api.ts';
 import { NodeRecording } from './node-recording.ts';
 import { Problem, Sheet } from './parts.tsx';
 
-/** The nodes of a Raft cluster in the live view, or the workers of a PostgreSQL database. */
-export function ClusterScreen() {
-  const { value: members, error } = useAnswer<RaftMembers | Workers>('members?local=true&progress=true');
-  const [self, setSelf] = useState<string>();
-  useEffect(() => {
-    if (self === undefined)
-      request<{ node: string }>('health').then(
-        ({ node }) => setSelf(node),
-        () => {},
-      );
-  }, [members]);
+/** The nodes of a Raft cluster in the live view, those of a conflict store, or the workers of a PostgreSQL database. */
+export function ClusterScreen({ self }: { readonly self: string }) {
+  const { value: members, error } = useAnswer<RaftMembers | Workers | ConflictNodes>(
+    'members?local=true&progress=true',
+  );
   if (members === undefined) return <Problem text={error?.message} />;
   if (members.store === 'postgres') return <WorkerList {...members} self={self} />;
-  return self === undefined ? null : <Nodes members={members} self={self} />;
+  if (members.store !== 'conflict') return <Nodes members={members} self={self} />;
+  const { nodes, unreachable, mode } = members;
+  const note = `Each node accepts writes, in mode ${mode}.`;
+  return <NodeList {...{ nodes, unreachable, self, note }} roleOf={() => 'reachable'} />;
 }
 
 function Nodes({ members, self }: { readonly members: RaftMembers; readonly self: string }) {
@@ -48,7 +45,13 @@ function Nodes({ members, self }: { readonly members: RaftMembers; readonly self
     () => recording.showMembers(members),
     [members, recording.world.nodes.get(self)?.actors.has('raft')],
   );
-  if (isRefused) return <NodeList {...members} self={self} />;
+  if (isRefused) {
+    const { leader, voters, learners, unreachable = [] } = members;
+    const roleOf = (node: string) =>
+      node === leader ? 'leader' : voters.includes(node) ? 'follower' : 'learner';
+    const note = 'The live view needs an admin token.';
+    return <NodeList nodes={[...voters, ...learners]} {...{ unreachable, self, note, roleOf }} />;
+  }
   if (recording.header === null) return <p class="empty">Connecting …</p>;
   return (
     <>
@@ -61,19 +64,21 @@ function Nodes({ members, self }: { readonly members: RaftMembers; readonly self
   );
 }
 
-function NodeList({
-  leader,
-  voters,
-  learners,
-  unreachable = [],
-  self,
-}: RaftMembers & { readonly self: string }) {
+type NodeListProps = {
+  readonly nodes: readonly string[];
+  readonly unreachable: readonly string[];
+  readonly self: string;
+  readonly note: string;
+  readonly roleOf: (node: string) => string;
+};
+
+function NodeList({ nodes, unreachable, self, note, roleOf }: NodeListProps) {
   return (
-    <Sheet title="Nodes" tools={<i>The live view needs an admin token.</i>}>
+    <Sheet title="Nodes" tools={<i>{note}</i>}>
       <table>
         <tbody>
-          {[...voters, ...learners].map((node) => {
-            const role = node === leader ? 'leader' : voters.includes(node) ? 'follower' : 'learner';
+          {nodes.map((node) => {
+            const role = roleOf(node);
             const isDown = unreachable.includes(node);
             return (
               <tr key={node}>
@@ -94,7 +99,7 @@ function NodeList({
   );
 }
 
-function WorkerList({ workers, partitions, self }: Workers & { readonly self: string | undefined }) {
+function WorkerList({ workers, partitions, self }: Workers & { readonly self: string }) {
   const free = partitions - workers.reduce((sum, worker) => sum + worker.partitions, 0);
   return (
     <>

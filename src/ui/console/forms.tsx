@@ -17,7 +17,7 @@ type FormProps = {
   readonly children?: ComponentChildren;
 };
 
-function JsonForm({ label, verb, text, setText, submit, children }: FormProps) {
+export function JsonForm({ label, verb, text, setText, submit, children }: FormProps) {
   const action = useAction();
   const parsed = () => {
     try {

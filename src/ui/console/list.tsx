@@ -4,7 +4,7 @@ import { counted } from '../../util/format.ts';
 import type { Page, Summary } from './answers.ts';
 import { change, useAction, useAnswer } from './api.ts';
 import { ageText, spanText } from './clock.ts';
-import { Problem, Sheet, Status, statesText } from './parts.tsx';
+import { Pages, Problem, Sheet, Status, statesText } from './parts.tsx';
 import { actorLink, type Filter, listLink, listPath } from './places.ts';
 
 const PAGE_SIZE = 20;
@@ -14,7 +14,6 @@ type ListProps = { readonly type: string; readonly filter: Filter };
 
 /** One page of the actors that match a filter. */
 export function List({ type, filter }: ListProps) {
-  /** Where the pages up to this one begin. */
   const [afters, setAfters] = useState<readonly string[]>([]);
   const path = listPath(type, { ...filter, limit: String(PAGE_SIZE), after: afters.at(-1) ?? '' });
   const { value: page, error } = useAnswer<Page<Summary & { id: string }, string>>(path);
@@ -100,15 +99,8 @@ export function List({ type, filter }: ListProps) {
       ) : (
         <p class="empty">{page !== undefined ? 'No actor matches.' : error ? '' : 'Loading …'}</p>
       )}
-      <div class="row pages" ref={end} hidden={afters.length === 0 && !page?.next}>
-        <button type="button" disabled={afters.length === 0} onClick={() => setAfters(afters.slice(0, -1))}>
-          Previous
-        </button>
-        <span class="quiet">page {afters.length + 1}</span>
-        <button type="button" disabled={!page?.next} onClick={() => setAfters([...afters, page?.next ?? ''])}>
-          Next
-        </button>
-      </div>
+      <Pages afters={afters} next={page?.next} setAfters={setAfters} />
+      <div ref={end} />
     </Sheet>
   );
 }

@@ -3,10 +3,12 @@ import { useEffect, useState } from 'preact/hooks';
 import { counted, formatNumber } from '../../util/format.ts';
 import { drawDefinition } from '../inspect/page/draw.ts';
 import { ActorScreen } from './actor.tsx';
-import type { Charts } from './answers.ts';
-import { codeProblem, hasToken, setToken, useAnswer } from './api.ts';
+import type { Charts, Health } from './answers.ts';
+import { codeProblem, hasToken, request, setToken, useAnswer } from './api.ts';
 import { spanText } from './clock.ts';
 import { ClusterScreen } from './cluster.tsx';
+import { KeyScreen } from './key.tsx';
+import { KeysScreen } from './keys.tsx';
 import { List } from './list.tsx';
 import { Problem } from './parts.tsx';
 import { listLink, type Place, placeOf } from './places.ts';
@@ -25,9 +27,19 @@ function Console() {
     follow();
     return () => removeEventListener('hashchange', follow);
   }, []);
-  const place = placeOf(hash);
   const { value: charts, error } = useAnswer<Charts>('charts');
-  const title = ['id' in place ? place.id : [], 'type' in place ? place.type : [], 'Actorum']
+  const [health, setHealth] = useState<Health>();
+  useEffect(() => {
+    if (health === undefined) request<Health>('health').then(setHealth, () => {});
+  }, [charts]);
+  const asked = placeOf(hash);
+  const place: Place = asked.screen === 'types' && health?.store === 'conflict' ? { screen: 'keys' } : asked;
+  const title = [
+    'key' in place ? place.key : [],
+    'id' in place ? place.id : [],
+    'type' in place ? place.type : [],
+    'Actorum',
+  ]
     .flat()
     .join(' · ');
   useEffect(() => {
@@ -35,19 +47,17 @@ function Console() {
     scrollTo(0, 0);
   }, [title]);
   const isRefused = error?.status === 401 || error?.status === 403;
-  const isCluster = place.screen === 'cluster';
   return (
     <>
       <nav class="row bar">
         <a class="brand" href="#/">
           Actorum
         </a>
-        <a href="#/" aria-current={isCluster ? undefined : 'page'}>
-          Actors
-        </a>
-        <a href="#/cluster" aria-current={isCluster ? 'page' : undefined}>
-          Cluster
-        </a>
+        {TABS.filter(({ notIn }) => notIn !== health?.store).map(({ name, link, screens }) => (
+          <a key={name} href={link} aria-current={screens.includes(place.screen) ? 'page' : undefined}>
+            {name}
+          </a>
+        ))}
         <span class="grow" />
         {isRefused || (charts ?? error) === undefined ? null : (
           <span class={error === undefined ? 'status on' : 'status wrong'}>
@@ -76,14 +86,26 @@ function Console() {
             text={error && `Offline: ${error.message}. The page shows what it knew last, and keeps trying.`}
           />
         )}
-        {charts === undefined ? null : isCluster ? (
-          <ClusterScreen />
-        ) : (
-          <Actors place={place} charts={charts} />
-        )}
+        {charts ? <Screen place={place} charts={charts} health={health} /> : null}
       </main>
     </>
   );
+}
+
+/** The tabs, each with its screens and the store that lacks it. */
+const TABS = [
+  { name: 'Actors', link: '#/', screens: ['types', 'list', 'actor'], notIn: 'conflict' },
+  { name: 'Keys', link: '#/keys', screens: ['keys', 'key'], notIn: 'postgres' },
+  { name: 'Cluster', link: '#/cluster', screens: ['cluster'], notIn: null },
+];
+
+type ScreenProps = { readonly place: Place; readonly charts: Charts; readonly health: Health | undefined };
+
+function Screen({ place, charts, health }: ScreenProps) {
+  if (place.screen === 'cluster') return health ? <ClusterScreen self={health.node} /> : null;
+  if (place.screen === 'keys') return health ? <KeysScreen health={health} /> : null;
+  if (place.screen === 'key') return <KeyScreen key={place.key} name={place.key} />;
+  return <Actors place={place} charts={charts} />;
 }
 
 function Actors({ place, charts: { items, files } }: { readonly place: Place; readonly charts: Charts }) {
@@ -179,7 +201,7 @@ function SignIn({ problem }: { readonly problem: string | undefined }) {
     >
       <h1>This node needs a token</h1>
       <p class="quiet">
-        A read token shows the actors, a write token also changes them. Only this tab keeps it. With
+        A read token shows the data, a write token also changes them. Only this tab keeps it. With
         <code> actorum dev</code>, open the address that it has printed.
       </p>
       <input

@@ -40,6 +40,27 @@ export function Problem({ text }: { readonly text: string | undefined }) {
   );
 }
 
+type PagesProps = {
+  /** Where the pages up to this one begin. */
+  readonly afters: readonly string[];
+  readonly next: string | null | undefined;
+  readonly setAfters: (afters: readonly string[]) => void;
+};
+
+export function Pages({ afters, next, setAfters }: PagesProps) {
+  return (
+    <div class="row pages" hidden={afters.length === 0 && !next}>
+      <button type="button" disabled={afters.length === 0} onClick={() => setAfters(afters.slice(0, -1))}>
+        Previous
+      </button>
+      <span class="quiet">page {afters.length + 1}</span>
+      <button type="button" disabled={!next} onClick={() => setAfters([...afters, next ?? ''])}>
+        Next
+      </button>
+    </div>
+  );
+}
+
 const COLOURS = new Map(Object.entries({ active: 'good', error: 'lost', paused: 'paused' }));
 
 export function Status({ status }: { readonly status: string }) {

@@ -4,13 +4,16 @@
 export type Filter = { readonly state?: string; readonly status?: string; readonly olderThan?: string };
 
 export type Place =
-  | { readonly screen: 'types' | 'cluster' }
+  | { readonly screen: 'types' | 'cluster' | 'keys' }
+  | { readonly screen: 'key'; readonly key: string }
   | { readonly screen: 'list'; readonly type: string; readonly filter: Filter }
   | { readonly screen: 'actor'; readonly type: string; readonly id: string };
 
-/** `#/`, `#/cluster`, `#/actors/TYPE?FILTER` or `#/actors/TYPE/ID`. Slashes in an id need no encoding. */
+/** `#/`, `#/cluster`, `#/keys`, `#/keys/KEY`, `#/actors/TYPE?FILTER` or `#/actors/TYPE/ID`. Slashes need no encoding. */
 export function placeOf(hash: string): Place {
   if (hash === '#/cluster') return { screen: 'cluster' };
+  if (/^#\/keys\/?$/.test(hash)) return { screen: 'keys' };
+  if (hash.startsWith('#/keys/')) return { screen: 'key', key: decoded(hash.slice('#/keys/'.length)) };
   const [, type, id, query] = /^#\/actors\/([^/?]+)(?:\/([^?]*))?(?:\?(.*))?$/s.exec(hash) ?? [];
   if (type === undefined) return { screen: 'types' };
   if (id) return { screen: 'actor', type: decoded(type), id: decoded(id) };
@@ -20,6 +23,10 @@ export function placeOf(hash: string): Place {
 
 export function actorLink(type: string, id: string): string {
   return `#/actors/${encoded(type)}/${encoded(id)}`;
+}
+
+export function keyLink(key: string): string {
+  return `#/keys/${encoded(key)}`;
 }
 
 export function listLink(type: string, filter: Filter = {}): string {

@@ -1,0 +1,134 @@
+import { useState } from 'preact/hooks';
+
+import { counted, formatNumber, truncated } from '../../util/format.ts';
+import { Drawing, Zoom } from '../inspect/page/chart.tsx';
+import { drawingOf } from '../inspect/page/charts.ts';
+import { tint } from '../inspect/page/labels.ts';
+import type { Register } from './answers.ts';
+import { changeKey, useAction, useAnswer } from './api.ts';
+import { timeText } from './clock.ts';
+import { JsonForm } from './forms.tsx';
+import { Problem, Sheet } from './parts.tsx';
+import { encoded } from './places.ts';
+
+const SHOWN_CHARACTERS = 2000;
+
+type KeyProps = { readonly name: string; readonly register: Register };
+
+/** One key: the chart of its register, its versions, and the ways to replace them. */
+export function KeyScreen({ name }: { readonly name: string }) {
+  const { value: register, error } = useAnswer<Register>(`registers/${encoded(name)}`);
+  const action = useAction();
+  const remove = (seen: Register) => {
+    if (confirm(`Delete the key ${name}? This cannot be undone.`))
+      void action.run(() => changeKey('DELETE', name, seen));
+  };
+  return (
+    <>
+      <div class="row heading">
+        <h1>
+          <a href="#/keys">Keys</a> <i>/</i> <bdi>{name}</bdi>
+        </h1>
+        {register ? (
+          <span class="tag" style={tint(register.versions.length > 1 ? 'refusal' : 'soft')} data-now>
+            {register.state}
+          </span>
+        ) : null}
+        <span class="grow" />
+        {register?.versions.length ? (
+          <button type="button" class="danger" disabled={action.isBusy} onClick={() => remove(register)}>
+            Delete
+          </button>
+        ) : null}
+      </div>
+      <Problem text={action.problem ?? (error?.status === 0 ? undefined : error?.message)} />
+      {register ? (
+        <div class="columns register">
+          <RegisterChart register={register} />
+          <div>
+            <Versions name={name} register={register} />
+            <Editor name={name} register={register} />
+          </div>
+        </div>
+      ) : null}
+    </>
+  );
+}
+
+function RegisterChart({ register: { chart, state } }: Pick<KeyProps, 'register'>) {
+  const [zoom, setZoom] = useState(1);
+  const svg = drawingOf(chart, undefined)?.svg ?? '';
+  const lit = { chart, state, from: {}, event: '' };
+  return (
+    <Sheet title={chart} name="lit" tools={<Zoom zoom={zoom} setZoom={setZoom} />}>
+      <Drawing svg={svg} actor={lit} zoom={zoom} height={640} scales={[0.65, 1.15]} />
+    </Sheet>
+  );
+}
+
+function Versions({ name, register }: KeyProps) {
+  const { versions } = register;
+  const action = useAction();
+  const isConflict = versions.length > 1;
+  return (
+    <Sheet title={isConflict ? counted(versions.length, 'sibling') : 'Value'} name="versions">
+      <Problem text={action.problem} />
+      {versions.length === 0 ? <p class="empty">The key has no value.</p> : null}
+      <ul>
+        {versions.map((version) => (
+          <li key={describeWrite(version).join()}>
+            <pre>{truncated(JSON.stringify(version.value), SHOWN_CHARACTERS)}</pre>
+            {isConflict ? (
+              <button
+                type="button"
+                disabled={action.isBusy}
+                onClick={() => action.run(() => changeKey('PUT', name, register, version.value))}
+              >
+                Keep only this
+              </button>
+            ) : null}
+            <div class="row">
+              {describeWrite(version).map((text) => (
+                <span key={text} class="tag" style={tint('soft')}>
+                  {text}
+                </span>
+              ))}
+            </div>
+          </li>
+        ))}
+      </ul>
+    </Sheet>
+  );
+}
+
+/** The entries of a version's vector, or its timestamp, or its index. */
+function describeWrite(version: Register['versions'][number]): string[] {
+  if ('index' in version) return [`written at index ${formatNumber(version.index)}`];
+  if ('ts' in version) return [`written at ${timeText(1000 * version.ts)}`];
+  return Object.entries(version.vector).map(([actor, count]) => `${actor}: ${count}`);
+}
+
+function Editor({ name, register }: KeyProps) {
+  /** The text, and the key as it was when the editing began. A later write must not be overwritten. */
+  const [draft, setDraft] = useState<{ readonly text: string; readonly seen: Register } | null>(null);
+  const seen = draft?.seen ?? register;
+  const values = seen.versions.map(({ value }) => value);
+  const isConflict = values.length > 1;
+  const text = draft?.text ?? JSON.stringify(isConflict ? values : (values[0] ?? null), null, 2);
+  const discard = (
+    <button type="button" hidden={draft === null} onClick={() => setDraft(null)}>
+      Discard
+    </button>
+  );
+  return (
+    <Sheet title={isConflict ? 'Or merge them' : 'Write a value'} tools={discard}>
+      <JsonForm
+        label="value"
+        verb={isConflict ? `Replace ${counted(values.length, 'sibling')}` : 'Write'}
+        text={text}
+        setText={(typed) => setDraft({ text: typed, seen })}
+        submit={(value) => changeKey('PUT', name, seen, value).then(() => setDraft(null))}
+      />
+    </Sheet>
+  );
+}

@@ -1,0 +1,77 @@
+import type { Page } from 'playwright-core';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { connect } from '../../../src/client/index.ts';
+import type { NodeOptions } from '../../../src/server/index.ts';
+import { startConflictNode } from '../../server/conflict-nodes.ts';
+import { findBrowser, startBrowser } from '../../support/browser.ts';
+
+const PATIENT = { timeout: 60_000, interval: 50 };
+const KEY = 'carts/<b>ada</b>?#%';
+const executable = findBrowser();
+
+describe.skipIf(executable === null)('the keys of the console', () => {
+  let page: Page;
+  const shows = (selector: string, text: string) =>
+    expect
+      .poll(async () => (await page.locator(selector).allInnerTexts()).join('|'), PATIENT)
+      .toContain(text);
+  const lights = (state: string) => page.locator(`.lit [data-state="${state}"].active`).waitFor();
+  const press = (name: string) => page.getByRole('button', { name, exact: true }).first().click();
+
+  /** Writes values to a new node, and opens their key through the list. */
+  async function openKey(options: NodeOptions, ...values: string[]) {
+    const { url } = await startConflictNode(options);
+    const cluster = connect(url, { deadlineMs: PATIENT.timeout });
+    for (const value of values) await cluster.put(KEY, value);
+    await page.goto(`${url}/ui/`);
+    await page.getByRole('link', { name: 'Keys' }).click();
+    await page.getByRole('link', { name: KEY }).click();
+    return cluster;
+  }
+
+  beforeAll(async () => {
+    const browser = await startBrowser(executable as string);
+    page = await browser.newPage();
+    page.setDefaultTimeout(PATIENT.timeout);
+    page.on('dialog', (dialog) => dialog.accept());
+    return () => browser.close();
+  });
+
+  it('shows siblings with their vectors, and replaces only those that the user has seen', async () => {
+    const cluster = await openKey({ mode: 'vv' }, 'milk', 'tea');
+    await lights('siblings-register.conflicted');
+    await shows('.versions .tag', 'n1: 1');
+    await page.getByLabel('value').fill('"milk and tea"');
+    await cluster.put(KEY, 'rice');
+    await shows('.versions h2', '3 siblings');
+    await press('Replace 2 siblings');
+    await shows('.versions pre', '"milk and tea"');
+    expect((await cluster.siblings(KEY)).values.toSorted()).toEqual(['milk and tea', 'rice']);
+    await page.locator('.versions li', { hasText: 'rice' }).getByRole('button').click();
+    await lights('siblings-register.settled');
+    expect((await cluster.get(KEY)).value).toBe('rice');
+    await press('Delete');
+    await lights('siblings-register.deleted');
+    await page.getByRole('link', { name: 'Cluster' }).click();
+    await shows('main', 'in mode vv');
+  });
+
+  it('shows a key of mode lww', async () => {
+    await openKey({ mode: 'lww' }, 'milk');
+    await lights('lww-register.live');
+    await press('Delete');
+    await lights('lww-register.deleted');
+  });
+
+  it('shows a key of the Raft store, and overwrites no later write', async () => {
+    const cluster = await openKey({ workload: undefined, mode: undefined }, 'milk');
+    await lights('linear-register.present');
+    await page.getByLabel('value').fill('"tea"');
+    await cluster.put(KEY, 'rice');
+    await shows('.versions pre', '"rice"');
+    await press('Write');
+    await shows('.problem', 'it was last written at index');
+    await press('Delete');
+    await lights('linear-register.absent');
+  });
+});
