@@ -1257,4 +1257,20 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/stores/postgres/deploy.test.ts',
     title: 'while that one restarts',
   },
+  {
+    name: 'a served conflict store ignores its disk at a restart',
+    file: 'src/stores/conflict/conflict-node.ts',
+    search: 'incarnationId: randomId(), restored };',
+    replace: 'incarnationId: randomId(), restored: restored && null };',
+    test: 'test/end-to-end/served-conflict-store.test.ts',
+    title: 'loses no acknowledged write in mode vv',
+  },
+  {
+    name: 'a write over HTTP replaces the siblings that have arrived since its read',
+    file: 'src/server/conflict-routes.ts',
+    search: 'if (vector !== null) return vector;',
+    replace: 'if (vector !== null) return node.versions(key).map(({ actor, count }) => [actor, count]);',
+    test: 'test/end-to-end/served-conflict-store.test.ts',
+    title: 'loses no acknowledged write in mode vv',
+  },
 ];

@@ -1,10 +1,13 @@
+import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { readServeOptions } from '../../src/cli/serve.ts';
+import { requestJson } from '../../src/host/request-json.ts';
 import { MAX_SIBLINGS } from '../../src/replica/gossip/siblings-limit.ts';
 import type { NodeOptions } from '../../src/server/index.ts';
+import { createAuthority } from '../support/certificates.ts';
 import { freePorts } from '../support/served-cluster.ts';
 import { makeFolder, startConflictNode } from './conflict-nodes.ts';
 
@@ -201,6 +204,21 @@ it('checks tokens, and asks the hook about each key', async () => {
   for (const request of ['GET /kv/secret', 'DELETE /kv/secret', 'GET /kv?prefix=s', 'GET /registers/secret'])
     expect((await ask(node, request)).status, request).toBe(403);
   expect((await ask(node, 'GET /trace')).status).toBe(401);
+});
+
+it.skipIf(spawnSync('openssl', ['version']).status !== 0)('serves and replicates over TLS', async () => {
+  const [folder, issue] = [makeFolder(), createAuthority()];
+  const { ca, ...own } = issue('node');
+  const tls = { cert: join(folder, 'cert'), key: join(folder, 'key'), ca: join(folder, 'ca') };
+  for (const [name, pem] of Object.entries({ ...own, ca })) writeFileSync(join(folder, name), pem);
+  const [first, second] = await pair();
+  const n1 = await startConflictNode({ ...first, tls });
+  const n2 = await startConflictNode({ ...second, tls });
+  expect(n1.url).toMatch(/^https:/);
+  await requestJson(`${n1.url}/kv/k`, { ca, method: 'PUT', body: 'a' });
+  await expect
+    .poll(() => requestJson(`${n2.url}/kv/k`, { ca }), PATIENT)
+    .toMatchObject({ body: { values: ['a'] } });
 });
 
 describe('another kind of cluster', () => {
