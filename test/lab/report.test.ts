@@ -76,7 +76,7 @@ describe('the report of the lab', () => {
       'Alice writes at n3, whose clock is 500 ms fast. 213 ms later Bob writes\nat n1',
     );
     expect(lead(html)).toContain("Bob's write is lost</b>");
-    expect(lead(html).match(/Space-time diagram/g)).toHaveLength(2);
+    expect(lead(html).match(/Lamport diagram/g)).toHaveLength(2);
     // The clock is ahead by less than the time between the writes, so Bob's write has the highest timestamp.
     const kept = runLab({ strategies: STRATEGIES, skewMs: 90, nodes: 3, seed: 1 }, ['skew-loss']);
     expect(lead(page(kept))).not.toContain('is lost');
@@ -84,7 +84,7 @@ describe('the report of the lab', () => {
 
   it('draws only the nodes that have events', () => {
     const many = runLab({ strategies: STRATEGIES, skewMs: 500, nodes: 9, seed: 1 }, ['skew-loss']);
-    expect(page(many).match(/class="node"/g)).toHaveLength(2 * (STRATEGIES.length + 2));
+    expect(page(many).match(/class="row-name"/g)).toHaveLength(2 * (STRATEGIES.length + 2));
   });
 
   it('contains its raw data', () => {

@@ -6,6 +6,7 @@ import { FIGURE_STYLE } from './style.ts';
 const READABLE = 0.72;
 const PADDING = 20;
 const TITLE = 42;
+const TITLE_LETTER = 11;
 
 /** A picture in the page. On a narrow page it scrolls sideways, so that its text stays readable. */
 export function inPage(drawing: Drawing): string {
@@ -14,7 +15,8 @@ export function inPage(drawing: Drawing): string {
 
 /** A picture as a file of its own, on a card with a title. */
 export function asFile(title: string, drawing: Drawing): string {
-  const size = { width: drawing.width + 2 * PADDING, height: drawing.height + TITLE + PADDING };
+  const width = Math.max(drawing.width, title.length * TITLE_LETTER);
+  const size = { width: width + 2 * PADDING, height: drawing.height + TITLE + PADDING };
   const parts = [
     element('style', {}, FIGURE_STYLE),
     element('rect', { class: 'card', ...size, rx: 10 }),

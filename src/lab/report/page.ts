@@ -7,7 +7,7 @@ import type { Story } from '../story.ts';
 import { titleOf } from '../strategies/index.ts';
 import { inPage } from './drawing.ts';
 import { plot } from './plot.ts';
-import { spaceTime } from './space-time.ts';
+import { drawStory } from './story-diagram.ts';
 import { STYLE } from './style.ts';
 
 /** The report as a self-contained HTML file, for phones and projectors, in light and dark mode. */
@@ -50,7 +50,7 @@ function lostWrite({ found, options }: Results): string {
     return '<p class="lead">Which write survives when clocks are wrong, and what it costs to keep every write.</p>';
   }
   const picture = (story: Story, kind: string, caption: string) =>
-    `<figure class="${kind}"><figcaption>${caption}</figcaption>${inPage(spaceTime(story))}</figure>`;
+    `<figure class="${kind}"><figcaption>${caption}</figcaption>${inPage(drawStory(story))}</figure>`;
   return `<p class="lead">Alice writes at ${first.node}, whose clock is ${options.skewMs} ms fast. ${second.atMs - first.atMs} ms later Bob writes
 at ${second.node}, whose clock is right. Both are told that their write succeeded. But the store keeps the write with the highest
 timestamp, and ${first.clockMs} is more than ${second.clockMs}: <b class="bad">Bob's write is lost</b>, on every node.</p>
@@ -81,9 +81,9 @@ function verdicts({ found, options }: Results): string {
 <h2>Verdicts</h2>
 ${table('verdicts', ['strategy', ...heads], rows)}
 <p class="note">Each verdict links to its evidence. ${meanings.join(' ')}</p>
-<p class="note">In the diagrams, time runs down and each node has a lane; nodes that only exchange messages are left out. A disc
-is a write, with the reading of its node's clock, and its timestamp or vector. A ring is the acknowledgement, a square a read, a
-line a message. A lost write and its acknowledgement are <b class="bad">red</b>.</p>
+<p class="note">In the diagrams, time runs down and each node has a lane; nodes that only exchange messages are left out. A write
+has the reading of its node's clock, and its stamp: a timestamp or a vector. An arrow carries the state of a replica.
+A lost write and its acknowledgement are <b class="bad">red</b>.</p>
 </section>`;
 }
 
@@ -107,7 +107,7 @@ function section({ experiment, finding }: Found): string {
     const lines = texts.map((text) => `<li>${escaped(text)}</li>`);
     return `<figure id="${anchor(name, strategy)}" class="${kind}">
 <figcaption>${escaped(titleOf(strategy))}${verdict === undefined ? '' : badge(verdict)}</figcaption>
-${story === undefined ? '' : inPage(spaceTime(story))}<ul class="note">${lines.join('')}</ul></figure>`;
+${story === undefined ? '' : inPage(drawStory(story))}<ul class="note">${lines.join('')}</ul></figure>`;
   });
   const plots = finding.curves.map(
     (curve) => `<figure><figcaption>${escaped(curve.title)}</figcaption>${inPage(plot(curve))}</figure>`,

@@ -4,26 +4,20 @@ import { PAGE_STYLE, withPlainColours } from '../../util/html/style.ts';
 const PICTURES = `
 text { font: 15px system-ui, sans-serif; fill: var(--ink); paint-order: stroke; stroke: var(--panel); stroke-width: 4px;
   stroke-linejoin: round; }
-.node, .title { font-weight: 700; font-size: 18px; }
-.time, .tick, .reading, text.read { fill: var(--soft); font-size: 14px; }
-.stamp { fill: var(--soft); font: 13px ui-monospace, monospace; }
-text.clock { fill: var(--fair); font-size: 14px; font-weight: 600; }
-path.clock { stroke: var(--fair); stroke-width: 2; fill: none; }
-.action, .shown { font-weight: 650; }
-.lane, .grid { stroke: var(--line); stroke-width: 2; }
-.message { stroke: var(--message); stroke-width: 1.4; }
-.message.refused { stroke: var(--bad); stroke-dasharray: 4 3; }
-.point { fill: var(--message); }
-.write { fill: var(--accent); }
-.delete { stroke: var(--ink); stroke-width: 2.5; fill: none; }
-circle.ack { fill: none; stroke: var(--good); stroke-width: 2; }
-text.ack, .shown { fill: var(--good); }
-rect.read { fill: var(--panel); stroke: var(--soft); }
-circle.refused { fill: none; stroke: var(--bad); stroke-width: 2; stroke-dasharray: 3 2; }
-text.refused, text.lost, .lost .write { fill: var(--bad); }
-.lost .ack { stroke: var(--bad); }
-.sibling { fill: var(--sibling); }
-.false { fill: var(--fair); }
+.title { font-weight: 700; font-size: 18px; }
+.tick { fill: var(--soft); font-size: 14px; }
+.grid, .lifeline { stroke: var(--line); stroke-width: 2; }
+.lamport .tick, .lamport .row-name { font-size: 12px; }
+.lamport .said { font: 12px ui-monospace, monospace; fill: currentColor; stroke: none; }
+.lamport .row-name, .lamport .end .said { font-weight: 700; }
+.lamport .later { font-style: italic; }
+.lamport .end { color: var(--ink); }
+.lamport .plain { color: var(--soft); }
+.lamport .write { color: var(--accent); }
+.lamport .good { color: var(--good); }
+.lamport .fair { color: var(--fair); }
+.lamport .bad { color: var(--bad); }
+.lamport .sibling { color: var(--sibling); }
 `;
 
 /** The style of a picture as a separate file. Its card is opaque, because a dark page may show it in light mode. */
@@ -42,5 +36,6 @@ td a { font-weight: 600; white-space: nowrap; }
 .cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(min(100%, 36rem), 1fr)); gap: 1.2rem; }
 figure:target { outline: 3px solid var(--accent); outline-offset: 3px; }
 figure svg { width: 100%; height: auto; display: block; }
+figure svg:has(.lamport) { max-width: 36rem; }
 figure .note { margin: 0.8rem 0 0.4rem; padding-left: 1.2rem; font-size: 1rem; line-height: 1.4; }
 ${PICTURES}`;

@@ -54,16 +54,14 @@ svg .start { stroke: var(--c); stroke-opacity: 0.45; }
 .cycle .precedes { fill: none; stroke: var(--bad); stroke-width: 2; stroke-linejoin: round; }
 .cycle { margin-inline: auto; } .cycle .step { font-family: ui-monospace, monospace; }
 .scroll:has(.cycle) { max-height: none; }
-.lamport { display: block; }
-.lamport .lifeline { stroke: var(--line); stroke-width: 2; }
-.lamport path { fill: none; stroke: var(--c); stroke-width: 1.4; }
-.lamport .dropped .shaft, .lamport .cut { stroke: var(--c); stroke-dasharray: 4 3; }
-.lamport .said { font-family: ui-monospace, monospace; fill: var(--c); }
+.lamport .lifeline { stroke: var(--line); }
+.lamport g { color: var(--c); }
+.lamport .said { font-family: ui-monospace, monospace; fill: currentColor; }
 .lamport .later { font-style: italic; }
 .lamport :is(.culprit, .witness, .message:hover) path { stroke-width: 2.4; }
 .lamport :is(.culprit, .witness, .message:hover) .said { font-weight: 700; }
 figure.messages { margin: 1rem 0; border-top-width: 1px; } figure.messages .note { margin: 0.5rem 0 0; font-size: 0.9rem; }
-.scroll:has(.lamport) { max-height: none; }
+.scroll:has(.lamport) { max-height: none; } svg:has(.lamport) { display: block; }
 .contradiction .saw { fill: none; stroke: var(--soft); stroke-width: 1.6; }
 `;
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { TraceHeader } from '../../../src/trace/format.ts';
 import { NodeRecording } from '../../../src/ui/console/node-recording.ts';
-import { placedArrows } from '../../../src/ui/inspect/page/arrows.ts';
+import { latestArrows } from '../../../src/ui/inspect/page/arrows.ts';
 import { headlineOf } from '../../../src/ui/inspect/page/headline.ts';
 
 const voters = ['n1', 'n2', 'n3'];
@@ -55,17 +55,8 @@ it('draws appends with entries and their responses, and heartbeats only on reque
       body: { type: 'append.response' },
     });
   }
-  const scene = {
-    picture: recording.picture,
-    fromMs: 0,
-    toMs: 9,
-    xOf: (name: string) => voters.indexOf(name),
-    yOf: Number,
-  };
-  const drawn = (showsHeartbeats: boolean) =>
-    placedArrows({ ...scene, showsHeartbeats }).placed.flatMap(({ arrow, isOpen }) =>
-      isOpen ? [] : arrow.id,
-    );
+  const drawn = (withHeartbeats: boolean) =>
+    latestArrows(recording.picture, 9, 10, withHeartbeats).map(({ id }) => id);
   expect(drawn(false)).toEqual([4, 5]);
   expect(drawn(true)).toEqual([2, 3, 4, 5, 6, 7]);
 });

@@ -272,6 +272,23 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.close();
   });
 
+  it('draws the latest messages, and goes back to the one that is clicked', async () => {
+    const page = await browser.newPage({ viewport: WHOLE_PAGE });
+    const seen = watch(page);
+    await page.goto(recorded().url);
+    await showDetails(page);
+    await page.waitForSelector('.lamport .election');
+    const openedMs = await shownMs(page);
+    await page
+      .locator('.lamport .vote .said', { hasText: /n\d → n\d vote.request/ })
+      .first()
+      .click();
+    await expect.poll(() => page.locator('.lamport .election').count(), SOON).toBe(0);
+    expect(await shownMs(page)).toBeLessThan(openedMs);
+    expect(seen.errors).toEqual([]);
+    await page.close();
+  });
+
   it('shows active states in readable colours, in light and dark mode', async () => {
     const { url } = recorded();
     for (const colorScheme of ['light', 'dark'] as const) {

@@ -1,4 +1,3 @@
-import { zoomed } from './diagram.tsx';
 import { speedText, Transport, useKeys } from './playback-buttons.tsx';
 import { SPEEDS } from './player.ts';
 import { MESSAGE_MS } from './recording.ts';
@@ -11,8 +10,6 @@ export function Controls(props: Props) {
   useKeys({
     Home: () => player.seek(0),
     End: () => player.follow(),
-    '+': () => props.setView(zoomed(props, 0.5)),
-    '-': () => props.setView(zoomed(props, 2)),
   });
   // Actors of one process are shown in a time of their own.
   const ms = recording.isOfActors ? (recording.recordAt(player.moment)?.t ?? 0) : player.ms;

@@ -34,8 +34,7 @@ export type Phase = {
   readonly label: string;
 };
 
-export type Band = { readonly fromMs: number; toMs: number | null; readonly text: string };
-export type Mark = { readonly t: number; readonly node: string; readonly text: string };
+export type Band = { readonly fromMs: number; toMs: number | null };
 /** An election, a fault or a change of an actor's state, to which the player can jump. */
 export type News = { readonly t: number; readonly text: string; readonly isElection: boolean };
 
@@ -54,7 +53,6 @@ export class Picture {
   readonly types = new Set<string>();
   readonly phases = new Map<string, Phase[]>();
   bands: Band[] = [];
-  marks: Mark[] = [];
   /** In the order of their times. */
   news: News[] = [];
   /** The time of the first step of a durable actor; null if the run has none. */
@@ -142,7 +140,6 @@ export class Picture {
       this.nodes.splice(this.nodes.indexOf(node), 1);
     }
     this.bands = this.bands.filter(({ toMs }) => toMs === null || toMs >= t);
-    this.marks = this.marks.filter((mark) => mark.t >= t);
     this.news = this.news.filter((news) => news.t >= t);
   }
 
@@ -208,13 +205,12 @@ export class Picture {
     this.#byId.set(id, this.arrows.at(-1) as Arrow);
   }
 
-  #addFault({ fault, nodes = [], text }: Extract<TraceRecord, { kind: 'fault' }>, t: number): void {
-    for (const node of nodes) this.marks.push({ t, node, text: fault });
+  #addFault({ fault, text }: Extract<TraceRecord, { kind: 'fault' }>, t: number): void {
     this.news.push({ t, text, isElection: false });
     if (fault === 'partition' || fault === 'heal' || fault === 'recovery') {
       const open = this.bands.at(-1);
       if (open !== undefined && open.toMs === null) open.toMs = t;
-      if (fault === 'partition') this.bands.push({ fromMs: t, toMs: null, text });
+      if (fault === 'partition') this.bands.push({ fromMs: t, toMs: null });
     }
   }
 

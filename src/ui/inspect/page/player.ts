@@ -59,7 +59,7 @@ export class Player {
   }
 
   /**
-   * The length of the period that a diagram shows. At first it contains few messages. During playback it grows with
+   * The length of the period that a viewer can follow. At first it contains few messages. During playback it grows with
    * the speed.
    */
   get spanMs(): number {

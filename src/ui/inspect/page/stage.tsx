@@ -1,16 +1,16 @@
-import { formatMs, formatSeconds } from '../../../util/format.ts';
+import { formatSeconds } from '../../../util/format.ts';
 import { flightsAt } from './arrows.ts';
 import { Chart } from './chart.tsx';
 import { Cluster } from './cluster.tsx';
 import { Controls } from './controls.tsx';
-import { Diagram, spanOf, zoomed } from './diagram.tsx';
+import { Diagram } from './diagram.tsx';
 import { Throttled, useMoves } from './frames.tsx';
 import { headlineOf } from './headline.ts';
 import { familyOf, type Picture } from './picture.ts';
 import { Timeline } from './timeline.tsx';
 import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
 
-/** A message is visible for at least this share of the period in the diagram, so that the viewer can follow it. */
+/** A message is visible for at least this share of the player's period, so that the viewer can follow it. */
 const MIN_VISIBLE_SHARE = 0.15;
 
 /**
@@ -53,7 +53,11 @@ export function Stage(props: Props) {
             {() => <Chart {...chosenActor(props, recording.worldAt(player.moment))} setView={setView} />}
           </Throttled>
         ) : null}
-        {hasDetails(props) ? <Diagram {...props} /> : null}
+        {hasDetails(props) ? (
+          <Throttled player={player} class="diagram">
+            {() => <Diagram {...props} />}
+          </Throttled>
+        ) : null}
       </div>
       <Legend {...props} />
       <div class="player">
@@ -82,18 +86,13 @@ function Welcome() {
   );
 }
 
-/** The colours of messages, and the length of the period in the diagram. */
+/** The colours of messages, and the choice of heartbeats in the diagram. */
 function Legend(props: Props) {
   const { picture } = props.recording;
   const { filter } = props.view;
   const families = [...new Set([...picture.types].map(familyOf))];
   // Alone, this entry would look like a status.
   if (families.length > 0) families.push('lost');
-  const zoom = (text: string, title: string, factor: number) => (
-    <button type="button" title={title} onClick={() => props.setView(zoomed(props, factor))}>
-      {text}
-    </button>
-  );
   return (
     <div class="legend row quiet">
       {(picture.isOfActors ? [] : families).map((name) => (
@@ -104,21 +103,14 @@ function Legend(props: Props) {
       ))}
       <span class="grow" />
       {hasDetails(props) ? (
-        <>
-          {picture.isOfActors ? null : (
-            <label>
-              <input
-                type="checkbox"
-                checked={filter.all}
-                onChange={() => props.setView({ filter: { ...filter, all: !filter.all } })}
-              />{' '}
-              heartbeats
-            </label>
-          )}
-          {picture.isOfActors ? 'messages' : `the last ${formatMs(spanOf(props))}`}
-          {zoom('−', 'more time (−, or Ctrl and the wheel)', 2)}
-          {zoom('+', 'less time (+, or Ctrl and the wheel)', 0.5)}
-        </>
+        <label>
+          <input
+            type="checkbox"
+            checked={filter.all}
+            onChange={() => props.setView({ filter: { ...filter, all: !filter.all } })}
+          />{' '}
+          heartbeats
+        </label>
       ) : null}
     </div>
   );

@@ -1,6 +1,5 @@
 import { useMemo } from 'preact/hooks';
 import { ticksOf, timeText } from '../../../util/html/plot.ts';
-import { spanOf } from './diagram.tsx';
 import { useSize } from './frames.tsx';
 import { tint } from './labels.ts';
 import type { Props } from './view.ts';
@@ -21,7 +20,7 @@ export function Timeline(props: Props) {
   const { ref, size } = useSize<HTMLDivElement>();
   const { picture, startMs, isOfActors } = recording;
   const endMs = Math.max(recording.endMs, startMs + 1);
-  const nodes = picture.nodesIn(player.ms - spanOf(props), player.ms, MOST);
+  const nodes = picture.nodesIn(player.ms - player.spanMs, player.ms, MOST);
   const label = isOfActors
     ? LABEL.actor
     : picture.nodes.some(({ length }) => length > 4)
@@ -88,10 +87,6 @@ export function Timeline(props: Props) {
     >
       <svg width={size.width} height={height + SCALE} aria-hidden="true">
         {overview}
-        <path
-          class="seen"
-          d={`M${xOf(player.ms - spanOf(props))} 0H${xOf(player.ms)}V${height}H${xOf(player.ms - spanOf(props))}`}
-        />
         <path class="moment" d={`M${xOf(player.ms)} 0V${height}`} />
       </svg>
     </div>

@@ -9,8 +9,6 @@ export type View = {
   readonly node: string | null;
   /** The actor that is shown in detail; null for the node's latest durable actor, or else its main actor. */
   readonly actor: string | null;
-  /** A factor for the length of the period in the diagram. */
-  readonly zoom: number;
   readonly filter: Filter;
   /** Whether the user has asked for more than the picture of the cluster; null before a choice. */
   readonly wantsDetails: boolean | null;
@@ -29,7 +27,6 @@ export type Filter = {
 export const FIRST_VIEW: View = {
   node: null,
   actor: null,
-  zoom: 1,
   wantsDetails: null,
   filter: { text: '', steps: true, messages: true, faults: true, all: false },
 };

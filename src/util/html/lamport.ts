@@ -1,0 +1,141 @@
+import { shortened } from '../format.ts';
+import { type Attributes, element, escaped, line, text } from './markup.ts';
+import type { Drawing } from './plot.ts';
+
+/**
+ * A Lamport diagram (Lamport 1978, figure 1), for the report, the live view and the lab. Each process has a lane, and
+ * each message an arrow. Time runs down, with a row of text for each event: in order, not to scale.
+ *
+ * A page gives each row its `color`, by the attributes of its entry. Texts need `fill: currentColor`.
+ */
+export type Diagram = {
+  /** The names of the lanes, from left to right. */
+  readonly lanes: readonly string[];
+  /** Entries with equal times keep their order. */
+  readonly entries: readonly (Message | Note)[];
+  readonly formatTime: (timeMs: number) => string;
+  /** The available room in pixels. The earliest rows are left out, and texts are shortened. */
+  readonly room?: { readonly width: number; readonly height: number };
+};
+
+type Entry = {
+  readonly timeMs: number;
+  readonly words: string;
+  readonly attributes: Attributes;
+};
+
+/** A message that was sent at `timeMs`, from one lane to another. */
+export type Message = Entry & {
+  readonly from: string;
+  readonly to: string;
+  /** Null if the message is lost, or still on its way. */
+  readonly arrivedMs: number | null;
+  readonly isLost: boolean;
+  /** The text of its arrival, which gets a row if something else happens before it. */
+  readonly arrivalWords: string;
+  /** Shown when the mouse points at the message. */
+  readonly title?: string;
+};
+
+/** Any other event. */
+export type Note = Entry & {
+  /** A dot on this lane, or a dashed line across all lanes. Without it, the note continues the row above it. */
+  readonly mark?: { readonly lane: string } | 'across';
+};
+
+type Row = { readonly timeMs: number; readonly entry: Message | Note; readonly isArrival: boolean };
+type Point = { readonly x: number; readonly y: number };
+
+/** Sizes in pixels. */
+const ROW_HEIGHT = 20;
+const HEAD_HEIGHT = 30;
+const TIMES_WIDTH = 70;
+const LETTER_WIDTH = 7.3;
+const MIN_LANE_WIDTH = 40;
+const MAX_LANE_WIDTH = 60;
+/** A narrow room gets longer texts than it can show. */
+const MIN_LETTERS = 32;
+const MAX_LETTERS = 96;
+
+const STROKE = { fill: 'none', stroke: 'currentColor', 'stroke-width': 1.4 };
+const DASHES = '4 3';
+
+export function drawLamport({ lanes, entries, formatTime, room }: Diagram): Drawing {
+  const longestName = Math.max(0, ...lanes.map(({ length }) => length));
+  const laneWidth = Math.max(MIN_LANE_WIDTH, Math.min(MAX_LANE_WIDTH, (longestName + 1) * LETTER_WIDTH));
+  const right = TIMES_WIDTH + lanes.length * laneWidth;
+  const x = (lane: string) => TIMES_WIDTH + (lanes.indexOf(lane) + 0.5) * laneWidth;
+  const y = (index: number) => HEAD_HEIGHT + (index + 0.5) * ROW_HEIGHT;
+  const { width: roomWidth = Infinity, height: roomHeight = Infinity } = room ?? {};
+  const maxRows = Math.max(1, Math.floor((roomHeight - y(0)) / ROW_HEIGHT));
+  const fittingLetters = Math.floor((roomWidth - right - 10) / LETTER_WIDTH);
+  const maxLetters = Math.max(MIN_LETTERS, Math.min(MAX_LETTERS, fittingLetters));
+  const rows = listRows(entries).slice(-maxRows);
+  const labels = rows.map(({ entry, isArrival }) =>
+    shortened(isArrival && 'from' in entry ? entry.arrivalWords : entry.words, maxLetters),
+  );
+
+  function drawMark({ entry, isArrival }: Row, index: number): string {
+    if (isArrival) return '';
+    if ('from' in entry) {
+      const arrivalIndex = rows.findLastIndex((row) => row.entry === entry);
+      const start = { x: x(entry.from), y: y(index) - 4 };
+      return drawArrow(entry, start, { x: x(entry.to), y: y(arrivalIndex) + 4 });
+    }
+    const { mark } = entry;
+    if (mark === undefined) return '';
+    if (mark !== 'across')
+      return element('circle', { cx: x(mark.lane), cy: y(index), r: 4.5, fill: 'currentColor' });
+    return line(TIMES_WIDTH, y(index), right, y(index), { ...STROKE, 'stroke-dasharray': DASHES });
+  }
+
+  const drawnRows = rows.map((row, index) => {
+    const { entry, isArrival, timeMs } = row;
+    const hasTime = 'from' in entry || entry.mark !== undefined;
+    const time = hasTime ? text(TIMES_WIDTH - 8, y(index) + 4, formatTime(timeMs), 'tick', 'end') : '';
+    const label = text(right + 6, y(index) + 4, labels[index] as string, isArrival ? 'said later' : 'said');
+    return element('g', entry.attributes, drawMark(row, index) + time + label);
+  });
+  const height = y(rows.length);
+  const drawnLanes = lanes.map(
+    (lane) =>
+      line(x(lane), HEAD_HEIGHT - 6, x(lane), height, { class: 'lifeline', 'stroke-width': 2 }) +
+      text(x(lane), HEAD_HEIGHT - 12, shortened(lane, Math.floor(laneWidth / 7)), 'row-name', 'middle'),
+  );
+  return {
+    width: right + 10 + Math.max(0, ...labels.map(({ length }) => length)) * LETTER_WIDTH,
+    height,
+    label: `Lamport diagram of ${lanes.join(', ')}`,
+    content: element('g', { class: 'lamport' }, [...drawnLanes, ...drawnRows].join('')),
+  };
+}
+
+/** A row for each entry, and one for the arrival of a message if something else happens before that. */
+function listRows(entries: Diagram['entries']): Row[] {
+  // The sort is stable. So at equal times a message arrives before those that were sent after it.
+  const rows = entries
+    .flatMap((entry): Row[] => {
+      const first = { timeMs: entry.timeMs, entry, isArrival: false };
+      if (!('from' in entry) || entry.arrivedMs === null) return [first];
+      return [first, { timeMs: entry.arrivedMs, entry, isArrival: true }];
+    })
+    .sort((a, b) => a.timeMs - b.timeMs);
+  return rows.filter((row, index) => !row.isArrival || rows[index - 1]?.entry !== row.entry);
+}
+
+/** The arrow of a lost message ends at a cross before its receiver, and one to the sender itself is a loop. */
+function drawArrow({ isLost, arrivedMs, title }: Message, start: Point, receiver: Point): string {
+  const share = arrivedMs === null ? 1 - 14 / Math.max(28, Math.abs(receiver.x - start.x)) : 1;
+  const end = { x: start.x + (receiver.x - start.x) * share, y: start.y + (receiver.y - start.y) * share };
+  const isLoop = start.x === receiver.x;
+  const angle = isLoop ? 180 : (Math.atan2(end.y - start.y, end.x - start.x) * 180) / Math.PI;
+  const from = `${start.x.toFixed(1)} ${start.y}`;
+  const to = `${end.x.toFixed(1)} ${end.y.toFixed(1)}`;
+  const shaft = isLoop ? `M${from}h16V${end.y.toFixed(1)}h-16` : `M${from}L${to}`;
+  const tip = isLost ? 'M-4 -4L4 4M-4 4L4 -4' : 'M-7 -3.5L0 0L-7 3.5';
+  return (
+    (title === undefined ? '' : element('title', {}, escaped(title))) +
+    element('path', { ...STROKE, d: shaft, 'stroke-dasharray': isLost ? DASHES : null }) +
+    element('path', { ...STROKE, d: tip, transform: `translate(${to}) rotate(${angle.toFixed(0)})` })
+  );
+}
