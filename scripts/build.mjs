@@ -173,15 +173,6 @@ await build({
   plugins: [partsOfRxjs],
 });
 
-// The inspector in browsers. It loads the page only when it is shown.
-await build({
-  ...common,
-  platform: 'browser',
-  target: 'es2022',
-  entryPoints: { 'inspector-browser': 'src/ui/inspect/browser.ts' },
-  external: ['./inspect-page.js'],
-});
-
 // Chunks are named by their contents, so those of earlier builds remain.
 for (const name of readdirSync('dist')) {
   if (/\.js(\.map)?$/.test(name) && !written.has(name) && !name.endsWith('-page.js')) rmSync(`dist/${name}`);

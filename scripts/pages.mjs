@@ -10,7 +10,7 @@ const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
 
 /**
- * Builds dist/report-page.js, and dist/inspect-page.js (src/ui/inspect/inspect-page.d.ts): the live view with the
+ * Builds dist/report-page.js, and dist/inspect-page.json: the live view with the
  * drawings of our charts, and the script that draws other charts, which is much larger.
  * @param build esbuild's function
  */
@@ -20,7 +20,7 @@ export async function buildPages(build) {
   const drawing = await bundleOf(build, `${PAGE}/draw.ts`, {});
   const page = pageOf([PAGE], script, drawing);
   const [start, end] = page.split('/*DRAWING*/');
-  writeFileSync('dist/inspect-page.js', `export default ${JSON.stringify([start, drawing, end])};\n`);
+  writeFileSync('dist/inspect-page.json', JSON.stringify({ start, drawing, end }));
   await buildPlayPage(build);
   const own = await bundleOf(build, `${CONSOLE}/main.tsx`, { CHART_DRAWINGS: JSON.stringify(drawings()) });
   // Nodes send this file as it is.

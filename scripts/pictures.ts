@@ -1,4 +1,4 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -57,7 +57,6 @@ try {
     await shootViolation();
     await shootMessages();
     await shootLiveView();
-    await shootActors();
     await shootPlay();
   }
 } finally {
@@ -127,17 +126,6 @@ async function shootLiveView(): Promise<void> {
   const page = await open(`${pathToFileURL(html).href}#t=${(atMs + 30) / 1000}`, 940, 2);
   await page.waitForSelector('.crown');
   await shootTop(page, 'docs/inspect.png');
-}
-
-/** The same part of the page for the actors of examples/form.js, while it waits for its next attempt. */
-async function shootActors(): Promise<void> {
-  const form = spawn(process.execPath, ['examples/form.js']);
-  const told = await new Promise((resolve) => form.stderr.once('data', resolve));
-  const page = await open(/http\S+/.exec(String(told))?.[0] ?? '', 940, 2);
-  await page.locator('.drawing [data-state="form.waiting"].active').waitFor();
-  await page.keyboard.press('Space');
-  await shootTop(page, 'docs/inspector.png');
-  form.kill();
 }
 
 /** Orders of three days. The payment provider gives no receipt for some, and the machine then throws. */

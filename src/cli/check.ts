@@ -5,7 +5,7 @@ import { Option } from 'commander';
 import { monotonicMs } from '../host/clock.ts';
 import { isPath } from '../host/load-module.ts';
 import { type CheckResult, check } from '../testing/model-check/check.ts';
-import { formatTrace, inParts, recordTrace, testOf } from '../testing/model-check/counterexample.ts';
+import { formatTrace, inParts, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
 import { PROTOCOLS } from '../testing/model-check/protocols/index.ts';
 import type { Progress as SearchProgress } from '../testing/model-check/result.ts';
@@ -16,7 +16,6 @@ import { requestsOf } from '../testing/scenario/world.ts';
 import { formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { command, helpList, integer, parse } from './command.ts';
-import { inspectOption, openObservers, readObservers, traceOption } from './observers.ts';
 import { Progress, warnAs } from './terminal.ts';
 
 const warn = warnAs('check');
@@ -36,8 +35,6 @@ The file is a module that exports a system of XState machines with their propert
   .option('--seconds <n>', 'stop after so many seconds', integer(0, Number.MAX_SAFE_INTEGER))
   .option('--jobs <n>', 'threads that search (default: one for each core)', integer(1, 1024))
   .option('--test <file>', 'write a test for vitest that fails until the system is fixed')
-  .addOption(traceOption())
-  .addOption(inspectOption())
   .option('--json', 'print the result as JSON only');
 for (const limit of LIMITS) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
 for (const { name, purpose, limits } of PROTOCOLS) {
@@ -96,7 +93,6 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   const subjects = isPath(name)
     ? await systemsIn(name, [...bounds.keys()])
     : [protocolNamed(name, known, bounds)];
-  const watched = readObservers(given);
   const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES } = given;
   let worst = 0;
   for (const subject of subjects) {
@@ -129,19 +125,6 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     const { test } = given;
     if (test !== undefined)
       writing('--test', test, () => writeFileSync(test, testOf(result, subject.code(test))));
-    if (watched !== null && result.violation !== null) {
-      const run = {
-        ran: 'actors',
-        command: `actorum check ${args.join(' ')}`,
-        seed: 0,
-        nodes: [],
-        time: 'virtual',
-      } as const;
-      const observers = await openObservers(watched, run, warn);
-      recordTrace(model, shown, observers.sink);
-      await observers.linger(process);
-      await observers.close();
-    }
     return 1;
   }
   return worst;
@@ -273,10 +256,7 @@ Is an event missing that leads there?
   const isProperty = model.properties.some((one) => one.name === property);
   const what = cycle !== null ? 'may never happen' : isProperty ? 'does not hold' : 'an actor fails';
   const trace = formatTrace(model, result);
-  const hint =
-    violation.trace.length === 0
-      ? ''
-      : ' --test FILE makes a test of these steps, --inspect plays them in the browser.';
+  const hint = violation.trace.length === 0 ? '' : ' --test FILE makes a test of these steps.';
   return `${name}: ${what}: ${String(property).replace(/\s+/g, ' ')}
 
 ${trace === '' ? 'This is so at the start.' : trace}

@@ -3,8 +3,7 @@ import { createInterface } from 'node:readline';
 import { type HttpAddress, isHttpUrl, readHttpAddress } from '../host/http-address.ts';
 import { Feed } from '../trace/feed.ts';
 import { parseHeader, parseRecord } from '../trace/reader.ts';
-import { ActorRecorder, actorsHeader } from '../trace/xstate-actors.ts';
-import { findNodes, type LiveView, pageWith, takeMessages } from '../ui/inspect/index.ts';
+import { findNodes, pageWith } from '../ui/inspect/index.ts';
 import { UsageError, writing } from '../util/usage.ts';
 import { command, parse, port, tlsCaOption, tokenFileOption } from './command.ts';
 import { openView, untilInterrupted } from './observers.ts';
@@ -16,17 +15,11 @@ const INSPECT = command(
   'inspect',
   `Plays a recorded run in the browser, like a video: who leads, which nodes are down or cut off, and the messages on their way; below, each actor's chart, context and events. node, sim and test record a run with --trace FILE, and show it live with --inspect.
 
-With the HTTP addresses of nodes of "actorum serve", it shows the running cluster live. Each node sends everything that it does, which costs it some time; all of them together also show the messages between them.
-
-Without a file, it shows the XState actors of programs that use @statelyai/inspect, live. They need only another address: createWebSocketInspector({ url: 'ws://localhost:8080' }).`,
+With the HTTP addresses of nodes of "actorum serve", it shows the running cluster live. Each node sends everything that it does, which costs it some time; all of them together also show the messages between them.`,
 )
-  .usage('[options] [file | url...]')
+  .usage('[options] <file | url...>')
   .argument('[source...]')
-  .option(
-    '--port <n>',
-    'serve the page on this port of 127.0.0.1 (default: any that is free, and 8080 without a file)',
-    port,
-  )
+  .option('--port <n>', 'serve the page on this port of 127.0.0.1 (default: any that is free)', port)
   .option('--out <file>', 'write one HTML file that shows the run anywhere, without a server')
   .addOption(tokenFileOption())
   .addOption(tlsCaOption())
@@ -36,15 +29,11 @@ Without a file, it shows the XState actors of programs that use @statelyai/inspe
 Examples:
   npx actorum sim --seed 250 --trace run.jsonl && npx actorum inspect run.jsonl
   npx actorum inspect run.jsonl --out run.html
-  npx actorum inspect http://127.0.0.1:7070 http://127.0.0.1:7072
-  npx actorum inspect`,
+  npx actorum inspect http://127.0.0.1:7070 http://127.0.0.1:7072`,
   );
 
-/** The port that `@statelyai/inspect` uses without a setting. */
-const STATELY_PORT = 8080;
-
 /**
- * Shows a trace file, or the actors of other programs.
+ * Shows a trace file, or a running cluster.
  * @returns the exit code, when the page was written or the server was interrupted
  */
 export async function inspectCommand(args: readonly string[]): Promise<number> {
@@ -60,35 +49,24 @@ export async function inspectCommand(args: readonly string[]): Promise<number> {
       given.port ?? 0,
     );
   }
-  if (others.length > 0 || (file === undefined && out !== undefined)) {
+  if (file === undefined || others.length > 0) {
     throw new UsageError(
       `inspect takes one trace, not ${names.length}`,
       'try: npx actorum inspect run.jsonl',
     );
   }
-  const port = given.port ?? (file === undefined ? STATELY_PORT : 0);
-  let view: LiveView;
-  if (file === undefined) {
-    const recorder = new ActorRecorder((record) => view.feed.push(record));
-    view = await openView('--port', port, actorsHeader(), {
-      prepare: (server) => takeMessages(server, (message) => recorder.takeStately(message)),
-    });
-    const socket = `ws://localhost:${new URL(view.url).port}`;
-    warn(`${view.url} shows the actors of programs that connect to ${socket}; Ctrl-C ends`);
-  } else {
-    const read = await readTraceFile(file);
-    if (out !== undefined) {
-      const feed = new Feed(read.header);
-      await read.into(feed);
-      writing('--out', out, () => writeFileSync(out, pageWith(feed)));
-      process.stdout.write(`${out}\n`);
-      return 0;
-    }
-    view = await openView('--port', port, read.header);
-    await read.into(view.feed);
-    view.feed.end();
-    warn(`${view.url} shows ${file}; Ctrl-C ends`);
+  const read = await readTraceFile(file);
+  if (out !== undefined) {
+    const feed = new Feed(read.header);
+    await read.into(feed);
+    writing('--out', out, () => writeFileSync(out, pageWith(feed)));
+    process.stdout.write(`${out}\n`);
+    return 0;
   }
+  const view = await openView('--port', given.port ?? 0, read.header);
+  await read.into(view.feed);
+  view.feed.end();
+  warn(`${view.url} shows ${file}; Ctrl-C ends`);
   await untilInterrupted(process);
   await view.close();
   return 0;

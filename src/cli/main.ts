@@ -81,7 +81,7 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       exits: true,
     },
     inspect: {
-      summary: 'watch a running cluster, a recorded run or XState actors in the browser',
+      summary: 'watch a running cluster or a recorded run in the browser',
       load: async () => (await import('./inspect.ts')).inspectCommand,
     },
     play: {

@@ -9,7 +9,7 @@ import {
   type TraceRecord,
   type TraceSink,
 } from '../trace/format.ts';
-import type { LiveView, ViewOptions } from '../ui/inspect/index.ts';
+import type { LiveView } from '../ui/inspect/index.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { port as portNumber } from './command.ts';
 
@@ -138,14 +138,10 @@ export function untilInterrupted(signals: SignalSource): Promise<void> {
  * @param option the option with its port
  * @throws UsageError when the port is in use
  */
-export async function openView(
-  option: string,
-  port: number,
-  ...more: [TraceHeader, ViewOptions?]
-): Promise<LiveView> {
+export async function openView(option: string, port: number, header: TraceHeader): Promise<LiveView> {
   // Loaded only when it is needed, so that nodes start faster.
   const { openLiveView } = await partOfPackage(() => import('../ui/inspect/index.ts'));
-  return openLiveView(port, ...more).catch((error) => {
+  return openLiveView(port, header).catch((error) => {
     throw unservable(option, port, error);
   });
 }

@@ -14,8 +14,8 @@ export type TraceHeader = {
   readonly version: typeof TRACE_VERSION;
   /** The name and the version of the program that wrote the trace. */
   readonly program: string;
-  /** The command that produced the trace; `actors` for any XState actors, each of which is a node of its own. */
-  readonly ran: 'node' | 'serve' | 'sim' | 'test' | 'actors';
+  /** The command that produced the trace. */
+  readonly ran: 'node' | 'serve' | 'sim' | 'test';
   /** The command line that repeats the run, as far as it can be repeated. */
   readonly command: string;
   readonly seed: number;

@@ -81,11 +81,7 @@ function applyStep(world: World, record: StepRecord): void {
   const { actor, chart, state, event, t, context, changed } = record;
   const known = actors.get(actor);
   actors.delete(actor);
-  if (record.ended) {
-    // Without its last actor, a node is gone. This happens only to nodes that are a single actor.
-    if (actors.size === 0) world.nodes.delete(record.node);
-    return;
-  }
+  if (record.ended) return;
   actors.set(actor, {
     chart,
     state,

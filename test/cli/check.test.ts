@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
-import { inspectCommand } from '../../src/cli/inspect.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -79,14 +78,6 @@ describe('actorum check', () => {
       property: null,
       trace: [],
     });
-  });
-
-  it('writes a trace for the live view', async () => {
-    await run(file('lights.ts'), '--trace', file('lights.jsonl'));
-    const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-    expect(await inspectCommand([file('lights.jsonl'), '--out', file('lights.html')])).toBe(0);
-    written.mockRestore();
-    expect(readFileSync(file('lights.html'), 'utf8')).toContain('YOUR_TURN');
   });
 
   it.runIf(SOAK)('writes tests that fail until the system is fixed', async () => {

@@ -25,7 +25,6 @@ const TSC = resolve('node_modules/@typescript/native/bin/tsc');
 const USE = `import { accelerate } from 'actorum/accelerate';
 import { drawChart } from 'actorum/charts';
 import { connect } from 'actorum/client';
-import { inspector } from 'actorum/inspect';
 import { raftMachine } from 'actorum/machines';
 import { pathsOf } from 'actorum/testing';
 import { checkLinearizability } from 'actorum/verify';
@@ -36,7 +35,7 @@ const raft = createActor(accelerate(raftMachine), { input: { id: 'n1', voters: [
 export const term: number = raft.getSnapshot().context.term;
 const lamp = setup({ types: { events: {} as { type: 'press' } } }).createMachine({ on: { press: {} } });
 // @ts-expect-error: an accelerated machine keeps its types
-createActor(accelerate(lamp), { inspect: inspector() }).send({ type: 'push' });
+createActor(accelerate(lamp)).send({ type: 'push' });
 export const drawing: Promise<string> = drawChart(lamp, { overview: true });
 export const visits: Observable<number> = connect()
   .watch<number>('visits')
@@ -153,7 +152,7 @@ describe('the package, installed into an empty project,', () => {
   installed('has copies of packages only in the executable and the pages, and installs those, too', () => {
     const read = (name: string) => readFileSync(join(own, 'dist', name), 'utf8');
     // esbuild names the source of each part in a comment. The executable and the pages have no comments.
-    const sources = filesIn('dist', /(?<!inspector-browser)\.js$/).flatMap(
+    const sources = filesIn('dist', /\.js$/).flatMap(
       (name) => read(name).match(/^\/\/ \S+\.[cm]?[jt]s$/gm) ?? [],
     );
     expect(sources).toContain('// src/server/http.ts');

@@ -1,7 +1,5 @@
 import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { eventText as drawnText } from '../../runtime/introspection/labels.ts';
-import type { TraceSink } from '../../trace/format.ts';
-import { ActorRecorder } from '../../trace/xstate-actors.ts';
 import type { CheckResult } from './check.ts';
 import { jsonText, type Model, type Sent, snapshotText } from './model.ts';
 import type { TraceStep, Violation } from './result.ts';
@@ -129,53 +127,4 @@ it(${JSON.stringify(property)}, () => {
 ${body}
 });
 `;
-}
-
-/** The time between two steps in the live view. */
-const STEP_MS = 100;
-
-/** Records the trace for the live view, as if it had happened to XState actors. */
-export function recordTrace(model: Model, { violation, cycle }: CheckResult, sink: TraceSink): void {
-  if (violation === null) return;
-  let nowMs = 0;
-  const recorder = new ActorRecorder(sink, () => nowMs);
-  const refs = new Map(model.actors.map((name) => [name, refOf(name, violation.start.actors[name])]));
-  const take = (event: object) => recorder.take(event as Parameters<ActorRecorder['take']>[0]);
-  const show = (name: string, event: unknown, local: unknown) =>
-    take({ type: '@xstate.snapshot', actorRef: refs.get(name), event, snapshot: snapshotOf(model, local) });
-  for (const name of model.actors) {
-    take({ type: '@xstate.actor', actorRef: refs.get(name) });
-    show(name, { type: 'xstate.init' }, violation.start.actors[name]);
-  }
-  let before = violation.start;
-  for (const step of [...violation.trace, ...(cycle ?? [])]) {
-    const { actor, event, world } = step;
-    if (!refs.has(actor)) continue;
-    nowMs += STEP_MS;
-    const { from, by } = event as { readonly from?: string; readonly by?: string };
-    const shown = (event as { readonly type: string }).type.startsWith('actorum.')
-      ? { type: eventText(event, before.actors[actor]) }
-      : event;
-    take({
-      type: '@xstate.event',
-      actorRef: refs.get(actor),
-      sourceRef: refs.get(from ?? by ?? ''),
-      event: shown,
-    });
-    for (const name of [actor, ...alsoChanged(model, before, step)]) show(name, shown, world.actors[name]);
-    before = world;
-  }
-}
-
-function refOf(name: string, local: unknown): object {
-  const { snapshot } = local as { readonly snapshot?: { readonly machine?: object } };
-  return { sessionId: `actor ${name}`, id: name, logic: snapshot?.machine };
-}
-
-/** The snapshot of the actor's machine. An actor without one is shown by its description. */
-function snapshotOf(model: Model, local: unknown): object {
-  const { snapshot } = local as { readonly snapshot?: object };
-  return snapshot === undefined
-    ? { status: 'active', value: model.show(local), context: model.view(local) }
-    : { ...snapshot };
 }

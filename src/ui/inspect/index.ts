@@ -1,7 +1,7 @@
 import { pause } from '../../host/clock.ts';
 import { Feed } from '../../trace/feed.ts';
 import type { TraceHeader } from '../../trace/format.ts';
-import { readPage, type ServerOptions, startServer } from './server.ts';
+import { readPage, startServer } from './server.ts';
 
 /** A view of a run for browsers on this machine. */
 export type LiveView = {
@@ -13,8 +13,6 @@ export type LiveView = {
   close(): Promise<void>;
 };
 
-export type ViewOptions = Pick<ServerOptions, 'prepare'>;
-
 /** How long viewers have to receive the last records. */
 const FLUSH_MS = 300;
 
@@ -23,17 +21,12 @@ const FLUSH_MS = 300;
  * @param port 0 for any free port
  * @throws Error when the port is in use
  */
-export async function openLiveView(
-  port: number,
-  header: TraceHeader,
-  more: ViewOptions = {},
-): Promise<LiveView> {
+export async function openLiveView(port: number, header: TraceHeader): Promise<LiveView> {
   const feed = new Feed(header);
   const server = await startServer({
     feed,
     page: () => readPage(hasOwnCharts(header)),
     port,
-    ...more,
   });
   return {
     url: server.url,
@@ -64,9 +57,8 @@ export function pageWith(feed: Feed): string {
 
 export { Feed } from '../../trace/feed.ts';
 export { findNodes } from './cluster.ts';
-export { takeMessages } from './sockets.ts';
 
 /** Whether a run can contain machines of the user, which the page must draw itself. */
 function hasOwnCharts({ ran, command }: TraceHeader): boolean {
-  return ran === 'actors' || ran === 'serve' || command.includes('--actors');
+  return ran === 'serve' || command.includes('--actors');
 }

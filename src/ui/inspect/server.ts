@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { randomId } from '../../host/entropy.ts';
@@ -23,10 +23,6 @@ export type ServerOptions = {
   readonly page: () => string;
   /** 0 for any free port. */
   readonly port: number;
-  /** Whether the process may end while the server runs. */
-  readonly isBackground?: boolean;
-  /** Prepares the server before it listens. */
-  readonly prepare?: (server: Server) => void;
 };
 
 const HEADERS = {
@@ -44,7 +40,7 @@ const HEADERS = {
  * @throws Error when the port is in use
  */
 export async function startServer(options: ServerOptions): Promise<InspectServer> {
-  const { feed, page, port, prepare, isBackground } = options;
+  const { feed, page, port } = options;
   const home = feed === undefined ? '/' : `/${randomId()}${randomId()}/`;
   // Loaded only when it is needed, so that nodes start faster.
   const { createServer } = await import('node:http');
@@ -63,8 +59,6 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
       answer(response, status, 'text/plain').end(`${reason}\n`);
     }
   });
-  if (isBackground) server.unref().on('connection', (socket) => socket.unref());
-  prepare?.(server);
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
     server.listen(port, HOST, resolve);
@@ -80,11 +74,11 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
 }
 
 /** The names under which a browser on this machine reaches the server. */
-export function hostsOf(port: number): readonly string[] {
+function hostsOf(port: number): readonly string[] {
   return [`${HOST}:${port}`, `localhost:${port}`];
 }
 
-export function portOf(address: ReturnType<import('node:http').Server['address']>): number {
+function portOf(address: ReturnType<import('node:http').Server['address']>): number {
   return typeof address === 'object' && address !== null ? address.port : 0;
 }
 
@@ -108,12 +102,11 @@ function answer(response: ServerResponse, status: number, type: string): ServerR
 }
 
 /**
- * Reads the page. It is a module with three texts (`inspect-page.d.ts`), so that browsers can import it, too.
+ * Reads the page. Its script that draws charts is large, and is left out if possible.
  * @param draws whether the page can draw charts that are not ours
  */
 export function readPage(draws: boolean): string {
-  const file = join(packageRoot(fileURLToPath(import.meta.url)), 'dist/inspect-page.js');
-  const module = readFileSync(file, 'utf8');
-  const [start, drawing, end] = JSON.parse(module.slice(module.indexOf('['), module.lastIndexOf(']') + 1));
+  const file = join(packageRoot(fileURLToPath(import.meta.url)), 'dist/inspect-page.json');
+  const { start, drawing, end } = JSON.parse(readFileSync(file, 'utf8'));
   return start + (draws ? drawing : '') + end;
 }

@@ -65,7 +65,6 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/ui/console/clock.ts': 'it has the clock of a page',
       'src/testing/processes/': 'it runs real processes in real time',
       'src/testing/paths/coverage.ts': 'it has a clock that stands still',
-      'src/trace/xstate-actors.ts': 'it records other programs in real time',
     },
   },
   {

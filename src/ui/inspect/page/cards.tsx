@@ -4,19 +4,12 @@ import { tint } from './labels.ts';
 import { mainActorOf, statusesOf } from './node-status.ts';
 import { chosenActor, type Props } from './view.ts';
 
-/** The most cards. Of more actors, those are shown that exchange messages. */
-const MAX_CARDS = 60;
-
 /** A card for each node: its role, and its chart in small with the active states highlighted. */
 export function Cards(props: Props) {
   const { recording, player, setView } = props;
   const world = recording.worldAt(player.moment);
   const chosen = chosenActor(props, world).node;
-  const recent = recording.picture.nodesIn(player.ms - player.spanMs, player.ms, MAX_CARDS);
-  const nodes = recording.isOfActors ? recent.filter((node) => world.nodes.has(node)) : recent;
-  // A single actor is on the first screen already.
-  if (recording.isOfActors && nodes.length < 2) return null;
-  return statusesOf(world, nodes).map(({ name, role, text, isCutOff }) => {
+  return statusesOf(world, recording.picture.nodes).map(({ name, role, text, isCutOff }) => {
     const node = world.nodes.get(name);
     const [actor = null, main] = mainActorOf(node) ?? [];
     const { term, log, commitIndex } = (actor === 'raft' && main?.context) || {};

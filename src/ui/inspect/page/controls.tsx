@@ -1,6 +1,5 @@
 import { speedText, Transport, useKeys } from './playback-buttons.tsx';
 import { SPEEDS } from './player.ts';
-import { MESSAGE_MS } from './recording.ts';
 import { nextRecord } from './records.ts';
 import type { Props } from './view.ts';
 
@@ -11,19 +10,17 @@ export function Controls(props: Props) {
     Home: () => player.seek(0),
     End: () => player.follow(),
   });
-  // Actors of one process are shown in a time of their own.
-  const ms = recording.isOfActors ? (recording.recordAt(player.moment)?.t ?? 0) : player.ms;
   return (
     <div class="row">
       <Transport
         isPaused={player.mode === 'paused'}
-        news={recording.isOfActors ? 'change of a state' : 'fault or election'}
+        news="fault or election"
         toggle={() => player.toggle()}
         step={(direction) => step(props, direction)}
         jump={(direction) => player.jump(direction)}
       />
       <output data-moment={player.moment}>
-        <b>{(ms / 1000).toFixed(3)}</b> / {((recording.records.at(-1)?.t ?? 0) / 1000).toFixed(1)} s
+        <b>{(player.ms / 1000).toFixed(3)}</b> / {(recording.endMs / 1000).toFixed(1)} s
       </output>
       <label class="quiet">
         speed{' '}
@@ -33,7 +30,7 @@ export function Controls(props: Props) {
         >
           {SPEEDS.map((speed) => (
             <option key={speed} value={String(speed)}>
-              {recording.isOfActors ? `${(speed * 1000) / MESSAGE_MS} events a second` : speedText(speed)}
+              {speedText(speed)}
             </option>
           ))}
         </select>

@@ -4,15 +4,13 @@ import { describe, findRecords, MAX_SEARCHED } from './records.ts';
 import type { Filter, Props } from './view.ts';
 
 const CHOICES = { steps: 'steps', messages: 'messages', faults: 'faults', all: 'routine' } as const;
-/** The actors of one process have no faults, and a step for each message. */
-const CHOICES_FOR_ACTORS = { all: 'messages' } as const;
 
 /** The records up to the current moment, the latest first. A click on one of them shows its moment. */
 export function Events({ recording, player, view, setView }: Props) {
   const { filter } = view;
   const { found, searchedAll } = findRecords(recording, player.moment, filter);
   const set = (patch: Partial<Filter>) => setView({ filter: { ...filter, ...patch } });
-  const choices = Object.entries(recording.isOfActors ? CHOICES_FOR_ACTORS : CHOICES);
+  const choices = Object.entries(CHOICES);
   return (
     <section class="panel events-panel">
       <header class="row">

@@ -6,7 +6,7 @@ type BarProps = { readonly recording: Recording; readonly open: (file: File) => 
 
 /** The command and the seed of the run, its verdict, and notes on missing records. */
 export function Bar({ recording, open }: BarProps) {
-  const { header, isLive, isOfActors, before, missed, problems } = recording;
+  const { header, isLive, before, missed, problems } = recording;
   const notes = [
     ...(before > 0 ? [`${formatNumber(before)} older records were dropped: memory is bounded.`] : []),
     ...(missed > 0
@@ -22,7 +22,7 @@ export function Bar({ recording, open }: BarProps) {
         {header === null ? null : (
           <>
             <span class="chip">{header.ran}</span>
-            {isOfActors || header.ran === 'serve' ? null : (
+            {header.ran === 'serve' ? null : (
               <span class="quiet" title={header.command}>
                 seed {header.seed}
               </span>

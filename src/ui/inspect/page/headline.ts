@@ -3,20 +3,9 @@ import { counted } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
 import { isCut, type NodeStatus, statusesOf } from './node-status.ts';
 
-/** `n1`, `n1 and n2`, `n1, n2 and n3`. */
-
-/**
- * The current moment in one sentence. Of a cluster: the leader, and the nodes that are down, paused or cut off. Of
- * the actors of one process: the state of the chosen one.
- */
-export function headlineOf(world: World, chosen?: string): string {
+/** The current moment in one sentence: the leader, and the nodes that are down, paused or cut off. */
+export function headlineOf(world: World): string {
   const statuses = statusesOf(world, [...world.nodes.keys()]);
-  if (chosen !== undefined) {
-    const { text = 'not running' } = statuses.find(({ name }) => name === chosen) ?? {};
-    const others = statuses.filter(({ name }) => name !== chosen).length;
-    const is = /^[a-z ]+$/.test(text) ? 'is' : 'is in';
-    return `${chosen} ${is} ${text}${others === 0 ? '' : `, with ${counted(others, 'other actor')}`}.`;
-  }
   const facts = [
     opaqueNodesOf(world) ?? leadershipOf(statuses),
     problemOf(statuses, ({ role }) => role === 'down', 'down'),

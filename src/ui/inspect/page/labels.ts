@@ -5,8 +5,7 @@ import { activeIds } from '../../../trace/world.ts';
 
 /** The innermost active states: `leader.serving`, or `bold.on, italic.off` in parallel states. */
 export function stateText(chart: string, state: StateValue): string {
-  // Other actors than machines have no chart.
-  const ids = chart === '' ? [] : activeIds(chart, state).slice(1);
+  const ids = activeIds(chart, state).slice(1);
   const inner = ids.filter((id) => !ids.some((other) => other.startsWith(`${id}.`)));
   return inner.map((id) => id.slice(chart.length + 1)).join(', ');
 }
@@ -24,11 +23,6 @@ export function eventText(type: string): string {
 /** The style of an element in the colour of a role or of a group of messages. */
 export function tint(name: string): { readonly [property: string]: string } {
   return { '--c': `var(--${name}, var(--other))` };
-}
-
-/** The name of a sender or receiver. Events that come from no actor have none. */
-export function senderText(name: string): string {
-  return name === '' ? 'outside' : name;
 }
 
 /** JSON without quotes around names, and with spaces for line breaks. */

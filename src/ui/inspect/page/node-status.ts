@@ -1,7 +1,6 @@
 import { greatest } from 'd3-array';
 import { SERVICE_NAMES } from '../../../trace/format.ts';
 import { type ActorView, activeIds, type NodeView, type World } from '../../../trace/world.ts';
-import { stateText } from './labels.ts';
 
 /** The state of a node at one moment, for pictures, cards and the headline. */
 export type NodeStatus = {
@@ -24,8 +23,6 @@ export type Role =
   | 'down'
   | 'paused'
   | 'starting'
-  /** A single actor that has ended. */
-  | 'gone'
   /** A node without elections, as in the conflict store. */
   | 'other';
 
@@ -36,9 +33,7 @@ export function statusesOf(world: World, nodes: readonly string[]): NodeStatus[]
       return { name, role: 'other', text: 'service', term: null, isCutOff: false };
     const node = world.nodes.get(name);
     const role = roleOf(node, termOf(node) === termOf(world.nodes.get(leader ?? name)));
-    const single = node?.actors.get('');
-    const state = single === undefined ? '' : stateText(single.chart, single.state);
-    const text = state || (role === 'other' ? 'running' : role.replace('-', ' '));
+    const text = role === 'other' ? 'running' : role.replace('-', ' ');
     return { name, role, text, term: termOf(node), isCutOff: isCutOff(world, name) };
   });
 }

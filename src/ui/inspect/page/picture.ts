@@ -2,7 +2,6 @@ import { bisector } from 'd3-array';
 import { SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
 import type { World } from '../../../trace/world.ts';
 import { messageText } from '../../../util/html/messages.ts';
-import { eventText, stateText } from './labels.ts';
 import { isDurable, type Role, roleOf, termOf } from './node-status.ts';
 
 /** A message, as the pictures of a run need it. */
@@ -25,17 +24,10 @@ export type Arrow = {
 };
 
 /** The role of a node from `t` on. */
-export type Phase = {
-  readonly t: number;
-  readonly role: Role;
-  /** Its term, or the states of a single actor. */
-  readonly state: string;
-  /** The part of `state` that is new. */
-  readonly label: string;
-};
+export type Phase = { readonly t: number; readonly role: Role };
 
 export type Band = { readonly fromMs: number; toMs: number | null };
-/** An election, a fault or a change of an actor's state, to which the player can jump. */
+/** An election or a fault, to which the player can jump. */
 export type News = { readonly t: number; readonly text: string; readonly isElection: boolean };
 
 /** The name of the column that all clients share. */
@@ -45,8 +37,6 @@ const SAMPLE = 99;
 
 export class Picture {
   readonly nodes: string[];
-  /** Whether each node is a single actor. */
-  readonly isOfActors: boolean;
   /** In the order in which they were sent (or, if that is not known, arrived). */
   arrows: Arrow[] = [];
   /** All types of messages so far. */
@@ -61,21 +51,20 @@ export class Picture {
   readonly #unanswered = new Set<string>();
   readonly #byId = new Map<number, Arrow>();
 
-  constructor(nodes: readonly string[], isOfActors = false) {
+  constructor(nodes: readonly string[]) {
     this.nodes = [...nodes];
-    this.isOfActors = isOfActors;
   }
 
   /**
    * Adds a record.
-   * @param t the time at which the page shows it
    * @param world the state of the cluster after it
    */
-  add(record: TraceRecord, t: number, world: World): void {
+  add(record: TraceRecord, world: World): void {
+    const { t } = record;
     switch (record.kind) {
       case 'step':
         if (isDurable(record.chart)) this.firstDurableMs ??= t;
-        return this.#see(record.node, t, world, record.event.type);
+        return this.#see(record.node, t, world);
       case 'send':
         if (world.nodes.get(record.from)?.isOpaque) this.#see(record.from, t, world);
         if (SERVICE_NAMES.includes(record.to)) this.#see(record.to, t, world);
@@ -85,8 +74,7 @@ export class Picture {
         if (known !== undefined) known.receivedMs.push(t);
         else if (record.from !== undefined && record.to !== undefined) {
           const { id, from, to, body } = record;
-          // Within one process, a message arrives when it is sent.
-          this.#addArrow({ id, from, to }, body, { sentMs: this.isOfActors ? t : null, receivedMs: [t] });
+          this.#addArrow({ id, from, to }, body, { sentMs: null, receivedMs: [t] });
         }
         return;
       }
@@ -107,24 +95,10 @@ export class Picture {
   }
 
   /** Begins after missing records, with the roles of the nodes in `world`. */
-  begin(world: World, t: number): void {
+  begin(world: World): void {
+    const { t } = world;
     if (Object.keys(world.charts).some(isDurable)) this.firstDurableMs ??= t;
     for (const node of world.nodes.keys()) this.#see(node, t, world);
-  }
-
-  /** The nodes to draw for a period: of single actors only those that live in it, and at most `most`. */
-  nodesIn(fromMs: number, toMs: number, most: number): readonly string[] {
-    if (!this.isOfActors) return this.nodes;
-    // The phases of the period, and the one before it.
-    const living = this.nodes.filter((node) =>
-      this.phases.get(node)?.some(({ t, role }, index, phases) => {
-        const until = phases[index + 1]?.t ?? Number.POSITIVE_INFINITY;
-        return role !== 'gone' && t <= toMs && until >= fromMs;
-      }),
-    );
-    if (living.length <= most) return living;
-    const busy = new Set(this.arrowsIn(fromMs, toMs).flatMap(({ from, to }) => [from, to]));
-    return living.filter((node, index) => index === 0 || busy.has(node)).slice(0, most);
   }
 
   forgetBefore(t: number): void {
@@ -133,11 +107,6 @@ export class Picture {
     for (const phases of this.phases.values()) {
       const first = phases.findLastIndex((phase) => phase.t <= t);
       if (first > 0) phases.splice(0, first);
-    }
-    for (const [node, phases] of this.phases) {
-      if (phases.length > 1 || phases[0]?.role !== 'gone') continue;
-      this.phases.delete(node);
-      this.nodes.splice(this.nodes.indexOf(node), 1);
     }
     this.bands = this.bands.filter(({ toMs }) => toMs === null || toMs >= t);
     this.news = this.news.filter((news) => news.t >= t);
@@ -214,39 +183,21 @@ export class Picture {
     }
   }
 
-  /** Begins a phase if the role or the state of a node has changed. */
-  #see(node: string, t: number, world: World, event = ''): void {
+  /** Begins a phase if the role of a node has changed. */
+  #see(node: string, t: number, world: World): void {
     if (!this.nodes.includes(node)) this.nodes.push(node);
     const view = world.nodes.get(node);
     const phases = this.phases.get(node) ?? [];
-    const last = phases.at(-1);
-    const role = SERVICE_NAMES.includes(node) ? 'other' : view === undefined ? 'gone' : roleOf(view, true);
-    const single = view?.actors.get('');
-    const term = termOf(view);
-    const known = term === null ? last?.state : `term ${term}`;
-    const state = single === undefined ? (known ?? '') : stateText(single.chart, single.state);
-    if (last?.role === role && last.state === state) return;
-    const label = without(state, last?.state);
-    phases.push({ t, role, state, label });
+    const lastRole = phases.at(-1)?.role;
+    const role = SERVICE_NAMES.includes(node) ? 'other' : roleOf(view, true);
+    if (role === lastRole) return;
+    phases.push({ t, role });
     this.phases.set(node, phases);
     // A viewer that attaches to a running cluster meets its leader without an election.
-    if (role === 'leader' && (last?.role === 'follower' || last?.role === 'candidate')) {
-      this.news.push({ t, text: `${node} was elected leader of ${state}`, isElection: true });
-    } else if (single !== undefined && label !== '') {
-      const left = without(last?.state ?? '', state);
-      const text = `${node}: ${left === '' ? '' : `${left} → `}${label} (${eventText(event)})`;
-      this.news.push({ t, text, isElection: false });
+    if (role === 'leader' && (lastRole === 'follower' || lastRole === 'candidate')) {
+      this.news.push({ t, text: `${node} was elected leader of term ${termOf(view)}`, isElection: true });
     }
   }
-}
-
-/** The states that are not among others. */
-function without(states: string, others = ''): string {
-  const known = others.split(', ');
-  return states
-    .split(', ')
-    .filter((state) => !known.includes(state))
-    .join(', ');
 }
 
 /** The time at which a message was sent; if that is not known, when it arrived. */
@@ -267,6 +218,5 @@ export function familyOf(type: string): string {
   if (type.startsWith('vote.') || type.startsWith('prevote.') || type.startsWith('campaign.')) return 'vote';
   if (type.startsWith('forward.')) return 'forward';
   if (type.startsWith('gossip.')) return 'gossip';
-  if (type.startsWith('xstate.') && !type.startsWith('xstate.error.')) return 'forward';
   return /error/.test(type) ? 'refusal' : 'client';
 }

@@ -164,7 +164,7 @@ export class Player {
       this.#isPlaced = false;
       this.#wasPlayed = recording.isLive;
       this.mode = recording.isLive ? 'live' : 'paused';
-      this.speed = recording.isOfActors ? 0.2 : 1;
+      this.speed = 1;
     }
     if (this.mode === 'live' && recording.ended) this.follow();
     if (this.moment < recording.before) this.#goTo(this.#recording.startMs);

@@ -1,4 +1,4 @@
-import { bisectRight } from 'd3-array';
+import { bisector } from 'd3-array';
 import type { TraceHeader, TraceRecord } from '../../../trace/format.ts';
 import { apply, copyOf, emptyWorld, type World } from '../../../trace/world.ts';
 import { Picture } from './picture.ts';
@@ -10,8 +10,6 @@ export const MAX_RECORDS = 150_000;
  * at most this many records.
  */
 const KEYFRAME_EVERY = 256;
-/** The time from one message to the next, in a run of actors within one process. */
-export const MESSAGE_MS = 200;
 
 /**
  * The records of a run, and the state of the cluster at each of them. A moment is the number of records up to it,
@@ -32,11 +30,6 @@ export class Recording {
   /** The errors in the records, one sentence each. */
   problems: string[] = [];
   records: TraceRecord[] = [];
-  /**
-   * The time at which the page shows each record. In a cluster, it is the time of the record. The actors of one process
-   * exchange several messages in a microsecond, and then wait for seconds. So each of their messages gets the same time.
-   */
-  #times: number[] = [];
   picture = new Picture([]);
   readonly #maxRecords: number;
   #world: World = emptyWorld([]);
@@ -47,11 +40,6 @@ export class Recording {
     this.#maxRecords = maxRecords;
   }
 
-  /** Whether this is a run of XState actors in one process, and not of a cluster. */
-  get isOfActors(): boolean {
-    return this.header?.ran === 'actors';
-  }
-
   /** The latest moment. */
   get end(): number {
     return this.before + this.records.length;
@@ -59,11 +47,11 @@ export class Recording {
 
   /** The times of the first and the last record. */
   get startMs(): number {
-    return this.#times[0] ?? 0;
+    return this.records[0]?.t ?? 0;
   }
 
   get endMs(): number {
-    return this.#times.at(-1) ?? 0;
+    return this.records.at(-1)?.t ?? 0;
   }
 
   /** The latest state of the cluster. */
@@ -79,25 +67,23 @@ export class Recording {
     this.missed = 0;
     this.ended = false;
     this.problems = [];
-    this.picture = new Picture(header.nodes, this.isOfActors);
+    this.picture = new Picture(header.nodes);
     this.#restart(0, emptyWorld(header.nodes));
   }
 
   /** Continues after a gap, with the state of the cluster behind it. */
   rebase(before: number, missed: number, world: World): void {
     this.missed += missed;
-    this.picture = new Picture([...world.nodes.keys()], this.isOfActors);
-    this.picture.begin(world, this.isOfActors ? 0 : world.t);
+    this.picture = new Picture([...world.nodes.keys()]);
+    this.picture.begin(world);
     this.#restart(before, world);
   }
 
   append(record: TraceRecord): void {
     if (this.records.length % KEYFRAME_EVERY === 0) this.#keyframes.push(copyOf(this.#world));
-    const t = this.isOfActors ? this.endMs + (record.kind === 'receive' ? MESSAGE_MS : 0) : record.t;
     this.records.push(record);
-    this.#times.push(t);
     apply(this.#world, record);
-    this.picture.add(record, t, this.#world);
+    this.picture.add(record, this.#world);
     if (this.records.length > this.#maxRecords) this.#evict();
     this.version += 1;
   }
@@ -120,7 +106,7 @@ export class Recording {
 
   /** The time at which a moment is shown. */
   timeAt(moment: number): number {
-    return this.#times[moment - this.before - 1] ?? this.startMs;
+    return this.recordAt(moment)?.t ?? this.startMs;
   }
 
   /** The state of the cluster at a moment. The caller must not change it. */
@@ -143,13 +129,12 @@ export class Recording {
 
   /** The latest moment that is not after a time. */
   momentAt(t: number): number {
-    return this.before + bisectRight(this.#times, t);
+    return this.before + bisector((record: TraceRecord) => record.t).right(this.records, t);
   }
 
   #restart(before: number, world: World): void {
     this.before = before;
     this.records = [];
-    this.#times = [];
     this.#keyframes = [];
     this.#near = null;
     this.#world = copyOf(world);
@@ -160,7 +145,6 @@ export class Recording {
     const frames = Math.ceil(this.#maxRecords / 10 / KEYFRAME_EVERY);
     const count = frames * KEYFRAME_EVERY;
     this.records.splice(0, count);
-    this.#times.splice(0, count);
     this.#keyframes.splice(0, frames);
     this.before += count;
     this.#near = null;

@@ -1,6 +1,6 @@
 import type { TraceRecord } from '../../../trace/format.ts';
 import { activeIds } from '../../../trace/world.ts';
-import { eventText, senderText, stateText } from './labels.ts';
+import { eventText, stateText } from './labels.ts';
 import { isHeartbeat, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
 import type { Filter } from './view.ts';
@@ -31,7 +31,7 @@ export function describe(record: TraceRecord, picture: Picture): Described {
     case 'receive':
     case 'lost': {
       const { from = '?', to = '?', type = '' } = picture.arrowOf(record.id) ?? {};
-      const way = `${senderText(from)} → ${senderText(to)}`;
+      const way = `${from} → ${to}`;
       if (record.kind === 'lost') return [way, `${type} lost`, record.why, 'lost'];
       return [way, eventText(type), record.kind === 'send' ? 'sent' : 'arrived', 'append'];
     }
@@ -89,8 +89,6 @@ function passes(record: TraceRecord, picture: Picture, filter: Filter, words: re
   } else if (kind === 'send' || kind === 'receive') {
     // A `receive` record without `from` belongs to a `send` record, which is listed.
     if (!filter.messages || (kind === 'receive' && record.from === undefined)) return false;
-    // An actor of the same process handles each message at once, which is a step.
-    if (!filter.all && picture.isOfActors) return false;
     if (!filter.all && isHeartbeat(record.body)) return false;
   } else if (kind === 'lost') {
     if (!filter.messages || (!filter.all && picture.arrowOf(record.id)?.isHeartbeat)) return false;

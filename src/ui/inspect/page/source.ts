@@ -5,7 +5,7 @@ import { type WorldJson, worldFromJson } from '../../../trace/world.ts';
 import type { Recording } from './recording.ts';
 
 /**
- * The sources of a recording: a server, a file, the page itself, or another window. All of them send JSON lines: the
+ * The sources of a recording: a server, a file, or the page itself. All of them send JSON lines: the
  * header, the records, `{"before":…}` with the state of the cluster after a gap, and `{"end":true}`.
  */
 

@@ -14,40 +14,35 @@ import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
 const MIN_VISIBLE_SHARE = 0.15;
 
 /**
- * The first screen: the state of the cluster in a sentence and a picture, and the controls of the player. In place
- * of a cluster, single actors have the chart of one of them.
+ * The first screen: the state of the cluster in a sentence and a picture, and the controls of the player.
  */
 export function Stage(props: Props) {
   const { recording, player, view, setView } = props;
   useMoves(player);
   const { picture } = recording;
   const world = recording.worldAt(player.moment);
-  if (recording.header === null || (recording.isOfActors && recording.end === 0)) return <Welcome />;
+  if (recording.header === null) return <Welcome />;
   return (
     <section class="stage">
       <div class="headline">
-        {recording.isOfActors ? null : (
-          <button
-            type="button"
-            aria-expanded={hasDetails(props)}
-            onClick={() => setView({ wantsDetails: !hasDetails(props) })}
-          >
-            {hasDetails(props) ? 'Hide details' : 'Show details'}
-          </button>
-        )}
-        <h2>{headlineOf(world, recording.isOfActors ? chosenActor(props, world).node : undefined)}</h2>
+        <button
+          type="button"
+          aria-expanded={hasDetails(props)}
+          onClick={() => setView({ wantsDetails: !hasDetails(props) })}
+        >
+          {hasDetails(props) ? 'Hide details' : 'Show details'}
+        </button>
+        <h2>{headlineOf(world)}</h2>
         <p class="quiet">{latestNews(picture, player.ms)}</p>
       </div>
       <div class="pictures">
-        {recording.isOfActors ? null : (
-          <Cluster
-            world={world}
-            nodes={picture.nodes}
-            flights={flightsAt(picture, player.ms, MIN_VISIBLE_SHARE * player.spanMs)}
-            chosen={view.node}
-            choose={(node) => setView({ node, actor: null, wantsDetails: true })}
-          />
-        )}
+        <Cluster
+          world={world}
+          nodes={picture.nodes}
+          flights={flightsAt(picture, player.ms, MIN_VISIBLE_SHARE * player.spanMs)}
+          chosen={view.node}
+          choose={(node) => setView({ node, actor: null, wantsDetails: true })}
+        />
         {hasUserCharts(recording) ? (
           <Throttled player={player} class="picture">
             {() => <Chart {...chosenActor(props, recording.worldAt(player.moment))} setView={setView} />}
@@ -68,10 +63,10 @@ export function Stage(props: Props) {
   );
 }
 
-function latestNews({ news, isOfActors }: Picture, ms: number): string {
+function latestNews({ news }: Picture, ms: number): string {
   const latest = news.findLast(({ t }) => t <= ms);
   if (latest === undefined) return '';
-  return isOfActors ? latest.text : `${formatSeconds(ms - latest.t, 2)} ago: ${latest.text}`;
+  return `${formatSeconds(ms - latest.t, 2)} ago: ${latest.text}`;
 }
 
 function Welcome() {
@@ -79,8 +74,8 @@ function Welcome() {
     <div class="welcome">
       <h1>Nothing runs yet</h1>
       <p class="quiet">
-        Start a program whose actors are inspected. Or open a trace, a file that{' '}
-        <code>npx actorum sim --trace run.jsonl</code>, <code>test</code> or <code>node</code> has written.
+        Open a trace, a file that <code>npx actorum sim --trace run.jsonl</code>, <code>test</code> or{' '}
+        <code>node</code> has written.
       </p>
     </div>
   );
@@ -95,7 +90,7 @@ function Legend(props: Props) {
   if (families.length > 0) families.push('lost');
   return (
     <div class="legend row quiet">
-      {(picture.isOfActors ? [] : families).map((name) => (
+      {families.map((name) => (
         <span key={name}>
           <i style={{ background: `var(--${name})` }} />
           {name}

@@ -5,27 +5,22 @@ import { tint } from './labels.ts';
 import type { Props } from './view.ts';
 
 const LANE = 13;
-/** The space below for the times, and on the left for the names of nodes or of actors, in pixels. */
+/** The space below for the times, and on the left for the names of nodes, in pixels. */
 const SCALE = 16;
-const LABEL = { node: 34, longName: 50, actor: 102 } as const;
-/** The most actors in the overview, and the most letters of their names. */
-const MOST = 12;
+const LABEL = { node: 34, longName: 50 } as const;
+/** The most letters of a node's name. */
+const MAX_LETTERS = 12;
 
 /**
  * An overview of the whole run: the leaders, the nodes that were down, and the partitions. Dragging goes to another
  * time.
  */
-export function Timeline(props: Props) {
-  const { recording, player } = props;
+export function Timeline({ recording, player }: Props) {
   const { ref, size } = useSize<HTMLDivElement>();
-  const { picture, startMs, isOfActors } = recording;
+  const { picture, startMs } = recording;
   const endMs = Math.max(recording.endMs, startMs + 1);
-  const nodes = picture.nodesIn(player.ms - player.spanMs, player.ms, MOST);
-  const label = isOfActors
-    ? LABEL.actor
-    : picture.nodes.some(({ length }) => length > 4)
-      ? LABEL.longName
-      : LABEL.node;
+  const { nodes } = picture;
+  const label = nodes.some(({ length }) => length > 4) ? LABEL.longName : LABEL.node;
   const height = Math.max(1, nodes.length) * LANE + 3;
   const width = Math.max(1, size.width - label);
   const xOf = (t: number) => label + (Math.max(0, t - startMs) / (endMs - startMs)) * width;
@@ -49,10 +44,10 @@ export function Timeline(props: Props) {
           return (
             <g key={node} transform={`translate(0 ${8 + lane * LANE})`}>
               <text class="node-name" x={label - 8} y={4}>
-                {node.slice(0, MOST)}
+                {node.slice(0, MAX_LETTERS)}
               </text>
               {phases.map(({ t, role }, place) => {
-                const end = xOf(phases[place + 1]?.t ?? endMs) - (isOfActors ? 1 : 0);
+                const end = xOf(phases[place + 1]?.t ?? endMs);
                 return (
                   <path key={place} class={`lane ${role}`} style={tint(role)} d={`M${xOf(t)} 0H${end}`} />
                 );
@@ -60,7 +55,7 @@ export function Timeline(props: Props) {
             </g>
           );
         })}
-        {(isOfActors ? [] : ticksOf(startMs, endMs, width / 80)).map((t) => (
+        {ticksOf(startMs, endMs, width / 80).map((t) => (
           <text key={t} x={Math.min(xOf(t), size.width - 18)} y={height + SCALE - 4}>
             {timeText(t, endMs - startMs)}
           </text>

@@ -41,13 +41,13 @@ export type Props = {
 };
 
 /** Whether the run has charts of the user. Then the chart is on the first screen. */
-export function hasUserCharts({ isOfActors, picture }: Recording): boolean {
-  return isOfActors || picture.firstDurableMs !== null;
+export function hasUserCharts({ picture }: Recording): boolean {
+  return picture.firstDurableMs !== null;
 }
 
-/** Whether the diagram, the charts and the events are shown. Single actors have no other picture. */
+/** Whether the diagram, the charts and the events are shown. */
 export function hasDetails({ recording, view }: Props): boolean {
-  return recording.isOfActors || (view.wantsDetails ?? hasUserCharts(recording));
+  return view.wantsDetails ?? hasUserCharts(recording);
 }
 
 /** The actor that is shown in detail, with its node; undefined when it does not live at this moment. */
