@@ -99,7 +99,7 @@ function describeEnd({ shown, anomalies, events }: Story, node: string): Note {
 }
 
 function listVersions({ versions }: Pick<StoryEvent, 'versions'>): string {
-  return versions.map(({ id }) => id).join(', ') || 'nothing';
+  return versions.map(({ id }) => id).join(', ') || 'no value';
 }
 
 /** @param kind CSS classes */

@@ -51,8 +51,8 @@ const ROW_HEIGHT = 20;
 const HEAD_HEIGHT = 30;
 const TIMES_WIDTH = 70;
 const LETTER_WIDTH = 7.3;
-const MIN_LANE_WIDTH = 40;
-const MAX_LANE_WIDTH = 60;
+const LANE_WIDTH = 46;
+const MAX_NAME_LETTERS = 7;
 /** A narrow room gets longer texts than it can show. */
 const MIN_LETTERS = 32;
 const MAX_LETTERS = 96;
@@ -61,10 +61,8 @@ const STROKE = { fill: 'none', stroke: 'currentColor', 'stroke-width': 1.4 };
 const DASHES = '4 3';
 
 export function drawLamport({ lanes, entries, formatTime, room }: Diagram): Drawing {
-  const longestName = Math.max(0, ...lanes.map(({ length }) => length));
-  const laneWidth = Math.max(MIN_LANE_WIDTH, Math.min(MAX_LANE_WIDTH, (longestName + 1) * LETTER_WIDTH));
-  const right = TIMES_WIDTH + lanes.length * laneWidth;
-  const x = (lane: string) => TIMES_WIDTH + (lanes.indexOf(lane) + 0.5) * laneWidth;
+  const right = TIMES_WIDTH + lanes.length * LANE_WIDTH;
+  const x = (lane: string) => TIMES_WIDTH + (lanes.indexOf(lane) + 0.5) * LANE_WIDTH;
   const y = (index: number) => HEAD_HEIGHT + (index + 0.5) * ROW_HEIGHT;
   const { width: roomWidth = Infinity, height: roomHeight = Infinity } = room ?? {};
   const maxRows = Math.max(1, Math.floor((roomHeight - y(0)) / ROW_HEIGHT));
@@ -100,7 +98,7 @@ export function drawLamport({ lanes, entries, formatTime, room }: Diagram): Draw
   const drawnLanes = lanes.map(
     (lane) =>
       line(x(lane), HEAD_HEIGHT - 6, x(lane), height, { class: 'lifeline', 'stroke-width': 2 }) +
-      text(x(lane), HEAD_HEIGHT - 12, shortened(lane, Math.floor(laneWidth / 7)), 'row-name', 'middle'),
+      text(x(lane), HEAD_HEIGHT - 12, shortened(lane, MAX_NAME_LETTERS), 'row-name', 'middle'),
   );
   return {
     width: right + 10 + Math.max(0, ...labels.map(({ length }) => length)) * LETTER_WIDTH,

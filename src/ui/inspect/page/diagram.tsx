@@ -39,14 +39,14 @@ export function Diagram({ recording, player, view }: Props) {
   );
 }
 
-/** A message as far as its fate is known at `nowMs`. */
+/** A message as far as its outcome is known at `nowMs`. */
 function toMessage(arrow: Arrow, picture: Picture, nowMs: number): Message {
   const { from, to, type, text } = arrow;
   const timeMs = beganMs(arrow);
   const arrivedMs = arrow.receivedMs.find((t) => t <= nowMs) ?? null;
   const lost = arrivedMs === null && arrow.lost !== null && arrow.lost.t <= nowMs ? arrow.lost : null;
-  // The short text of a client's message would repeat its type.
-  const about = type.includes('.') ? `${type} ${text}`.trimEnd() : type;
+  // The short text of other messages would repeat their type.
+  const about = /^append|vote\.response/.test(type) ? `${type} ${text}`.trimEnd() : type;
   const words = `${from} → ${to} ${about}${lost === null ? '' : ` (lost: ${lost.why})`}`;
   const isTimed = arrivedMs !== null && arrow.sentMs !== null;
   return {
