@@ -17,7 +17,6 @@ import { createReceiver, LINE_LIMIT_BYTES, type Line } from '../protocol/receive
 import type { LeaderChange } from '../replica/replica.ts';
 import { type Disk, FAILURE_DETECTOR_TIMERS } from '../runtime/ports.ts';
 import { stepWithStockXState } from '../runtime/step.ts';
-import { Tracer } from '../trace/tracer.ts';
 import { numberOption, oneOf, UsageError } from '../util/usage.ts';
 import { choice, command, integer, number, parse, seed } from './command.ts';
 import {
@@ -190,8 +189,8 @@ async function serveWatched(options: NodeCommandOptions, watched: Watched, log: 
   const run = { ran: 'node', command, seed, nodes: [], time: 'real', startedAtMs } as const;
   // The address of the page is always printed, whatever the log level.
   const observers = await openObservers(watched, run, warnAs('node'));
-  const tracer = new Tracer(observers.sink, () => monotonicMs() - startMs);
-  const code = await serve(options, log, new NodeTracer(tracer, { messages: !watched.carriesMessages }));
+  const tracer = observers.createTracer(() => monotonicMs() - startMs);
+  const code = await serve(options, log, new NodeTracer(tracer, { messages: watched.wantsMessages }));
   await observers.close();
   return code;
 }

@@ -9,6 +9,7 @@ import {
   type TraceRecord,
   type TraceSink,
 } from '../trace/format.ts';
+import { Tracer } from '../trace/tracer.ts';
 import type { LiveView } from '../ui/inspect/index.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { port as portNumber } from './command.ts';
@@ -40,8 +41,8 @@ export type Watched = {
   readonly inspect: number | null;
   /** The WebSocket server that receives the messages of `@statelyai/inspect`. */
   readonly inspectUrl: string | null;
-  /** True if the reader of the trace also carries the messages between the nodes. It then records them itself. */
-  readonly carriesMessages: boolean;
+  /** Whether a node records its messages. Stately shows none, and `actorum test` records those that it carries. */
+  readonly wantsMessages: boolean;
 };
 
 /**
@@ -63,13 +64,15 @@ export function readObservers({ trace, inspect, inspectUrl }: Given): Watched | 
     trace: trace ?? null,
     inspect: inspect === true ? 0 : (inspect ?? null),
     inspectUrl: inspectUrl ?? null,
-    carriesMessages: trace !== undefined && DESCRIPTOR.test(trace),
+    wantsMessages: trace === undefined ? inspect !== undefined : !DESCRIPTOR.test(trace),
   };
 }
 
 export type Observers = {
   /** Takes each record as it happens. */
   readonly sink: TraceSink;
+  /** A tracer for the node of this process. @param nowMs milliseconds since the run began */
+  createTracer(nowMs: () => number): Tracer;
   /** Keeps the live view open until the user interrupts the process. Returns at once when there is none. */
   linger(signals: SignalSource): Promise<void>;
   /** Writes all buffered records, and closes the live view and the WebSocket. */
@@ -105,11 +108,16 @@ export async function openObservers(
   const view = inspect === null ? null : await openView('--inspect', inspect, header);
   if (view !== null) tell(`live view: ${view.url}`);
   const stately = inspectUrl === null ? null : await openStately(inspectUrl, header, tell);
+  const sink: TraceSink = (record) => {
+    stately?.push(record);
+    view?.feed.push(record);
+    return write === null || write(record);
+  };
   return {
-    sink(record) {
-      stately?.push(record);
-      view?.feed.push(record);
-      return write === null || write(record);
+    sink,
+    createTracer(nowMs) {
+      const needsAllSteps = stately === null || output !== null || view !== null;
+      return needsAllSteps ? new Tracer(sink, nowMs) : stately.createTracer(nowMs);
     },
     async linger(signals) {
       if (view === null) return;

@@ -2,15 +2,26 @@ import { createInspector } from '@statelyai/inspect';
 import { WebSocket } from 'ws';
 import type { AnyStateMachine } from 'xstate';
 import { afterThisTurn, monotonicMs, pause, sleep } from '../../host/clock.ts';
+import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { definitionOf } from '../../runtime/introspection/model.ts';
 import { Ring, type RingLimits } from '../../trace/feed.ts';
-import { NAMELESS, type StepRecord, type TraceHeader, type TraceRecord } from '../../trace/format.ts';
+import {
+  NAMELESS,
+  type StepRecord,
+  type TraceHeader,
+  type TraceRecord,
+  type TraceSink,
+} from '../../trace/format.ts';
+import { Tracer } from '../../trace/tracer.ts';
 import { type ActorView, apply, copyOf, emptyWorld, type World } from '../../trace/world.ts';
 
 /** These charts have a new actor for each request. They would bury the other actors in the visualizer. */
 const CHARTS_OF_REQUESTS: ReadonlySet<string> = new Set(['request', 'ryw-read']);
 /** How many steps of a running node wait for the receiver. */
 const REAL_TIME_LIMITS: RingLimits = { records: 10_000, characters: 8 * 1024 * 1024 };
+/** With this many unsent steps, a node in this process keeps only the latest step of each of its latest actors. */
+const MAX_UNSENT_STEPS = 2000;
+const MAX_SKIPPED_ACTORS = 200;
 /** The most records that are sent in one turn of the event loop. */
 const BATCH_RECORDS = 100;
 const RECONNECT_MS = 500;
@@ -45,6 +56,7 @@ export class StatelySender {
   #isSending = false;
   #hasWarned = false;
   #isClosing = false;
+  #onCaughtUp = () => {};
 
   /** @param warn called once when the receiver cannot be reached */
   constructor(
@@ -65,10 +77,19 @@ export class StatelySender {
   }
 
   /** Keeps a record for the receiver. Never waits. */
-  push(record: TraceRecord): void {
-    if (!isShown(record)) return;
+  push(record: TraceRecord): true {
+    if (!isShown(record)) return true;
     this.#ring.push(JSON.stringify(record));
     this.#sendSoon();
+    return true;
+  }
+
+  /** A tracer for the node of this process. It costs almost nothing while the receiver is behind or absent. */
+  createTracer(nowMs: () => number): Tracer {
+    const isBehind = () => this.#ring.nextSeq - this.#nextSeq >= MAX_UNSENT_STEPS;
+    const tracer = new SkippingTracer((record) => this.push(record), nowMs, isBehind);
+    this.#onCaughtUp = () => tracer.recordSkipped();
+    return tracer;
   }
 
   /** Sends the waiting steps, and disconnects. Gives up after a second; a simulation, after a second without progress. */
@@ -113,6 +134,7 @@ export class StatelySender {
     this.#isSending = true;
     afterThisTurn(async () => {
       await this.#sendBatch();
+      if (this.#nextSeq === this.#ring.nextSeq) this.#onCaughtUp();
       this.#isSending = false;
       this.#sendSoon();
     });
@@ -134,6 +156,37 @@ export class StatelySender {
     }
     const messages = translator.takeMessages();
     await Promise.all(messages.map((message) => new Promise((sent) => socket.send(message, sent))));
+  }
+}
+
+/** Builds no records while the receiver is behind. It keeps the latest step of each actor, to record it later. */
+class SkippingTracer extends Tracer {
+  readonly #isBehind: () => boolean;
+  /** By the name of the actor, the oldest step first. */
+  readonly #skipped = new Map<string, { readonly node: string; readonly step: ActorStep }>();
+
+  constructor(sink: TraceSink, nowMs: () => number, isBehind: () => boolean) {
+    super(sink, nowMs);
+    this.#isBehind = isBehind;
+  }
+
+  override step(node: string, step: ActorStep): void {
+    if (CHARTS_OF_REQUESTS.has(step.chart)) return;
+    const skipped = this.#skipped;
+    if (skipped.size === 0 && !this.#isBehind()) return this.#recordWhole(node, step);
+    skipped.delete(step.actor);
+    skipped.set(step.actor, { node, step });
+    if (skipped.size > MAX_SKIPPED_ACTORS) skipped.delete(skipped.keys().next().value as string);
+  }
+
+  recordSkipped(): void {
+    for (const { node, step } of this.#skipped.values()) this.#recordWhole(node, step);
+    this.#skipped.clear();
+  }
+
+  /** Records the whole context, because the step before this one may have been skipped. */
+  #recordWhole(node: string, step: ActorStep): void {
+    super.step(node, { ...step, before: null });
   }
 }
 

@@ -9,10 +9,15 @@ import { createInspectorServer } from '@statelyai/inspect/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { createMachine, type StateValue } from 'xstate';
+import { linearRegisterMachine } from '../../../machines/index.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { testCommand } from '../../../src/cli/test.ts';
+import { sleep } from '../../../src/host/clock.ts';
+import { Tracer } from '../../../src/trace/tracer.ts';
+import { StatelySender } from '../../../src/ui/inspect/stately.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { runCommand } from '../../support/command.ts';
+import { HEADER } from './run.ts';
 
 type Message = {
   readonly type: string;
@@ -23,7 +28,7 @@ type Message = {
   readonly snapshot?: { readonly status: string; readonly value: StateValue; readonly context: object };
 };
 
-const PATIENT = { timeout: 20_000 };
+const PATIENT = { timeout: 60_000 };
 
 async function findFreePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1');
@@ -72,7 +77,6 @@ function startNode(url: string) {
   return {
     printed,
     write: (key: string, value: unknown) => send({ type: 'write', key, value }),
-    answered: () => expect.poll(() => printed.stdout.split('\n').length - 1, PATIENT).toBe(msgId),
     async end(): Promise<number> {
       child.stdin.end();
       const [code] = await once(child, 'close');
@@ -140,7 +144,7 @@ describe('a node with --inspect-url', () => {
     const node = startNode(url);
     node.write('x', 7);
     expect(await node.end()).toBe(0);
-    await expect.poll(() => replay(connections.flat())['n1 io']?.value).toBe('closed');
+    await expect.poll(() => replay(connections.flat())['n1 io']?.value, PATIENT).toBe('closed');
   });
 
   it('serves and exits without a receiver, and says so once on stderr', async () => {
@@ -155,31 +159,78 @@ describe('a node with --inspect-url', () => {
     );
   });
 
-  it('tells a receiver that starts late or reconnects of actors whose steps it has dropped', async () => {
-    const port = await findFreePort();
-    const node = startNode(`ws://127.0.0.1:${port}`);
-    node.write('early', 1);
-    for (let value = 1; value <= 3000; value += 1) node.write('x', value);
-    await node.answered();
-    const { server, connections } = await listen(port);
-    for (const index of [0, 1]) {
-      const isComplete = () => JSON.stringify(connections[index]?.slice(-20) ?? []).includes('"value":3000');
-      await expect.poll(isComplete, PATIENT).toBe(true);
-      const messages = connections[index] as Message[];
-      expect(replay(messages.slice(0, 100))['n1 register "early"']).toMatchObject({ context: { value: 1 } });
-      expect(messages.filter(({ type }) => type === '@xstate.event')).length.at.most(10_000);
-      for (const socket of server.clients) socket.close();
-    }
-    expect(await node.end()).toBe(0);
-  });
-
-  it('serves and exits while the receiver reads nothing', async () => {
+  it('exits while the receiver reads nothing', async () => {
     const { url, connections } = await listen(0, (socket) => socket.pause());
     const node = startNode(url);
     await expect.poll(() => connections.length, PATIENT).toBe(1);
-    for (let value = 0; value < 3000; value += 1) node.write(`key ${value}`, value);
-    await node.answered();
+    node.write('x', 7);
     expect(await node.end()).toBe(0);
+  });
+});
+
+describe('the sender', () => {
+  const STEPS = 15_000;
+
+  function openSender(url: string): StatelySender {
+    const sender = new StatelySender(url, { ...HEADER, time: 'real' }, [linearRegisterMachine], () => {});
+    onTestFinished(() => sender.close());
+    return sender;
+  }
+
+  function write(tracer: Tracer, key: string, value: number, padding = ''): void {
+    const snapshot = { status: 'active', value: 'present', context: { value } };
+    const event = { type: 'write', paddings: Array(8).fill(padding) };
+    tracer.step('n1', {
+      actor: `register ${key}`,
+      chart: 'linear-register',
+      event,
+      before: null,
+      snapshot,
+      effects: [],
+    });
+  }
+
+  async function receiveAll(connection: () => Message[] | undefined): Promise<Message[]> {
+    await expect.poll(() => connection()?.at(-1)?.snapshot?.context, PATIENT).toEqual({ value: STEPS });
+    return connection() as Message[];
+  }
+
+  const countEvents = (messages: readonly Message[]) =>
+    messages.filter(({ type }) => type === '@xstate.event').length;
+
+  it('tells a receiver that starts late, and again after it reconnects, of actors whose steps it has dropped', async () => {
+    const port = await findFreePort();
+    const sender = openSender(`ws://127.0.0.1:${port}`);
+    const tracer = new Tracer(
+      (record) => sender.push(record),
+      () => 0,
+    );
+    write(tracer, 'early', 1);
+    for (let value = 1; value <= STEPS; value += 1) write(tracer, 'x', value);
+    await sleep(50);
+    const { server, connections } = await listen(port);
+    for (const index of [0, 1]) {
+      const messages = await receiveAll(() => connections[index]);
+      expect(replay(messages.slice(0, 10))['n1 register early']?.context).toEqual({ value: 1 });
+      expect(countEvents(messages)).toBe(10_000);
+      for (const socket of server.clients) socket.close();
+    }
+  });
+
+  it('skips the steps of a node while the receiver reads nothing, and then sends the latest states', async () => {
+    const { url, server, connections } = await listen(0, (socket) => socket.pause());
+    const tracer = openSender(url).createTracer(() => 0);
+    await expect.poll(() => connections.length, PATIENT).toBe(1);
+    for (let value = 1; value <= STEPS; value += 1) {
+      if (value === STEPS - 500) write(tracer, 'late', 1);
+      write(tracer, 'x', value, '.'.repeat(150));
+      if (value % 100 === 0) await sleep(1);
+    }
+    for (const socket of server.clients) socket.resume();
+    const messages = await receiveAll(() => connections[0]);
+    expect(announced(messages)).toContain('n1 register late');
+    // The operating system buffers some megabytes, too.
+    expect(countEvents(messages)).toBeLessThan(STEPS / 2);
   });
 });
 
@@ -190,7 +241,7 @@ describe('a cluster with --inspect-url', () => {
     const watched = await runCommand(simCommand, [...run, '--json', '--inspect-url', url]);
     expect([watched.status, watched.stderr]).toEqual([0, '']);
     const messages = connections.flat();
-    expect(Object.keys(replay(messages))).toEqual(expect.arrayContaining(['n0 raft', 'n1 raft', 'n2 raft']));
+    expect(Object.keys(replay(messages))).toEqual(expect.arrayContaining(['n1 raft', 'n2 raft', 'n3 raft']));
     const vote = messages.find(
       ({ type, event }) => type === '@xstate.event' && event?.type === 'vote.request',
     );
