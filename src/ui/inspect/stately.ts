@@ -25,7 +25,6 @@ const MAX_SKIPPED_ACTORS = 200;
 /** The most records that are sent in one turn of the event loop. */
 const BATCH_RECORDS = 100;
 const RECONNECT_MS = 500;
-const HANDSHAKE_TIMEOUT_MS = 5000;
 /** How long `close` waits for the receiver. */
 const CLOSE_TIMEOUT_MS = 1000;
 const CLOSE_POLL_MS = 5;
@@ -107,10 +106,8 @@ export class StatelySender {
 
   #connect(): void {
     if (this.#isClosing) return;
-    const socket = new WebSocket(this.#url, {
-      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
-      perMessageDeflate: false,
-    });
+    // The handshake has no timeout, because a simulation blocks it for the whole run.
+    const socket = new WebSocket(this.#url, { perMessageDeflate: false });
     this.#socket = socket;
     socket.on('open', () => {
       this.#translator = new Translator(this.#definitions);
