@@ -3,7 +3,7 @@ import { type ChangeMembersOperation, ERROR, type Outcome } from '../operations.
 import type { RaftContext } from './context.ts';
 import { lastIndex, termAt } from './log.ts';
 import { changeMembership, isJoint, isVoter, membersOf } from './membership.ts';
-import { isSettled } from './recovery.ts';
+import { isSettled, recoveringMembers } from './recovery.ts';
 import type { Membership, MembershipAt } from './types.ts';
 
 /** The reasons for which a leader refuses a change of members or a leadership transfer, as errors for the client. */
@@ -27,6 +27,8 @@ export function rejectionOf(context: RaftContext, change: ChangeMembersOperation
 export function rejectionOfTransfer(context: RaftContext, to: string): Refusal {
   const { membership } = context;
   if (isVoter(membership, to)) {
+    if (recoveringMembers(context).includes(to))
+      return refuseForNow(`${to} has lost log entries; it can lead when it has all of them again`);
     const reason = temporaryRejection(context);
     invariant(reason !== null, 'a leader that serves transfers its leadership to any voter', () => to);
     return reason;

@@ -2,10 +2,11 @@ import type { EventOf } from '../chart.ts';
 import type { ChangeMembersOperation, Outcome } from '../operations.ts';
 import { rejectionOf, rejectionOfTransfer } from './change-validation.ts';
 import { decide, NOTHING_DECIDED, type Progress, type RaftContext } from './context.ts';
-import type { Entry, Origin, RaftEffect, RaftEvent } from './events.ts';
+import type { Entry, Origin, QueuedRead, RaftEffect, RaftEvent } from './events.ts';
 import { append, lastIndex } from './log.ts';
 import { type Cluster, changeMembership, followLog, isJoint, isQuorum, isVoter } from './membership.ts';
 import { freshProgress } from './progress.ts';
+import { countedMatch, recoveringMembers } from './recovery.ts';
 import { markHeartbeat, planTurn } from './replication.ts';
 import { endedSnapshots } from './snapshot-sender.ts';
 import type { Membership, Requester } from './types.ts';
@@ -88,7 +89,8 @@ export function appendChange(context: RaftContext, event: Change): Patch {
 export function queueConfirmation(context: RaftContext, { by, floor, change }: Change): Patch {
   const { node, incarnation, number } = by;
   const { reads } = context;
-  const waiting = [...reads.waiting, { origin: { node, incarnation, floor }, number, op: change }];
+  const read: QueuedRead = { origin: { node, incarnation, floor }, number, op: change, needsRound: true };
+  const waiting = [...reads.waiting, read];
   return { reads: { ...reads, waiting }, adminRequests: withRequest(context, by), decided: NOTHING_DECIDED };
 }
 
@@ -149,11 +151,12 @@ export function answerTransfer(context: RaftContext, { by, to }: Transfer): read
   return by === undefined ? [] : [answerTo(context, by, transferOutcome(context, to))];
 }
 
-/** Whether the request is new, and for another voter. */
+/** Whether the request is new, and for another voter. A recovering voter would not start the election. */
 export function isTransferable(context: RaftContext, event: Transfer): boolean {
   const { to, by } = event;
   if (by !== undefined && !isNewRequest(context, event)) return false;
-  return to !== context.settings.id && isVoter(context.membership, to);
+  if (to === context.settings.id || recoveringMembers(context).includes(to)) return false;
+  return isVoter(context.membership, to);
 }
 
 export function chooseTransferee(context: RaftContext, event: Transfer): Patch {
@@ -180,13 +183,17 @@ export function chooseSuccessor(context: RaftContext): Patch {
 }
 
 /** Whether a follower has answered since the last check of the quorum, and has everything that was written by then. */
-function isKeepingUp({ progress, ownLog: { unconfirmed } }: RaftContext, node: string): boolean {
+function isKeepingUp({ progress, commitIndex, ownLog: { unconfirmed } }: RaftContext, node: string): boolean {
   const known = Object.hasOwn(progress, node) ? progress[node] : undefined;
-  return known?.active === true && unconfirmed !== null && known.match >= unconfirmed.writtenIndex;
+  if (known?.active !== true || unconfirmed === null) return false;
+  return countedMatch(commitIndex, known) >= unconfirmed.writtenIndex;
 }
 
-function withLongestLog({ progress }: RaftContext, nodes: readonly string[]): string {
-  const match = (node: string) => progress[node]?.match ?? 0;
+function withLongestLog({ progress, commitIndex }: RaftContext, nodes: readonly string[]): string {
+  const match = (node: string) => {
+    const known = progress[node];
+    return known === undefined ? 0 : countedMatch(commitIndex, known);
+  };
   return nodes.reduce((best, node) => (match(node) > match(best) ? node : best));
 }
 

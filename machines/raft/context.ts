@@ -210,6 +210,8 @@ export type RaftContext = {
   readonly deferredIn: number | null;
   /** As a candidate: the answers of the voters. Otherwise empty. */
   readonly votes: { readonly [node: string]: boolean };
+  /** As a candidate in the first election: the incarnation of each recovering voter that has granted its pre-vote. */
+  readonly founders: { readonly [node: string]: number };
   /** As a leader: its own copy of the log. Otherwise without meaning. */
   readonly ownLog: OwnLog;
   /** As a leader: what it knows of each follower. Otherwise empty. */
@@ -295,6 +297,7 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
     commitIndex: index,
     deferredIn: null,
     votes: {},
+    founders: {},
     ownLog: NOTHING_OWN,
     progress: {},
     reads: NO_READS,

@@ -12,7 +12,7 @@ import { drawElectionTimeout, type ElectionTimeout } from './election-timeout.ts
 import type { RaftEffect, RaftEvent, RaftMessage } from './events.ts';
 import { isUpToDate, lastIndex, lastTerm } from './log.ts';
 import { allVoters, isQuorum, isQuorumLost, isVoter } from './membership.ts';
-import { foundCluster, hasSay, isRecovering } from './recovery.ts';
+import { foundCluster, hasSay, isReadmitted, isRecovering } from './recovery.ts';
 import type { MembershipAt } from './types.ts';
 
 /** Elections (paper sections 5.1, 5.2 and 5.4.1), with PreVote and CheckQuorum (thesis sections 9.6 and 6.2). */
@@ -25,6 +25,7 @@ function resetRole(context: RaftContext): Patch & Pick<RaftContext, 'electionTim
   return {
     electionTimeout: drawElectionTimeout(context, context.electionTimeout.random),
     votes: {},
+    founders: {},
     progress: {},
     reads: NO_READS,
     adminRequests: NO_ADMIN_REQUESTS,
@@ -110,6 +111,7 @@ export function startVote(context: RaftContext): Patch {
     votedFor: id,
     leader: null,
     votes: { [id]: true },
+    founders: context.founders,
     snapshots: foundCluster(context),
   };
 }
@@ -137,19 +139,37 @@ export function recordAnswer(
 ): Patch {
   // Each voter is asked once, so a second answer is a copy.
   if (Object.hasOwn(context.votes, event.from)) return {};
-  return { votes: { ...context.votes, [event.from]: event.granted } };
+  if (event.nonce !== withNonce(context, {}).nonce) return {};
+  const votes = { ...context.votes, [event.from]: event.granted };
+  if (event.type === 'vote.response' || event.recovering === undefined) return { votes };
+  return { votes, founders: { ...context.founders, [event.from]: event.recovering } };
+}
+
+/** Adds the incarnation of a candidate whose log is empty to its request. */
+function withNonce<Body extends object>(
+  { log, settings }: RaftContext,
+  body: Body,
+): Body & { nonce?: number } {
+  return lastIndex(log) === 0 && settings.incarnation !== 0 ? { ...body, nonce: settings.incarnation } : body;
 }
 
 /**
- * A majority has granted this candidate its vote. A recovering node that has heard of an earlier term needs all votes: the
- * cluster has no entries only if every log is empty.
+ * A majority has granted this candidate its vote. A recovering node needs all pre-votes: the cluster has no entries only
+ * if every log is empty.
  */
 export function hasMajority(context: RaftContext): boolean {
-  const { membership, votes, term } = context;
-  const grants = (node: string) => Object.hasOwn(votes, node) && votes[node] === true;
-  return isRecovering(context) && term > 0
-    ? allVoters(membership).every(grants)
-    : isQuorum(membership, grants);
+  const grants = (node: string) => hasGranted(context, node);
+  const { membership } = context;
+  return isRecovering(context) ? allVoters(membership).every(grants) : isQuorum(membership, grants);
+}
+
+/** Whether a majority may start a new cluster without the silent voters: no answer has shown an earlier term. */
+export function mayFoundCluster(context: RaftContext): boolean {
+  return context.term === 0 && isQuorum(context.membership, (node) => hasGranted(context, node));
+}
+
+function hasGranted({ votes }: RaftContext, node: string): boolean {
+  return Object.hasOwn(votes, node) && votes[node] === true;
 }
 
 /** So many voters have refused that no majority is left. */
@@ -181,7 +201,7 @@ export function recordVote(context: RaftContext, event: EventOf<RaftEvent, 'vote
     votedFor: event.from,
     votes: {},
     decided: NOTHING_DECIDED,
-    snapshots: foundCluster(context),
+    snapshots: isReadmitted(context, event) ? foundCluster(context) : context.snapshots,
   };
 }
 
@@ -200,36 +220,44 @@ export function countDropped(context: RaftContext, reason: DropReason): Patch {
 
 export function requestPreVotes(context: RaftContext): readonly RaftEffect[] {
   const { term, log } = context;
-  return toVoters(context, {
+  const message = withNonce(context, {
     type: 'prevote.request',
     term,
     lastIndex: lastIndex(log),
     lastTerm: lastTerm(log),
-  });
+  } as const);
+  return otherVoters(context).map((to) => ({ type: 'send', to, message }));
 }
 
 /** Asks for votes. In a leadership transfer, the followers do not defend the old leader. */
 export function requestVotes(context: RaftContext, { type }: RaftEvent): readonly RaftEffect[] {
-  const { term, log } = context;
-  return toVoters(context, {
+  const { term, log, founders } = context;
+  const message = withNonce(context, {
     type: 'vote.request',
     term,
     lastIndex: lastIndex(log),
     lastTerm: lastTerm(log),
     transfer: type === 'campaign.request',
+  } as const);
+  return otherVoters(context).map((to) => {
+    if (!Object.hasOwn(founders, to)) return { type: 'send', to, message };
+    return { type: 'send', to, message: { ...message, readmits: founders[to] as number } };
   });
 }
 
-function toVoters({ settings, membership }: RaftContext, message: RaftMessageBody): readonly RaftEffect[] {
-  const others = allVoters(membership).filter((node) => node !== settings.id);
-  return others.map((to) => ({ type: 'send', to, message }));
+function otherVoters({ settings, membership }: RaftContext): readonly string[] {
+  return allVoters(membership).filter((node) => node !== settings.id);
 }
 type RaftMessageBody = Extract<RaftEffect, { type: 'send' }>['message'];
 
 export function answerVote(context: RaftContext, event: RaftEvent, granted: boolean): readonly RaftEffect[] {
-  const { from, type } = event as Ballot;
-  const answer = type === 'vote.request' ? 'vote.response' : 'prevote.response';
-  return [{ type: 'send', to: from, message: { type: answer, term: context.term, granted } }];
+  const { from, type, nonce } = event as Ballot;
+  const { term, snapshots } = context;
+  const answer = nonce === undefined ? { term, granted } : { term, granted, nonce };
+  if (type === 'vote.request')
+    return [{ type: 'send', to: from, message: { type: 'vote.response', ...answer } }];
+  const founder = granted && isRecovering(context) ? { recovering: snapshots.recovering } : {};
+  return [{ type: 'send', to: from, message: { type: 'prevote.response', ...answer, ...founder } }];
 }
 
 /** The answers to messages of earlier terms. They contain the current term. */

@@ -87,25 +87,41 @@ export type AppendResponse = Header & {
   readonly recovering?: number;
 };
 
+/**
+ * A candidate with an empty log sends its incarnation, and each answer repeats it. The candidate may have lost its disk,
+ * and must not count late answers to an earlier incarnation. Left out otherwise.
+ */
+type Nonce = { readonly nonce?: number };
+
 /** Asks whether the receiver would vote for the sender in the next term (thesis section 9.6). It uses up no vote. */
-export type PreVoteRequest = Header & {
-  readonly type: 'prevote.request';
-  readonly lastIndex: number;
-  readonly lastTerm: number;
-};
+export type PreVoteRequest = Header &
+  Nonce & {
+    readonly type: 'prevote.request';
+    readonly lastIndex: number;
+    readonly lastTerm: number;
+  };
 /** The answer to a PreVoteRequest. */
-export type PreVoteResponse = Header & { readonly type: 'prevote.response'; readonly granted: boolean };
+export type PreVoteResponse = Header &
+  Nonce & {
+    readonly type: 'prevote.response';
+    readonly granted: boolean;
+    /** The voter's incarnation, if it grants the pre-vote while it is recovering: in the first election of a cluster. */
+    readonly recovering?: number;
+  };
 
 /** RequestVote (paper figure 2). */
-export type VoteRequest = Header & {
-  readonly type: 'vote.request';
-  readonly lastIndex: number;
-  readonly lastTerm: number;
-  /** The leader itself asked for this election, so followers do not defend it (thesis section 4.2.3). */
-  readonly transfer: boolean;
-};
+export type VoteRequest = Header &
+  Nonce & {
+    readonly type: 'vote.request';
+    readonly lastIndex: number;
+    readonly lastTerm: number;
+    /** The leader itself asked for this election, so followers do not defend it (thesis section 4.2.3). */
+    readonly transfer: boolean;
+    /** The `recovering` of the receiver's pre-vote. It shows that this request is no late copy from the first election. */
+    readonly readmits?: number;
+  };
 /** The answer to a VoteRequest. It leaves when the vote is durable. */
-export type VoteResponse = Header & { readonly type: 'vote.response'; readonly granted: boolean };
+export type VoteResponse = Header & Nonce & { readonly type: 'vote.response'; readonly granted: boolean };
 
 /** TimeoutNow (thesis section 3.10): the leader asks its successor to start an election at once. */
 export type CampaignRequest = Header & { readonly type: 'campaign.request' };
@@ -139,6 +155,8 @@ export type SnapshotResponse = Header & {
   readonly done: boolean;
   /** The round of the request that this answers. */
   readonly round: number;
+  /** The follower's incarnation, if it has lost entries and does not have all of them again. */
+  readonly recovering?: number;
 };
 
 /** Client requests that a node forwards to the leader of `term`. */
@@ -282,6 +300,8 @@ export type QueuedRead = {
   readonly op: UnloggedOperation | ChangeMembersOperation;
   /** The size of a large value for which the node has room. */
   readonly bytes?: number;
+  /** The read waits for a round, because its message does not confirm the leader: see `confirmForwarded`. */
+  readonly needsRound?: true;
 };
 
 /** The effects of the raft chart. The node carries them out in order. */

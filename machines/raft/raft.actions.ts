@@ -152,6 +152,7 @@ export const raftGuards = {
   isUpToDate: guard('prevote.request', election.isCandidateUpToDate),
   mayVoteFor: guard('vote.request', election.mayVoteFor),
   hasMajority: guard(election.hasMajority),
+  mayFoundCluster: guard(election.mayFoundCluster),
   hasLost: guard(election.hasLost),
   matchesLog: guard('append.request', following.matchesLog),
   majorityHoldsEntryOfThisTerm: guard(replication.majorityHoldsEntryOfThisTerm),

@@ -20,7 +20,7 @@ export const leader = {
   on: {
     'requests.proposed': { guard: 'isForThisTerm', actions: 'acceptRequests' },
     'append.response': { guard: 'isFromPeer', actions: ['recordAcknowledgement', 'reportRecovery'] },
-    'snapshot.response': { guard: 'isFromPeer', actions: 'recordSnapshotAnswer' },
+    'snapshot.response': { guard: 'isFromPeer', actions: ['recordSnapshotAnswer', 'reportRecovery'] },
     'log.durable': {
       guard: 'isForThisTerm',
       actions: 'recordDurable',

@@ -190,7 +190,14 @@ export const raftMachine = setup({
               description:
                 'Two nodes ask at the same time: one goes first, so that they do not split the votes.',
             },
-            'election.timeout': { actions: ['retryPreVote', 'requestPreVotes', 'setElectionTimer'] },
+            'election.timeout': [
+              {
+                guard: 'mayFoundCluster',
+                target: 'vote',
+                description: 'The first election has waited for all voters, and goes on with a majority.',
+              },
+              { actions: ['retryPreVote', 'requestPreVotes', 'setElectionTimer'] },
+            ],
           },
           always: [
             { guard: 'hasMajority', target: 'vote' },

@@ -2,7 +2,7 @@ import { decide, type Progress, type RaftContext, type ReadRound, type Reads } f
 import type { Origin, QueuedRead, RaftEffect } from './events.ts';
 import { isQuorum, reachedByQuorum } from './membership.ts';
 import { markQuick } from './progress.ts';
-import { countedMatch, counts } from './recovery.ts';
+import { countedMatch, counts, isRecovering } from './recovery.ts';
 
 /**
  * Linearizable reads without the log (ReadIndex, thesis section 6.4). The leader answers a read from its applied state,
@@ -16,8 +16,21 @@ const MAX_PENDING_ROUNDS = 1;
 const NO_ROUNDS: readonly ReadRound[] = [];
 
 /**
+ * The reads that this node forwards to the leader of `term`. A recovering node marks them: it may have voted for a later
+ * leader and forgotten that. The mark travels with the read, because any other message can be lost or late.
+ */
+export function markForwarded(
+  context: RaftContext,
+  term: number,
+  reads: readonly QueuedRead[],
+): readonly QueuedRead[] {
+  if (context.term === term && !isRecovering(context)) return reads;
+  return reads.map((read) => ({ ...read, needsRound: true }));
+}
+
+/**
  * Takes out the reads that need no round. A follower that forwards a read in the leader's term also confirms that this
- * leader leads. In a cluster of three, the two are a majority.
+ * leader leads, unless it has marked the read. In a cluster of three, the two are a majority.
  */
 export function confirmForwarded({ reads, settings, membership, commitIndex, progress }: RaftContext): {
   reads: Reads;
@@ -33,11 +46,11 @@ export function confirmForwarded({ reads, settings, membership, commitIndex, pro
       origin = read.origin;
       const { node } = origin;
       const known = Object.hasOwn(progress, node) ? progress[node] : undefined;
-      // Only an answer to this leader shows whether the follower has lost its log, and with it its votes.
+      // A follower with an old copy of its disk does not know that it has lost votes. Only its answers show it.
       const isCounted = known !== undefined && countedMatch(commitIndex, known) > 0;
       isConfirmed = isQuorum(membership, (voter) => voter === settings.id || (isCounted && voter === node));
     }
-    (isConfirmed ? confirmed : waiting).push(read);
+    (isConfirmed && read.needsRound !== true ? confirmed : waiting).push(read);
   }
   if (confirmed.length === 0) return { reads, confirmed: NO_ROUNDS };
   const { round, pending } = reads;

@@ -1,5 +1,12 @@
 import { decide, NOTHING_DECIDED, type Progress, type RaftContext } from './context.ts';
-import type { AppendRequest, AppendResponse, Entry, RaftEffect } from './events.ts';
+import type {
+  AppendRequest,
+  AppendResponse,
+  Entry,
+  RaftEffect,
+  SnapshotResponse,
+  VoteRequest,
+} from './events.ts';
 import { append, lastIndex, termAt } from './log.ts';
 import { isVoter } from './membership.ts';
 import { copyOf, freshProgress } from './progress.ts';
@@ -15,6 +22,8 @@ import { copyOf, freshProgress } from './progress.ts';
  */
 
 type Patch = Partial<RaftContext>;
+/** The answers of a follower. Each can confirm a round of reads, so each says whether the follower is recovering. */
+type FollowerResponse = AppendResponse | SnapshotResponse;
 
 /** Whether this node has lost entries, or starts with an empty disk and does not know whether it has. */
 export function isRecovering({ snapshots }: Pick<RaftContext, 'snapshots'>): boolean {
@@ -52,8 +61,8 @@ export function beginRecovery({ settings, snapshots, leader }: RaftContext, { fr
   };
 }
 
-/** Whether the leader says that this node has everything again. */
-export function isReadmitted({ snapshots }: RaftContext, { readmits }: AppendRequest): boolean {
+/** Whether the leader, or the first candidate of a cluster, says that this incarnation lacks nothing. */
+export function isReadmitted({ snapshots }: RaftContext, { readmits }: AppendRequest | VoteRequest): boolean {
   return snapshots.recovering !== 0 && readmits === snapshots.recovering;
 }
 
@@ -97,7 +106,7 @@ export function countedMatch(commitIndex: number, progress: Progress): number {
 }
 
 /** Whether the follower has just said that it is recovering. */
-export function isNewRecovery({ recovery }: Progress, { recovering = 0 }: AppendResponse): boolean {
+export function isNewRecovery({ recovery }: Progress, { recovering = 0 }: FollowerResponse): boolean {
   return recovering !== 0 && recovering !== recovery?.incarnation;
 }
 
@@ -108,7 +117,7 @@ export function isNewRecovery({ recovery }: Progress, { recovering = 0 }: Append
 export function beginReadmission(
   context: RaftContext,
   before: Progress,
-  { from, recovering = 0 }: AppendResponse,
+  { from, recovering = 0 }: FollowerResponse,
 ): Patch {
   const { term, membership } = context;
   const fence: Entry = { term, op: null, origin: null, number: 0, bytes: 64 };

@@ -142,11 +142,9 @@ const NOTHING_NEW: Patch = { decided: NOTHING_DECIDED };
 
 /** Records which chunk of a snapshot the follower needs next, or that it has the whole snapshot. */
 export function recordSnapshotAnswer(context: RaftContext, event: SnapshotResponse): Patch {
-  return withProgress(
-    context,
-    event.from,
-    sender.learnChunk(context, progressOf(context, event.from), event),
-  );
+  const before = progressOf(context, event.from);
+  if (isNewRecovery(before, event)) return beginReadmission(context, before, event);
+  return withProgress(context, event.from, sender.learnChunk(context, before, event));
 }
 
 /** The disk no longer has the checkpoint that a follower is receiving. */

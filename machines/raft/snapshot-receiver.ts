@@ -133,15 +133,12 @@ export function askForChunk(context: RaftContext, event: SnapshotRequest): reado
 }
 
 function answer(
-  { term }: RaftContext,
+  { term, snapshots: { recovering } }: RaftContext,
   { from, checkpoint, round }: SnapshotRequest,
   next: string | null,
   done: boolean,
 ): RaftEffect {
   const { index, term: snapshotTerm } = checkpoint;
-  return {
-    type: 'send',
-    to: from,
-    message: { type: 'snapshot.response', term, index, snapshotTerm, next, done, round },
-  };
+  const message = { type: 'snapshot.response', term, index, snapshotTerm, next, done, round } as const;
+  return { type: 'send', to: from, message: recovering === 0 ? message : { ...message, recovering } };
 }

@@ -30,10 +30,17 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: (body: Fields, src: str
     isNullOr(body.conflict, isConflict) &&
     isCount(body.round) &&
     isOptionalCount(body.recovering),
-  'prevote.request': (body) => isCount(body.lastIndex) && isCount(body.lastTerm),
-  'prevote.response': (body) => isFlag(body.granted),
-  'vote.request': (body) => isCount(body.lastIndex) && isCount(body.lastTerm) && isFlag(body.transfer),
-  'vote.response': (body) => isFlag(body.granted),
+  'prevote.request': (body) =>
+    isCount(body.lastIndex) && isCount(body.lastTerm) && isOptionalCount(body.nonce),
+  'prevote.response': (body) =>
+    isFlag(body.granted) && isOptionalCount(body.nonce) && isOptionalCount(body.recovering),
+  'vote.request': (body) =>
+    isCount(body.lastIndex) &&
+    isCount(body.lastTerm) &&
+    isFlag(body.transfer) &&
+    isOptionalCount(body.nonce) &&
+    isOptionalCount(body.readmits),
+  'vote.response': (body) => isFlag(body.granted) && isOptionalCount(body.nonce),
   'campaign.request': () => true,
   'snapshot.request': (body) =>
     isCheckpoint(body.checkpoint) &&
@@ -46,7 +53,8 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: (body: Fields, src: str
     isCount(body.snapshotTerm) &&
     isNullOr(body.next, isText) &&
     isFlag(body.done) &&
-    isCount(body.round),
+    isCount(body.round) &&
+    isOptionalCount(body.recovering),
   'forward.request': (body, src) =>
     isListOf(body.entries, (entry) => isProposed(entry, body.term, src)) &&
     isListOf(body.reads, (read) => isQueuedRead(read, src)) &&
@@ -161,6 +169,7 @@ function isProposed(value: unknown, term: unknown, src: string): boolean {
 /** A read that the leader serves for the sending node. */
 function isQueuedRead(value: unknown, src: string): boolean {
   if (!isFields(value) || !isOrigin(value.origin) || value.origin.node !== src) return false;
+  if (value.needsRound !== undefined && value.needsRound !== true) return false;
   return isCount(value.number) && isUnloggedOperation(value.op) && isOptionalCount(value.bytes);
 }
 

@@ -119,6 +119,8 @@ it('the first election of a cluster needs only a majority, and a late node soon 
   const inputs = Object.fromEntries(IDS.map((id) => [id, { incarnation: 1 }]));
   const network = new RaftNetwork(IDS, inputs);
   network.elect('a', partition(['a', 'b']));
+  expect(network.node('a').state, 'it waits for the third node').toBe('candidate.preVote');
+  network.elect('a', partition(['a', 'b']));
   expect(network.node('a').state).toBe('leader.serving');
   heartbeats(network);
   put(network, partition(['a', 'c']));

@@ -275,8 +275,10 @@ export class Outlet {
     const sent = this.#sent;
     this.#urgent = null;
     if (urgent === null || this.#queue.hasFailed) return;
-    const { term, round } = urgent.message;
-    if (sent?.message.term === term) return this.#release({ ...sent, message: { ...sent.message, round } });
+    if (sent?.message.term === urgent.message.term) {
+      // All other fields are the new ones: the node may have noticed meanwhile that it is recovering.
+      return this.#release({ ...urgent, message: { ...urgent.message, index: sent.message.index } });
+    }
     if (!this.#queue.isDurable(this.#voteSync)) return;
     this.#release({ ...urgent, message: { ...urgent.message, success: false, index: 0 } });
   }

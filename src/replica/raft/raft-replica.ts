@@ -14,6 +14,7 @@ import { lastIndex } from '../../../machines/raft/log.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
 import { isMember, membershipOf } from '../../../machines/raft/membership.ts';
 import { impossibility } from '../../../machines/raft/message-validation.ts';
+import { markForwarded } from '../../../machines/raft/reads.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Result, Submission } from '../../../machines/requests/events.ts';
 import { adminEventOf } from '../../../machines/requests/forwarding.ts';
@@ -25,7 +26,7 @@ import { AppliedState } from './applied-state.ts';
 import { firstIncarnation, hasEarlierIncarnation, raftInput, refusalFor } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { Readers, type ReadRequest, Sessions } from './readers.ts';
-import { Requests } from './requests.ts';
+import { Requests, type RequestsHost } from './requests.ts';
 import { unlessDamaged } from './state-items.ts';
 import { ReplicatedState } from './state-machine.ts';
 
@@ -122,7 +123,7 @@ export class RaftReplica {
         setTimer: (ms) => ports.timers.set('requests', ms, () => this.#checkRequests()),
         answer: (answers) => this.#answer(answers),
         settleRead: (read) => this.readers.settle(read),
-        send: (to, message) => (to === id ? this.#take({ ...message, from: id }) : this.#send(to, message)),
+        send: (to, message) => this.#forward(to, message),
       },
       { ...options.requests, id, incarnation: firstIncarnation(options) },
       steps,
@@ -354,6 +355,14 @@ export class RaftReplica {
     const chunk = this.#state.chunk(to, checkpoint, after, maxMessageBytes);
     if (chunk === null) return this.#core.tell({ type: 'snapshot.unavailable', to });
     this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
+  }
+
+  /** Sends requests to the leader, which may be this node, or outcomes to a follower. */
+  #forward(to: string, message: Parameters<RequestsHost['send']>[1]): void {
+    if (to === this.#id) return this.#take({ ...message, from: to });
+    if (message.type !== 'forward.request') return this.#send(to, message);
+    const reads = markForwarded(this.raft.snapshot.context, message.term, message.reads);
+    this.#send(to, reads === message.reads ? message : { ...message, reads });
   }
 
   #send(to: string, body: Parameters<Ports['wire']['send']>[2]): void {

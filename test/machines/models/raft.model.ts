@@ -167,6 +167,24 @@ function stalling(bounds: Bounds): Model<Machine> {
   };
 }
 
+/** A node with an empty disk, until it leads. Answers are for this incarnation, or for an earlier one. */
+function founding(bounds: Bounds): Model<Machine> {
+  const model = inOffice(
+    bounds,
+    [3, 5].map((size) => ({ ...cluster(size), incarnation: 2 })),
+    [],
+  );
+  return {
+    ...model,
+    *events(snapshot) {
+      for (const event of model.events(snapshot)) {
+        if ('granted' in event) yield* [1, 2].map((nonce) => ({ ...event, nonce }));
+        else yield event;
+      }
+    },
+  };
+}
+
 const NO_CHANGE =
   'without a change in progress the chart goes on to serving in the same step, and neither state has entry actions';
 const PASSES_THROUGH =
@@ -206,6 +224,7 @@ const subject: Subject<Machine> = {
       count: some(60),
       steps: 200,
     },
+    { model: founding(WIDE), seed: 9, count: some(50), steps: 30 },
     { model: stalling(WIDE), seed: 8, count: some(20), steps: 120 },
     { model: sending(WIDE), seed: 4, count: some(30), steps: 150 },
     { model: compacting(WIDE), seed: 5, count: some(30), steps: 100 },

@@ -45,6 +45,8 @@ export function partAfter(before: Snapshot, event: RaftEvent, after: RaftContext
     case 'election.timeout':
       if (part === 'follower.following') return 'follower.waiting';
       if (part.startsWith('leader')) return part;
+      // Decision 0029: the first election waits for all voters until its timeout.
+      if (part === 'candidate.preVote' && decides(context, granting(context.votes))) return 'candidate.vote';
       if (part !== 'follower.waiting') return 'candidate.preVote';
       if (isAlone(context)) return whoVotes(context);
       return mayStand(context) ? 'candidate.preVote' : part;
@@ -185,16 +187,28 @@ function whoVotes(context: RaftContext): Part {
   return isAlone(context) ? 'leader.establishing' : 'candidate.vote';
 }
 
+/** Decision 0029: a candidate with an empty log names its incarnation, and counts only answers that repeat it. */
+export function nonceFields({ log, settings }: RaftContext): { readonly nonce?: number } {
+  return log.length === 0 && settings.incarnation !== 0 ? { nonce: settings.incarnation } : {};
+}
+
+function granting(votes: RaftContext['votes']): readonly string[] {
+  return Object.keys(votes).filter((node) => votes[node]);
+}
+
 /** The role after this vote: the election is won, lost or undecided. Each voter counts once. */
 function counted(
   context: RaftContext,
-  { from, granted }: { readonly from: string; readonly granted: boolean },
+  { from, granted, nonce }: Of<'vote.response' | 'prevote.response'>,
   part: Part,
   won: Part,
 ): Part {
+  if (nonce !== nonceFields(context).nonce) return part;
   const answers = Object.entries({ [from]: granted, ...context.votes });
-  const grants = answers.filter(([, vote]) => vote).map(([node]) => node);
-  if (decides(context, grants)) return won;
+  const grants = granting(Object.fromEntries(answers));
+  const isFounding = context.snapshots.recovering !== 0;
+  if (isFounding ? voters(context).every((node) => grants.includes(node)) : decides(context, grants))
+    return won;
   const refusals = answers.filter(([, vote]) => !vote).map(([node]) => node);
   const rest = voters(context).filter((node) => !refusals.includes(node));
   return decides(context, rest) ? part : 'follower.waiting';

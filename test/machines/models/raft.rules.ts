@@ -20,6 +20,7 @@ import {
   isDefended,
   isGranted,
   isMatching,
+  nonceFields,
   type Part,
   termOf,
   voters,
@@ -156,7 +157,11 @@ function asksForVotes(seen: Seen): void {
   const { before, event, after, effects, from } = seen;
   const { log, settings, transferee, progress, membership } = before.context;
   const { term } = after.context;
-  const last = { lastIndex: log.length, lastTerm: termOf(before.context, log.length) };
+  const last = {
+    lastIndex: log.length,
+    lastTerm: termOf(before.context, log.length),
+    ...nonceFields(before.context),
+  };
   const expected: unknown[] = [];
   const asksAhead = asksAnew(seen);
   for (const peer of voters(before.context).filter((node) => node !== settings.id)) {
