@@ -7,7 +7,7 @@ import { isPath } from '../host/load-module.ts';
 import { type CheckResult, check } from '../testing/model-check/check.ts';
 import { formatTrace, inParts, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
-import { PROTOCOLS } from '../testing/model-check/protocols/index.ts';
+import { PROTOCOLS, type Protocol } from '../testing/model-check/protocols/index.ts';
 import type { Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { modelOf } from '../testing/model-check/scenario.ts';
 import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
@@ -92,9 +92,9 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   );
   const subjects = isPath(name)
     ? await systemsIn(name, [...bounds.keys()])
-    : [protocolNamed(name, known, bounds)];
+    : listSearches(name, known, bounds);
   const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES } = given;
-  let worst = 0;
+  const results: CheckResult[] = [];
   for (const subject of subjects) {
     const began = monotonicMs();
     const passed = () => (monotonicMs() - began) / 1000;
@@ -117,20 +117,38 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     }
     progress.end();
     const [model, shown] = inParts(subject.model, result);
-    process.stdout.write(
-      given.json ? `${jsonText(toJson(shown))}\n` : tell({ ...subject, model }, shown, passed()),
-    );
-    worst = Math.max(worst, { holds: 0, violated: 1, unknown: 2 }[result.verdict]);
+    if (!given.json)
+      process.stdout.write(
+        `${results.length > 0 ? '\n' : ''}${tell({ ...subject, model }, shown, passed())}`,
+      );
+    results.push(shown);
     if (result.verdict !== 'violated') continue;
     const { test } = given;
     if (test !== undefined)
       writing('--test', test, () => writeFileSync(test, testOf(result, subject.code(test))));
-    return 1;
+    break;
   }
-  return worst;
+  const total = combine(results);
+  if (given.json) process.stdout.write(`${jsonText(toJson(total))}\n`);
+  return { holds: 0, violated: 1, unknown: 2 }[total.verdict];
 }
 
-function protocolNamed(name: string, known: readonly string[], given: ReadonlyMap<string, string>): Subject {
+/** Several searches as one: the worst verdict, with the states of all. */
+function combine(results: readonly CheckResult[]): CheckResult {
+  const withVerdict = (wanted: CheckResult['verdict']) => results.find(({ verdict }) => verdict === wanted);
+  const worst = withVerdict('violated') ?? withVerdict('unknown') ?? (results[0] as CheckResult);
+  return {
+    ...worst,
+    states: results.reduce((sum, { states }) => sum + states, 0),
+    depth: Math.max(...results.map(({ depth }) => depth)),
+  };
+}
+
+function listSearches(
+  name: string,
+  known: readonly string[],
+  given: ReadonlyMap<string, string>,
+): readonly Subject[] {
   const protocol = PROTOCOLS.find((one) => one.name === name);
   if (protocol === undefined) {
     throw new UsageError(
@@ -149,13 +167,20 @@ function protocolNamed(name: string, known: readonly string[], given: ReadonlyMa
       numberOption(`--${limit}`, given.get(limit) ?? String(usual), { min: least, max: most, whole: true }),
     ]),
   );
+  const changes = given.size === 0 ? [{}, ...protocol.furtherSearches] : [{}];
+  return changes.map((change) => describeSearch(protocol, { ...limits, ...change }));
+}
+
+function describeSearch({ name, modelOf }: Protocol, limits: { readonly [name: string]: number }): Subject {
   return {
     name,
-    model: protocol.modelOf(limits),
+    model: modelOf(limits),
     recipe: { protocol: name, limits },
     bounds: Object.entries(limits)
       .filter(([, count]) => count > 0)
-      .map(([limit, count]) => amount(count, limit))
+      .map(([limit, count]) =>
+        amount(count, limit === 'deposed' ? 'deposed leaders' : limit.replace('-', ' ')),
+      )
       .join(', '),
     code: () => ({
       imports: ['PROTOCOLS'],

@@ -5,6 +5,7 @@ import { decide } from '../../../machines/raft/context.ts';
 import { isCandidateUpToDate, mayVoteFor } from '../../../machines/raft/election.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { termAt } from '../../../machines/raft/log.ts';
+import { acceptRequests } from '../../../machines/raft/proposals.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { commit, majorityHoldsEntryOfThisTerm, planTurn } from '../../../machines/raft/replication.ts';
 import { siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
@@ -31,11 +32,13 @@ type Parts = Parameters<typeof raftMachine.provide>[0];
 /** Nothing happens to a cluster of three nodes. */
 export const NONE: RaftLimits = {
   nodes: 3,
+  deposed: 0,
   timeouts: 0,
   heartbeats: 0,
   writes: 0,
   reads: 0,
   crashes: 0,
+  'lost-disks': 0,
   changes: 0,
 };
 const raft = (limits: Partial<RaftLimits>, parts: Parts, start?: RaftStart) => () =>
@@ -105,7 +108,7 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     name: 'a leader serves reads without asking whether it still leads',
     model: raft(
-      { timeouts: 2, writes: 1, reads: 1 },
+      { timeouts: 2, reads: 1 },
       {
         actions: {
           planTurnWithReads: assign(({ context }: { context: RaftContext }) => {
@@ -118,8 +121,25 @@ export const PLANTED: readonly PlantedBug[] = [
         },
       },
     ),
-    property: /linearizable/,
-    steps: 19,
+    property: /ReadIndex/,
+    steps: 15,
+  },
+  {
+    name: 'a deposed leader counts the forwarded read of a node that has lost its disk',
+    model: raft(
+      { deposed: 1, reads: 1, 'lost-disks': 1 },
+      {
+        actions: {
+          acceptRequests: assign(({ context, event }) => {
+            const proposal = as<Parameters<typeof acceptRequests>[1]>(event);
+            const reads = proposal.reads.map(({ needsRound: _, ...read }) => read);
+            return acceptRequests(as(context), { ...proposal, reads });
+          }) as never,
+        },
+      },
+    ),
+    property: /ReadIndex/,
+    steps: 4,
   },
   {
     name: 'while voters change, only the new ones commit',

@@ -20,6 +20,8 @@ export type Protocol = {
   readonly purpose: string;
   readonly limits: { readonly [name: string]: Limit };
   readonly modelOf: (limits: { readonly [name: string]: number }) => Model;
+  /** If the user gives no limit, each of these changes to the defaults is a further search. */
+  readonly furtherSearches: readonly { readonly [name: string]: number }[];
 };
 
 function protocol<const N extends string>(
@@ -27,8 +29,9 @@ function protocol<const N extends string>(
   purpose: string,
   limits: { readonly [name in N]: Limit },
   modelOf: (limits: { readonly [name in N]: number }) => Model<never, never, never>,
+  furtherSearches: Protocol['furtherSearches'] = [],
 ): Protocol {
-  return { name, purpose, limits, modelOf: modelOf as never };
+  return { name, purpose, limits, modelOf: modelOf as never, furtherSearches };
 }
 
 const nodes = (usual: number, most: number) => ({ least: 1, usual, most, help: 'nodes of the cluster' });
@@ -39,10 +42,12 @@ export const PROTOCOLS: readonly Protocol[] = [
     'elections, log, commits and reads of a Raft cluster',
     {
       nodes: nodes(3, 5),
+      deposed: { usual: 0, most: 1, help: 'leaders at the start that never hear of their successor' },
       timeouts: { usual: 1, most: 9, help: 'elections that nodes start' },
       writes: { usual: 1, most: 9, help: 'writes of clients' },
       reads: { usual: 0, most: 9, help: 'reads of clients' },
       crashes: { usual: 0, most: 9, help: 'crashes of nodes, which keep what is on their disks' },
+      'lost-disks': { usual: 0, most: 2, help: 'restarts of one node with an empty disk' },
       heartbeats: {
         usual: 0,
         most: 9,
@@ -51,6 +56,7 @@ export const PROTOCOLS: readonly Protocol[] = [
       changes: { usual: 0, most: 2, help: 'removals of voters by an operator' },
     },
     raftModel as never,
+    [{ deposed: 1, timeouts: 0, writes: 0, reads: 1, 'lost-disks': 1 }],
   ),
   protocol(
     'requests',

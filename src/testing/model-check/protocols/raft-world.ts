@@ -11,6 +11,8 @@ import { complete, invoke, isLinearizable, type Operations } from '../operations
 /** How much may happen in a run. Messages may always be lost, delayed and reordered. */
 export type RaftLimits = {
   readonly nodes: number;
+  /** With 1, the search begins with a leader that does not know of its successor, and that successor has stopped. */
+  readonly deposed: number;
   /** How often a node may start an election. A follower may lose its leader at any time. */
   readonly timeouts: number;
   /** How often a leader sends heartbeats, or checks its quorum. */
@@ -19,6 +21,8 @@ export type RaftLimits = {
   readonly reads: number;
   /** How often a node crashes and restarts with what is on its disk. */
   readonly crashes: number;
+  /** How often the last node restarts with an empty disk. */
+  readonly 'lost-disks': number;
   /** How often an operator removes voters. */
   readonly changes: number;
 };
@@ -29,13 +33,15 @@ export type RaftNode = {
   readonly disk: Disk;
   /** The number of this incarnation: 1 for the first. */
   readonly incarnation: number;
+  /** How often this node may still lose its disk. Until then, its term can decrease. */
+  readonly lossesLeft: number;
 };
 
 export type Disk = Pick<RestoredState, 'term' | 'votedFor' | 'recovering' | 'entries'>;
 
 /** Events that the chart does not have. */
 type Outside =
-  | { readonly type: 'campaign' | 'crash' | 'synced' }
+  | { readonly type: 'campaign' | 'crash' | 'lose-disk' | 'synced' }
   | { readonly type: 'write' | 'read'; readonly number: number }
   | { readonly type: 'remove'; readonly nodes: readonly string[] };
 export type NodeEvent = (RaftEvent | Outside) & {
@@ -45,12 +51,14 @@ export type NodeEvent = (RaftEvent | Outside) & {
 
 /** What the properties need to remember, and what may still happen. */
 export type RaftWorld = {
-  readonly left: Omit<RaftLimits, 'nodes'>;
+  readonly left: Omit<RaftLimits, 'nodes' | 'deposed'>;
   /** The leader of each term. */
   readonly leaders: { readonly [term: number]: string };
   /** The committed log: the term and the number of each entry. */
   readonly committed: readonly Mark[];
   readonly operations: Operations;
+  /** For each read in order, how many entries were committed when it began; 0 once it is answered. */
+  readonly readIndexes: readonly number[];
   /** The property that was broken. */
   readonly broken: string | null;
 };
@@ -62,15 +70,20 @@ export type Note = {
   readonly leads: number | null;
   readonly applied: { readonly from: number; readonly marks: readonly Mark[] } | null;
   readonly written: readonly number[];
-  readonly read: readonly { readonly number: number; readonly value: number | null }[];
+  readonly read: readonly {
+    readonly number: number;
+    readonly value: number | null;
+    readonly index: number;
+  }[];
 };
 
 const ELECTION_SAFETY = 'Election Safety: a term has at most one leader';
 const STATE_MACHINE_SAFETY = 'State Machine Safety: no two nodes apply different entries at one index';
 const LINEARIZABILITY = 'the clients’ history is linearizable';
+const READ_INDEX = 'ReadIndex: a read sees every entry that was committed when it began';
 
 export function propertiesOf({ writes, reads }: RaftLimits): readonly Property<RaftNode, RaftWorld>[] {
-  const unbroken = [ELECTION_SAFETY, STATE_MACHINE_SAFETY, LINEARIZABILITY].map((name) => ({
+  const unbroken = [ELECTION_SAFETY, STATE_MACHINE_SAFETY, LINEARIZABILITY, READ_INDEX].map((name) => ({
     kind: 'always' as const,
     name,
     holds: ({ shared }: { readonly shared: RaftWorld }) => shared.broken !== name,
@@ -127,10 +140,14 @@ export function externalEventsOf(
   offer('timeouts', () => [{ type: 'campaign' }]);
   offer('heartbeats', () => [{ type: 'heartbeat.timeout' }, { type: 'quorum.timeout' }]);
   offer('crashes', () => [{ type: 'crash' }]);
-  for (const kind of ['write', 'read'] as const) {
-    const number = next(kind);
-    offer(`${kind}s`, () => [{ type: kind, number }], { operations: invoke(operations, kind, number) });
-  }
+  offer('lost-disks', (node) => (node === nodes.at(-1) ? [{ type: 'lose-disk' }] : []));
+  offer('writes', () => [{ type: 'write', number: next('write') }], {
+    operations: invoke(operations, 'write', next('write')),
+  });
+  offer('reads', () => [{ type: 'read', number: next('read') }], {
+    operations: invoke(operations, 'read', next('read')),
+    readIndexes: [...world.readIndexes, world.committed.length],
+  });
   offer('changes', (node) => {
     const others = nodes.filter((other) => other !== node);
     return [...others.map((other) => [other]), others].map((removed) => ({ type: 'remove', nodes: removed }));
@@ -139,7 +156,7 @@ export function externalEventsOf(
 }
 
 export function record(world: RaftWorld, id: string, { leads, applied, written, read }: Note): RaftWorld {
-  let { leaders, committed, operations, broken } = world;
+  let { leaders, committed, operations, readIndexes, broken } = world;
   if (leads !== null) {
     if (Object.hasOwn(leaders, leads) && leaders[leads] !== id) broken ??= ELECTION_SAFETY;
     leaders = { ...leaders, [leads]: id };
@@ -153,7 +170,11 @@ export function record(world: RaftWorld, id: string, { leads, applied, written, 
   for (const number of written) operations = complete(operations, 'write', number, null);
   for (const { number, value } of read) operations = complete(operations, 'read', number, value);
   if (operations !== world.operations && !isLinearizable(operations)) broken ??= LINEARIZABILITY;
-  return { left: world.left, leaders, committed, operations, broken };
+  for (const { number, index } of read) {
+    if (index < (readIndexes[number - 1] as number)) broken ??= READ_INDEX;
+    readIndexes = readIndexes.with(number - 1, 0);
+  }
+  return { left: world.left, leaders, committed, operations, readIndexes, broken };
 }
 
 /** Whether the logs are equal up to the last entry that has the same index and term in both. */

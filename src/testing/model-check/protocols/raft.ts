@@ -3,6 +3,7 @@ import { defersTo } from '../../../../machines/raft/election.ts';
 import type { Entry, RaftEffect, RaftEvent, RaftMessage } from '../../../../machines/raft/events.ts';
 import { entryAt, type Log, lastIndex, slice, termAt } from '../../../../machines/raft/log.ts';
 import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
+import { markForwarded } from '../../../../machines/raft/reads.ts';
 import { triage } from '../../../../machines/raft/terms.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import { createStepper, type Stepper } from '../../../runtime/step.ts';
@@ -26,6 +27,7 @@ import {
  */
 
 type Machine = typeof raftMachine;
+type RaftModel = Model<RaftNode, NodeEvent, RaftWorld>;
 
 type Writable<T> = {
   -readonly [Field in keyof T]: T[Field] extends readonly (infer Item)[] ? Item[] : T[Field];
@@ -38,18 +40,26 @@ export type RaftStart = {
   readonly settings?: RaftInput['settings'];
 };
 
+const EMPTY_DISK: Disk = { term: 0, votedFor: null, entries: [] };
+
 /** @param machine another version of the chart, for tests that plant a bug */
 export function raftModel(
   limits: RaftLimits,
   machine: Machine = raftMachine,
   { disks = {}, settings = {} }: RaftStart = {},
-): Model<RaftNode, NodeEvent, RaftWorld> {
-  const { nodes, ...left } = limits;
+): RaftModel {
+  const { nodes, deposed, ...left } = limits;
   const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const steppers = steppersOf(machine);
   const isSlow = limits.crashes > 0;
 
-  function start(id: string, incarnation: number, disk: Disk): Outcome<RaftNode, NodeEvent> {
+  const losses = limits['lost-disks'];
+  const intact = losses > 0 ? actors.slice(0, -1) : actors;
+
+  function start(
+    id: string,
+    { incarnation, disk, lossesLeft }: Omit<RaftNode, 'snapshot'>,
+  ): Outcome<RaftNode, NodeEvent> {
     const isEmpty = disk.term === 0 && disk.entries.length === 0;
     const restored = { ...disk, base: { index: 0, term: 0 }, checkpoint: null, incoming: null };
     const { snapshot } = steppers.plain.start({
@@ -60,23 +70,30 @@ export function raftModel(
       ...(incarnation === 1 ? {} : { incarnation }),
       ...(isEmpty ? {} : { restored }),
     });
-    return { local: { snapshot, disk, incarnation }, sent: [], note: null };
+    return { local: { snapshot, disk, incarnation, lossesLeft }, sent: [], note: null };
   }
 
-  return {
+  const model: RaftModel = {
     actors,
     symmetries: symmetries([actors]),
-    shared: { left, leaders: {}, committed: [], operations: [], broken: null },
-    start: (id) => start(id, 1, disks[id] ?? { term: 0, votedFor: null, entries: [] }),
+    shared: { left, leaders: {}, committed: [], operations: [], readIndexes: [], broken: null },
+    start: (id) =>
+      start(id, {
+        incarnation: 1,
+        disk: disks[id] ?? EMPTY_DISK,
+        lossesLeft: intact.includes(id) ? 0 : losses,
+      }),
     step(id, node, event) {
-      const { snapshot, disk, incarnation } = node;
+      const { snapshot, disk, incarnation, lossesLeft } = node;
       const { log, ownLog, term, leader } = snapshot.context;
       const leads = snapshot.matches('leader');
       const origin = { node: id, incarnation, floor: 1 };
       const tell = (told: RaftEvent, from = node) => [run(steppers.plain, id, from, told, isSlow)];
       switch (event.type) {
         case 'crash':
-          return [start(id, incarnation + 1, disk)];
+          return [start(id, { incarnation: incarnation + 1, disk, lossesLeft })];
+        case 'lose-disk':
+          return [start(id, { incarnation: incarnation + 1, disk: EMPTY_DISK, lossesLeft: lossesLeft - 1 })];
         case 'campaign':
           if (leads || snapshot.matches({ follower: 'following' })) return [];
           return tell({ type: 'election.timeout' });
@@ -104,7 +121,8 @@ export function raftModel(
         }
         case 'read': {
           if (leader === null) return [];
-          const reads = [{ origin, number: event.number, op: { type: 'read', key: 'x' } }] as const;
+          const read = { origin, number: event.number, op: { type: 'read', key: 'x' } } as const;
+          const reads = markForwarded(snapshot.context, term, [read]);
           const proposal: RaftEvent = { type: 'requests.proposed', from: id, term, entries: [], reads };
           return leads
             ? tell(proposal)
@@ -153,8 +171,62 @@ export function raftModel(
     // A node sends a read once. Copies would only be answered twice.
     isRepeatable: ({ type }) => type !== 'requests.proposed',
     isDead,
-    remainder: ({ snapshot }, event) => remainder(snapshot.context, event, isSlow),
+    remainder: ({ snapshot, lossesLeft }, event) =>
+      lossesLeft > 0 ? event : remainder(snapshot.context, event, isSlow),
     properties: propertiesOf(limits),
+  };
+  if (deposed > 0) return withoutSuccessor(startAfterElections(model, 2));
+  // Before all nodes have the first entry, a node without its disk can start a second cluster (decision 0029).
+  return losses > 0 ? startAfterElections(model, 1) : model;
+}
+
+/**
+ * Begins the search after the first nodes have each won an election, and have committed an entry. An earlier leader has
+ * heard nothing of a later one. The requests of the first election may still arrive, also a second time.
+ */
+function startAfterElections(model: RaftModel, elections: number): RaftModel {
+  const { actors } = model;
+  const nodes = new Map(actors.map((id) => [id, model.start(id)]));
+  let { shared } = model;
+  for (const [election, candidate] of actors.slice(0, elections).entries()) {
+    const reachable = actors.slice(election);
+    // The followers of an earlier leader first notice that it is silent.
+    const followers = election === 0 ? [] : reachable;
+    const queue: Sent<NodeEvent>[] = followers.map((to) => ({ to, event: { type: 'election.timeout' } }));
+    queue.push({ to: candidate, event: { type: 'campaign' } });
+    for (const { to, event } of queue) {
+      const before = nodes.get(to) as Outcome<RaftNode, NodeEvent>;
+      const [after] = model.step(to, before.local, event);
+      if (after === undefined) continue;
+      const late = to === actors[0] ? after.sent : [];
+      nodes.set(to, { local: after.local, sent: [...before.sent, ...late], note: null });
+      if (after.note !== null) shared = model.record(shared, to, after.note);
+      queue.push(...after.sent.filter((message) => reachable.includes(message.to)));
+    }
+  }
+  return {
+    ...model,
+    // The leaders and the node that may lose its disk differ from the others.
+    symmetries: symmetries([actors.slice(elections, -1)]),
+    shared,
+    start: (id) => nodes.get(id) as Outcome<RaftNode, NodeEvent>,
+  };
+}
+
+/** The second node, which leads the latest term, takes no more events. */
+function withoutSuccessor(model: RaftModel): RaftModel {
+  const successor = model.actors[1];
+  return {
+    ...model,
+    step(id, node, event) {
+      if (id === successor) return [];
+      const isForOthers = ({ to }: Sent<NodeEvent>) => to !== successor;
+      return model
+        .step(id, node, event)
+        .map((outcome) => ({ ...outcome, sent: outcome.sent.filter(isForOthers) }));
+    },
+    // Without the successor, no request may get an answer.
+    properties: model.properties.filter(({ kind }) => kind === 'always'),
   };
 }
 
@@ -186,7 +258,7 @@ function run(
   first: RaftEvent,
   isSlow: boolean,
 ): Outcome<RaftNode, NodeEvent> {
-  const { incarnation } = node;
+  const { incarnation, lossesLeft } = node;
   let { snapshot, disk } = node;
   let applied = snapshot.context.commitIndex;
   const sent: Sent<NodeEvent>[] = [];
@@ -218,7 +290,7 @@ function run(
         case 'persist':
           isVoteWritten ||= effect.hardState !== null;
           isLogWritten ||= effect.log !== null;
-          disk = { ...disk, ...effect.hardState };
+          if (effect.hardState !== null) disk = { entries: disk.entries, ...effect.hardState };
           break;
         case 'apply':
           note.applied = {
@@ -232,7 +304,7 @@ function run(
           break;
         case 'reads.confirmed':
           for (const { number } of effect.reads)
-            note.read.push({ number, value: valueAt(snapshot.context.log, applied) });
+            note.read.push({ number, value: valueAt(snapshot.context.log, applied), index: applied });
           break;
         case 'leader.changed':
           if (effect.leader === id) note.leads = effect.term;
@@ -251,7 +323,7 @@ function run(
     }
   }
   const isQuiet = note.leads === null && note.applied === null && note.read.length === 0;
-  return { local: { snapshot, disk, incarnation }, sent, note: isQuiet ? null : note };
+  return { local: { snapshot, disk, incarnation, lossesLeft }, sent, note: isQuiet ? null : note };
 }
 
 function isMessage(event: RaftEvent): event is RaftMessage {
@@ -275,9 +347,10 @@ function valueAt(log: Log, index: number): number | null {
 
 /**
  * Whether the node will ignore the message for ever: it is an answer of an earlier term, or to a campaign of this term that is
- * over. Terms never decrease.
+ * over. Terms never decrease, unless the node loses its disk.
  */
-function isDead({ snapshot }: RaftNode, event: NodeEvent): boolean {
+function isDead({ snapshot, lossesLeft }: RaftNode, event: NodeEvent): boolean {
+  if (lossesLeft > 0) return false;
   const { term } = snapshot.context;
   switch (event.type) {
     case 'vote.response':
@@ -317,7 +390,7 @@ function remainder(context: RaftContext, event: NodeEvent, mayCrash: boolean): N
 }
 
 /** All that decides what a node does next. Timers, random numbers and statistics do not. */
-function viewOf({ snapshot, disk, incarnation }: RaftNode): unknown {
+function viewOf({ snapshot, disk, incarnation, lossesLeft }: RaftNode): unknown {
   const { value, context } = snapshot;
   const {
     log,
@@ -335,6 +408,7 @@ function viewOf({ snapshot, disk, incarnation }: RaftNode): unknown {
     ...rest,
     value,
     incarnation,
+    lossesLeft,
     // Their keys are "incarnation node".
     adminRequests: new Set(Object.entries(adminRequests).map(([key, number]) => [...key.split(' '), number])),
     log: slice(log, 1, lastIndex(log)).map(entryView),
