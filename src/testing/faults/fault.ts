@@ -76,6 +76,8 @@ export type InjectedFault = {
   readonly lastsMs?: readonly [least: number, most: number];
   /** Ends it. Without this function the fault is over at once. */
   end?(): void;
+  /** Begins a further phase when this one has lasted its time. It is then called instead of `end`. */
+  next?(): InjectedFault;
 };
 
 /** A fault, and when it began and ended, in milliseconds since the run began. */
@@ -172,6 +174,8 @@ export type FaultyCluster = {
   crash(node: FaultyNode, outcome: WriteOutcome): number | null;
   /** Starts a node from its disk, unless it runs. */
   start(node: FaultyNode): void;
+  /** Lets a new client read or write the first key at this node, if the workload has keys. Only in the simulator. */
+  request?(kind: 'read' | 'write', node: FaultyNode): void;
   /** Restarts a node that stopped because its disk failed. */
   revive(node: FaultyNode): void;
   /**

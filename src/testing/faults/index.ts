@@ -3,6 +3,7 @@ import { bitFlip } from './bit-flip.ts';
 import { clockSkew } from './clock-skew.ts';
 import { deploy } from './deploy.ts';
 import { diskFull } from './disk-full.ts';
+import { falseMajority } from './false-majority.ts';
 import type { Fault } from './fault.ts';
 import { ioError } from './io-error.ts';
 import { kill } from './kill.ts';
@@ -40,4 +41,5 @@ export const FAULTS: readonly Fault[] = [
   stuckDisk,
   veryLate,
   deploy,
+  falseMajority,
 ];

@@ -191,7 +191,7 @@ export class FaultScheduler {
     const cutBefore = this.circumstances.cuts.length;
     const injected = begin();
     if (injected === null) return;
-    const { nodes, end } = injected;
+    const { nodes, end, next } = injected;
     const text = describe(injected, leader);
     const fromMs = clock.nowMs;
     const index = this.bands.length;
@@ -201,17 +201,19 @@ export class FaultScheduler {
     if (end === undefined) return;
     const open = { fault, nodes, cuts: this.circumstances.cuts.slice(cutBefore), end, index };
     this.#open.add(open);
-    if (lasts !== null)
-      clock.after(
-        lasts(injected),
-        () => this.#end(open),
-        () => lasts(injected),
-      );
+    if (lasts === null) return;
+    const expire = () => {
+      if (!this.#open.has(open)) return;
+      if (next === undefined) return this.#end(open);
+      this.#end(open, () => {});
+      this.#begin(fault, next, lasts);
+    };
+    clock.after(lasts(injected), expire, () => lasts(injected));
   }
 
-  #end(open: Open): void {
+  #end(open: Open, end = open.end): void {
     if (!this.#open.delete(open)) return;
-    const { fault, nodes, end, index } = open;
+    const { fault, nodes, index } = open;
     end();
     this.bands[index] = { ...(this.bands[index] as FaultBand), toMs: this.#options.clock.nowMs };
     this.#watchClocks();

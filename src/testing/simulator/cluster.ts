@@ -33,6 +33,8 @@ export type ClusterOptions = Pick<NodeOptions, 'createCore'> & {
   readonly store?: Omit<StoreOptions, 'incarnationId' | 'restored'>;
   readonly watcher: ClusterWatcher;
   record(fault: string, nodes: readonly string[], text: string): void;
+  /** Lets a new client send one request to this node. */
+  request(kind: 'read' | 'write', node: string): void;
 };
 
 /** The longest time until a node whose disk has failed is restarted. */
@@ -222,6 +224,7 @@ export class Cluster {
       pause: (node) => this.#pause(hostOf(node)),
       crash: (node, outcome) => this.#crash(hostOf(node), outcome),
       start: (node) => this.#start(hostOf(node)),
+      request: (kind, { name }) => this.#options.request(kind, name),
       revive: (node) => this.#revive(hostOf(node)),
       mayLose: ({ name }) => {
         const { damaged } = this.memberships;

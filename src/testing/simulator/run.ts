@@ -100,6 +100,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       createCore: actors?.createCore,
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
+      request: (kind, node) => this.clients.single(kind, node),
     });
     this.clients = new Clients(this.schedule, clientPrng, this.network, {
       workload: this.workload,
