@@ -2,11 +2,12 @@ import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 
 /**
- * The highest log index that this node has shown to one client. A read without a token must not return an older
- * state. So a client that stays with one node reads its own writes, and never an older state than before (Terry et
- * al., "Session Guarantees for Weakly Consistent Replicated Data", 1994).
+ * The highest log index that one client has seen: the `last_write_index` of its next read. That read must not return an
+ * older state. So the client reads its own writes, and never an older state than before (Terry et al., "Session
+ * Guarantees for Weakly Consistent Replicated Data", 1994).
  *
- * A session is a virtual actor: it is stored as a number, and becomes a chart when a reply goes to its client.
+ * `actorum/client` runs this chart for its own session. A node runs it as a virtual actor for each client that sends no
+ * token.
  */
 export type SessionContext = {
   /** The highest index shown; 0 in `fresh`. It never decreases. */
@@ -16,12 +17,16 @@ export type SessionContext = {
 /** A reply with this index goes to the client. */
 export type SessionEvent = { readonly type: 'index.shown'; readonly index: number };
 
-const { update, guard } = chartActions<SessionContext, SessionEvent, never>();
+/** Later reads of the client must see at least this index. */
+export type SessionEffect = { readonly type: 'token.advanced'; readonly index: number };
+
+const { update, effects, guard } = chartActions<SessionContext, SessionEvent, SessionEffect>();
 
 export const sessionMachine = setup({
-  types: { context: {} as SessionContext, events: {} as SessionEvent },
+  types: { context: {} as SessionContext, events: {} as SessionEvent, emitted: {} as SessionEffect },
   actions: {
     advance: update('index.shown', (_context, { index }) => ({ shownIndex: index })),
+    announceToken: effects(({ shownIndex }) => [{ type: 'token.advanced', index: shownIndex }]),
   },
   guards: {
     /** The reply has a higher index than all before it. */
@@ -29,17 +34,17 @@ export const sessionMachine = setup({
   },
 }).createMachine({
   id: 'session',
-  description: 'The latest state that this node has shown to one client.',
+  description: 'The latest state that one client has seen.',
   context: { shownIndex: 0 },
   initial: 'fresh',
   states: {
     fresh: {
       description: 'The client has seen nothing yet, so it may see any state.',
-      on: { 'index.shown': { guard: 'isNews', target: 'tracking', actions: 'advance' } },
+      on: { 'index.shown': { guard: 'isNews', target: 'tracking', actions: ['advance', 'announceToken'] } },
     },
     tracking: {
       description: 'The client has seen the state at an index, and must not see an older one.',
-      on: { 'index.shown': { guard: 'isNews', actions: 'advance' } },
+      on: { 'index.shown': { guard: 'isNews', actions: ['advance', 'announceToken'] } },
     },
   },
 });

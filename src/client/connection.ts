@@ -1,3 +1,6 @@
+import { Subject } from 'rxjs';
+import { createActor } from 'xstate';
+import { type SessionEvent, sessionMachine } from '../../machines/session/session.machine.ts';
 import { Batches } from './batches.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import type { Settings } from './options.ts';
@@ -24,24 +27,28 @@ export class Connection {
   #oldestWrite = 1;
   /** The numbers of the writes without an outcome. */
   readonly #openWrites = new Set<number>();
-  #index: number;
+  /** The chart of the session. It has the highest index that any answer has shown. */
+  readonly session = createActor(sessionMachine).start();
+  /** The inbox of the session. */
+  readonly #shown = new Subject<SessionEvent>();
   #nextSearchMs = 0;
 
   constructor(urls: readonly string[], options: Settings) {
     this.urls = urls;
     this.nodes = new Nodes(urls);
     this.options = options;
-    this.#index = options.index;
+    this.#shown.subscribe((event) => this.session.send(event));
+    this.saw(options.index);
   }
 
   /** The highest index that the session has seen. */
   get index(): number {
-    return this.#index;
+    return this.session.getSnapshot().context.shownIndex;
   }
 
   /** Remembers an index that an answer has shown. */
   saw(index: number): void {
-    if (index > this.#index) this.#index = index;
+    this.#shown.next({ type: 'index.shown', index });
   }
 
   /** Aborted when the client is closed. */

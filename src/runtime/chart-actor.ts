@@ -148,3 +148,46 @@ export class ChartActor<M extends AnyStateMachine> {
     emit(steps, { actor: this.name, chart: this.#stepper.machine.id, event, before, snapshot, effects });
   }
 }
+
+/** An event for one of many virtual actors, with the fields that identify that actor. */
+export type Envelope<M extends AnyStateMachine> = { readonly event: EventFromLogic<M> };
+
+/** How virtual actors are stored. Each function gets the envelope of the current event. */
+export type VirtualActorStore<M extends AnyStateMachine, E extends Envelope<M>> = {
+  /** The name that observers see, such as `register "x"`. */
+  name(envelope: E): string;
+  /** Builds the actor's snapshot from its stored data. */
+  load(envelope: E): SnapshotFrom<M>;
+};
+
+/** An effect of a virtual actor, with the event that caused it and the snapshot after that event. */
+export type VirtualEffect<M extends AnyStateMachine, E extends Envelope<M>> = {
+  readonly cause: E;
+  readonly effect: EmittedFrom<M>;
+  readonly snapshot: SnapshotFrom<M>;
+};
+
+/**
+ * Many actors of one chart behind one inbox and one outlet, such as a register for each key. Between two events an actor
+ * is only its stored data (Bernstein et al., "Orleans: Distributed Virtual Actors", 2014). A listener of the outlet
+ * stores what has changed.
+ */
+export class VirtualActors<M extends AnyStateMachine, E extends Envelope<M>> {
+  /** Takes events from `emit`. One event is handled completely before the next. */
+  readonly inbox = new Subject<E>();
+  /** Emits the effects of each step, in the order of the chart. */
+  readonly outlet = new Subject<VirtualEffect<M, E>>();
+
+  /** @param steps emits each step; costs nothing without an observer */
+  constructor(stepper: Stepper<M>, store: VirtualActorStore<M, E>, steps?: Subject<ActorStep>) {
+    const chart = stepper.machine.id;
+    const mailbox = new Mailbox<E>((cause) => {
+      const { event } = cause;
+      const { snapshot, effects } = stepper.step(store.load(cause), event);
+      if (steps?.observed)
+        emit(steps, { actor: store.name(cause), chart, event, before: null, snapshot, effects });
+      for (const effect of effects) emit(this.outlet, { cause, effect, snapshot });
+    });
+    listen(this.inbox, (envelope) => mailbox.post(envelope));
+  }
+}

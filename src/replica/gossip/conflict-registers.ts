@@ -13,12 +13,17 @@ import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { isAlone, type Owner, raisedFloor } from '../../../machines/register/owner.ts';
 import { type SiblingsEffect, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import { NO_VERSIONS, read, type Version, type Versions } from '../../../machines/register/versions.ts';
-import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
-import { createStepper, type Stepper } from '../../runtime/step.ts';
+import { type ActorStep, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
+import { createStepper } from '../../runtime/step.ts';
 import type { Gossip } from './gossip.ts';
 
 type Lww = typeof lwwRegisterMachine;
 type Siblings = typeof siblingsRegisterMachine;
+/** The registers of one kind. `name` is the canonical text of the key. */
+type Registers<M extends Lww | Siblings> = VirtualActors<
+  M,
+  { readonly name: string; readonly event: EventFromLogic<M> }
+>;
 
 const lwwStepper = createStepper(lwwRegisterMachine);
 const siblingsStepper = createStepper(siblingsRegisterMachine);
@@ -41,9 +46,13 @@ const [deletedVersions, settledVersions, conflictedVersions] = (
  * vectors. They are virtual actors: the chart of a key is created for each operation from its stored value.
  */
 export class ConflictRegisters {
+  readonly lww: Registers<Lww>;
+  readonly siblings: Registers<Siblings>;
   readonly #gossip: Gossip;
   readonly #keepFloor: (floor: number) => void;
-  readonly #steps: Subject<ActorStep>;
+  /** The effects of the latest event of each kind of register. */
+  #lwwEffects: LwwEffect[] = [];
+  #siblingsEffects: SiblingsEffect[] = [];
   #owner: Owner;
   /** The random state for the gaps between event numbers. */
   #random: number;
@@ -64,7 +73,18 @@ export class ConflictRegisters {
     this.#keepFloor = keepFloor;
     this.#owner = owner;
     this.#random = seed;
-    this.#steps = steps;
+    this.lww = new VirtualActors(
+      lwwStepper,
+      { name: ({ name }) => `lww ${name}`, load: ({ name }) => this.#activateEntry(name) },
+      steps,
+    );
+    this.siblings = new VirtualActors(
+      siblingsStepper,
+      { name: ({ name }) => `siblings ${name}`, load: ({ name }) => this.#activateVersions(name) },
+      steps,
+    );
+    listen(this.lww.outlet, ({ cause, effect }) => this.#takeLwwEffect(cause.name, effect));
+    listen(this.siblings.outlet, ({ cause, effect }) => this.#takeSiblingsEffect(cause.name, effect));
   }
 
   /** Writes or deletes for a client of this node. */
@@ -129,35 +149,30 @@ export class ConflictRegisters {
     return outcome.vc;
   }
 
-  #stepEntry(name: string, event: EventFromLogic<Lww>) {
-    const { effects } = this.#step(`lww ${name}`, lwwStepper, this.#activateEntry(name), event);
-    for (const effect of effects) {
-      if (effect.type === 'entry.changed') this.#gossip.keep({ kind: 'lww', name, entry: effect.entry });
-    }
-    return effects;
+  /** Sends an event to a register with timestamps. @returns its effects */
+  #stepEntry(name: string, event: EventFromLogic<Lww>): readonly LwwEffect[] {
+    this.#lwwEffects = [];
+    emit(this.lww.inbox, { name, event });
+    return this.#lwwEffects;
   }
 
-  #stepVersions(name: string, event: EventFromLogic<Siblings>) {
-    const { effects } = this.#step(`siblings ${name}`, siblingsStepper, this.#activateVersions(name), event);
-    for (const effect of effects) {
-      if (effect.type === 'versions.changed')
-        this.#gossip.keep({ kind: 'vv', name, versions: effect.versions });
-      else if (effect.type === 'number.spent') this.#spend();
-    }
-    return effects;
+  /** Sends an event to a register with version vectors. @returns its effects */
+  #stepVersions(name: string, event: EventFromLogic<Siblings>): readonly SiblingsEffect[] {
+    this.#siblingsEffects = [];
+    emit(this.siblings.inbox, { name, event });
+    return this.#siblingsEffects;
   }
 
-  #step<M extends Lww | Siblings>(
-    actor: string,
-    stepper: Stepper<M>,
-    before: SnapshotFrom<M>,
-    event: EventFromLogic<M>,
-  ) {
-    const step = stepper.step(before, event);
-    if (this.#steps.observed) {
-      emit(this.#steps, { actor, chart: stepper.machine.id, event, before: null, ...step });
-    }
-    return step;
+  #takeLwwEffect(name: string, effect: LwwEffect): void {
+    this.#lwwEffects.push(effect);
+    if (effect.type === 'entry.changed') this.#gossip.keep({ kind: 'lww', name, entry: effect.entry });
+  }
+
+  #takeSiblingsEffect(name: string, effect: SiblingsEffect): void {
+    this.#siblingsEffects.push(effect);
+    if (effect.type === 'versions.changed')
+      this.#gossip.keep({ kind: 'vv', name, versions: effect.versions });
+    else if (effect.type === 'number.spent') this.#spend();
   }
 
   /** Raises the floor after a new event. Not on a single node: it numbers the events of each key separately. */

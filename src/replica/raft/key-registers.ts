@@ -3,7 +3,13 @@ import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { Operation, Outcome } from '../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
-import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
+import {
+  type ActorStep,
+  emit,
+  listen,
+  VirtualActors,
+  type VirtualEffect,
+} from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import type { RegisterStore, RegisterType } from '../register-type.ts';
 
@@ -46,39 +52,46 @@ const present = stepper.machine.resolveState({
   context: { value: null, written: 0, index: 1 },
 });
 
-/** The key-value store: one actor of the chart `linear-register` for each key. */
+/** An operation for the register with this name, at this index of the log. */
+type KeyEnvelope = { readonly name: string; readonly index: number; readonly event: Operation };
+
+/** The key-value store: one virtual actor of the chart `linear-register` for each key. */
 export class KeyRegisters implements RegisterType<Operation> {
   readonly operations = ['read', 'write', 'cas', 'delete'] as const;
+  readonly actors: VirtualActors<typeof linearRegisterMachine, KeyEnvelope>;
   readonly #store: RegisterStore;
-  readonly #steps: Subject<ActorStep> | undefined;
+  /** The answer to the current operation; null until the register has emitted it. */
+  #outcome: Outcome | null = null;
 
   constructor(store: RegisterStore, steps?: Subject<ActorStep>) {
     this.#store = store;
-    this.#steps = steps;
+    this.actors = new VirtualActors(
+      stepper,
+      { name: ({ event }) => `register ${canonical(event.key)}`, load: (envelope) => this.#load(envelope) },
+      steps,
+    );
+    listen(this.actors.outlet, (answer) => this.#takeAnswer(answer));
   }
 
   perform(op: Operation, index: number): Outcome {
-    const name = nameOfKey(op.key);
+    emit(this.actors.inbox, { name: nameOfKey(op.key), index, event: op });
+    const outcome = this.#outcome;
+    this.#outcome = null;
+    invariant(outcome !== null, 'a register answers every operation', () => op);
+    return outcome;
+  }
+
+  #load({ name, index }: KeyEnvelope): typeof absent {
     const stored = this.#store.get(name);
-    const before =
-      stored === undefined
-        ? stepper.at(absent, { value: null, written: 0, index })
-        : stepper.at(present, { value: stored.value, written: stored.written, index });
-    const { snapshot, effects } = stepper.step(before, op);
-    if (this.#steps?.observed) {
-      const actor = `register ${canonical(op.key)}`;
-      emit(this.#steps, { actor, chart: stepper.machine.id, event: op, before: null, snapshot, effects });
-    }
-    const answer = effects[0];
-    invariant(
-      answer !== undefined && effects.length === 1,
-      'a register answers every operation once',
-      () => op,
-    );
-    if (op.type !== 'read' && answer.outcome.type !== 'error') {
-      const { written, value } = snapshot.context;
-      this.#store.set(name, snapshot.value === 'present' ? { written, value } : undefined);
-    }
-    return answer.outcome;
+    if (stored === undefined) return stepper.at(absent, { value: null, written: 0, index });
+    return stepper.at(present, { value: stored.value, written: stored.written, index });
+  }
+
+  #takeAnswer({ cause, effect, snapshot }: VirtualEffect<typeof linearRegisterMachine, KeyEnvelope>): void {
+    invariant(this.#outcome === null, 'a register answers an operation once', () => cause);
+    this.#outcome = effect.outcome;
+    if (cause.event.type === 'read' || effect.outcome.type === 'error') return;
+    const { written, value } = snapshot.context;
+    this.#store.set(cause.name, snapshot.value === 'present' ? { written, value } : undefined);
   }
 }

@@ -10,8 +10,8 @@ import {
 } from '../../../machines/operations.ts';
 import type { SettledRead, Submission } from '../../../machines/requests/events.ts';
 import { type RywReadEffect, rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
-import { sessionMachine } from '../../../machines/session/session.machine.ts';
-import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
+import { type SessionEvent, sessionMachine } from '../../../machines/session/session.machine.ts';
+import { type ActorStep, ChartActor, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 
@@ -33,8 +33,11 @@ const MAX_NAME_LENGTH = 256;
  * any removed client has seen. At worst its reads wait longer.
  */
 export class Sessions {
+  readonly actors: VirtualActors<
+    typeof sessionMachine,
+    { readonly client: string; readonly event: SessionEvent }
+  >;
   readonly #capacity: number;
-  readonly #steps: Subject<ActorStep> | undefined;
   /** In order of last use, the least recently used first. */
   readonly #shown = new Map<string, number>();
   #latest: string | null = null;
@@ -46,7 +49,12 @@ export class Sessions {
    */
   constructor(capacity: number, steps?: Subject<ActorStep>) {
     this.#capacity = capacity;
-    this.#steps = steps;
+    this.actors = new VirtualActors(
+      sessionStepper,
+      { name: ({ client }) => `session ${client}`, load: ({ client }) => this.#load(client) },
+      steps,
+    );
+    listen(this.actors.outlet, ({ cause, effect }) => this.#shown.set(cause.client, effect.index));
   }
 
   /** How many clients are remembered. */
@@ -70,26 +78,24 @@ export class Sessions {
       this.#forgottenIndex = Math.max(this.#forgottenIndex, index);
       return;
     }
-    const known = this.#shown.get(client);
-    const before =
-      known === undefined ? this.#remembered() : sessionStepper.at(tracking, { shownIndex: known });
-    const event = { type: 'index.shown', index } as const;
-    const { snapshot, effects } = sessionStepper.step(before, event);
-    if (this.#steps?.observed) {
-      const actor = `session ${client}`;
-      emit(this.#steps, { actor, chart: sessionStepper.machine.id, event, before: null, snapshot, effects });
-    }
-    if (client !== this.#latest) this.#shown.delete(client);
-    this.#latest = client;
-    this.#shown.set(client, snapshot.context.shownIndex);
+    this.#touch(client);
+    const event: SessionEvent = { type: 'index.shown', index };
+    emit(this.actors.inbox, { client, event });
     if (this.#shown.size > this.#capacity) this.#forgetOne();
   }
 
-  /** The first state of a new session. The client may be one that was removed. */
-  #remembered(): typeof tracking {
-    return this.#forgottenIndex === 0
-      ? fresh
-      : sessionStepper.at(tracking, { shownIndex: this.#forgottenIndex });
+  /** Makes this session the most recently used one. A new client may be one that was removed. */
+  #touch(client: string): void {
+    if (client === this.#latest) return;
+    const token = this.tokenOf(client);
+    this.#latest = client;
+    this.#shown.delete(client);
+    this.#shown.set(client, token);
+  }
+
+  #load(client: string): typeof tracking {
+    const shownIndex = this.tokenOf(client);
+    return shownIndex === 0 ? fresh : sessionStepper.at(tracking, { shownIndex });
   }
 
   #forgetOne(): void {

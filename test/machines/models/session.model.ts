@@ -23,9 +23,10 @@ function model(highest: number): Model<Machine> {
 const reference: Reference<Machine> = () => {
   let highest = 0;
   return ({ event, after, effects }) => {
+    const isNews = event.index > highest;
     highest = Math.max(highest, event.index);
     assert.deepEqual([after.value, after.context.shownIndex], [highest > 0 ? 'tracking' : 'fresh', highest]);
-    assert.deepEqual(effects, []);
+    assert.deepEqual(effects, isNews ? [{ type: 'token.advanced', index: highest }] : []);
   };
 };
 

@@ -42,6 +42,8 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'only src/runtime/step.ts advances charts',
     except: {
       'src/runtime/step.ts': 'it is the stepper',
+      'src/client/connection.ts':
+        'stock XState runs the session chart, so that pages need not load the stepper',
       'src/runtime/accelerate/': 'the stepper uses it to step charts',
       'src/testing/paths/coverage.ts': 'it compares the stepper with a normal XState actor',
       'src/testing/model-check/machine-actor.ts':

@@ -111,9 +111,16 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'independent-client',
-    comment: 'the client is a library for other programs: it needs only rxjs, xstate and machines/json.ts',
+    comment:
+      'the client is a library for other programs: it needs only rxjs, xstate, machines/json.ts and the session chart',
     from: { path: '^src/client/' },
-    to: { pathNot: ['^src/client/', '^machines/json\\.ts$', packages('rxjs', 'xstate')] },
+    to: {
+      pathNot: [
+        '^src/client/',
+        '^machines/(json|session/session\\.machine)\\.ts$',
+        packages('rxjs', 'xstate'),
+      ],
+    },
   },
   {
     name: 'independent-accelerator',
