@@ -67,6 +67,7 @@ export const catalogue = [
         'snapshot.request': 'hears from a leader',
         'term.seen': 'sees a newer term',
         'always [hasMajority]': 'wins a majority',
+        'election.timeout [mayFoundCluster]': 'wins a majority',
         'always [hasLost]': 'loses the vote',
         'vote.request': 'votes for another',
         'prevote.request': 'lets another go first',

@@ -478,8 +478,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a leader transfers its leadership without an up-to-date successor',
     file: 'machines/raft/changes.ts',
-    search: 'known.match >= unconfirmed.writtenIndex',
-    replace: 'known.match >= 0',
+    search: 'countedMatch(commitIndex, known) >= unconfirmed.writtenIndex',
+    replace: 'countedMatch(commitIndex, known) >= 0',
     test: 'test/machines/raft/paper/thesis-3-10-transfer.test.ts',
     title: 'stays if a majority lacks entries that the leader had written by the last check',
   },
@@ -591,7 +591,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'acknowledgement of an earlier term repeated in a later one',
     file: 'src/replica/raft/raft-core.ts',
-    search: 'if (sent?.message.term === term)',
+    search: 'if (sent?.message.term === urgent.message.term)',
     replace: 'if (sent !== null)',
     test: 'test/runtime/outlet.test.ts',
     title:
@@ -712,8 +712,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'members: two empty nodes elect a leader against the third',
     file: 'machines/raft/election.ts',
-    search: 'return isRecovering(context) && term > 0',
-    replace: 'return isRecovering(context) && term < 0',
+    search: 'return isRecovering(context) ? allVoters(membership)',
+    replace: 'return false ? allVoters(membership)',
     test: 'test/regressions/restarted-without-its-log.test.ts',
     title: 'cannot elect another node that has lost its log while the third still has the log',
   },

@@ -122,7 +122,7 @@ export const PLANTED: readonly PlantedBug[] = [
       },
     ),
     property: /ReadIndex/,
-    steps: 15,
+    steps: 18,
   },
   {
     name: 'a deposed leader counts the forwarded read of a node that has lost its disk',
