@@ -24,9 +24,9 @@ const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)
 
 const CHECK = command(
   'check',
-  `Tries everything that can happen in a small system of statecharts: its messages, delays and crashes in every order, with messages that are lost, late or repeated. If a property can break, it prints the fewest steps that lead there.
+  `Tries every order of events, messages, timers and results in a few durable actors, or in a protocol of Actorum. If a property can break, it prints the fewest steps that lead there.
 
-The file is a module that exports a system of XState machines with their properties; docs/check.md shows how to write one. It may also be a module for "actorum serve --actors" (docs/test-your-actors.md). The protocols are listed below, with limits for what happens in one run.`,
+The file is a module for "actorum serve --actors" that exports a scenario (docs/check.md). The protocols are listed below, with limits for what happens in one run.`,
 )
   .usage('<file | protocol> [options]')
   .argument('[subject...]')
@@ -47,7 +47,7 @@ CHECK.addHelpText(
   'after',
   `
 Examples:
-  npx actorum check examples/two-phase-commit.ts
+  npx actorum check examples/order/order.ts
   npx actorum check raft --timeouts 2 --writes 1
 
 Exit status: 0 all properties hold, 1 one does not, 2 the search was cut off, or wrong usage.`,
@@ -70,7 +70,7 @@ type Subject = {
 };
 
 /**
- * Checks a protocol or the systems of a module.
+ * Checks a protocol or the scenarios of a module.
  * @returns the exit code
  */
 export async function checkCommand(args: readonly string[]): Promise<number> {
@@ -91,7 +91,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       .map((option) => [option.name(), String(Reflect.get(given, option.attributeName()))]),
   );
   const subjects = isPath(name)
-    ? await systemsIn(name, [...bounds.keys()])
+    ? await scenariosIn(name, [...bounds.keys()])
     : listSearches(name, known, bounds);
   const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES } = given;
   const results: CheckResult[] = [];
@@ -190,7 +190,7 @@ function describeSearch({ name, modelOf }: Protocol, limits: { readonly [name: s
   };
 }
 
-async function systemsIn(path: string, given: readonly string[]): Promise<readonly Subject[]> {
+async function scenariosIn(path: string, given: readonly string[]): Promise<readonly Subject[]> {
   if (given[0] !== undefined) {
     throw new UsageError(
       `--${given[0]} is a limit of a protocol`,
@@ -216,7 +216,7 @@ async function systemsIn(path: string, given: readonly string[]): Promise<readon
     name: name === 'default' ? path : name,
     model: model as Model,
     recipe: { module: resolve(path), name },
-    bounds: (model as Model).bounds ?? 'the events and crashes that the file allows',
+    bounds: (model as Model).bounds ?? '',
     code: (test) => ({
       imports: [],
       from: `import ${name === 'default' ? 'example' : `{ ${name} }`} from '${pathFrom(test, path)}';`,

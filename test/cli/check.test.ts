@@ -11,8 +11,12 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PAGE = readFileSync(join(ROOT, 'docs/check.md'), 'utf8');
 const block = (language: string) =>
   new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms').exec(PAGE)?.[1] as string;
-/** The traffic lights of docs/check.md, which have a bug, and what the page says about them. */
-const [LIGHTS, PRINTED] = [block('ts'), block('text')];
+/** The order of docs/check.md, which has a bug, and what the page says about it. */
+const [ORDER, PRINTED] = [block('ts'), block('text')];
+const FIXED = ORDER.replace(/^ {2}after: .*\n/m, '').replace(
+  'open: {',
+  "open: { after: { 3600000: 'expired' },",
+);
 
 // A project in which the package is installed.
 let folder = '';
@@ -25,7 +29,7 @@ beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'check-'));
   for (const name of ['package.json', 'dist', 'node_modules'])
     symlinkSync(join(ROOT, name), join(folder, name));
-  file('lights.ts', LIGHTS);
+  file('order.ts', ORDER);
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
@@ -44,13 +48,13 @@ async function run(...args: string[]): Promise<{ readonly code: number; readonly
 
 describe('actorum check', () => {
   it('prints the trace that docs/check.md shows, and exits with 1', async () => {
-    const { code, text } = await run(file('lights.ts'));
-    expect(text).toContain(PRINTED.replace('lights.ts:', `${file('lights.ts')}:`));
+    const { code, text } = await run(file('order.ts'));
+    expect(text).toContain(PRINTED.replace('order.ts:', `${file('order.ts')}:`));
     expect(code).toBe(1);
   });
 
-  it.each(['two-phase-commit', 'lock', 'traffic-lights'])('finds no bug in the example %s', async (name) => {
-    const { code, text } = await run(join(ROOT, `examples/${name}.ts`));
+  it('finds no bug after the fix that the page describes', async () => {
+    const { code, text } = await run(file('fixed.ts', FIXED));
     expect(text).toContain('all properties hold');
     expect(code).toBe(0);
   });
@@ -62,14 +66,14 @@ describe('actorum check', () => {
   });
 
   it('prints JSON with a trace that other programs can read', async () => {
-    const { text } = await run(file('lights.ts'), '--json');
+    const { text } = await run(file('order.ts'), '--json');
     expect(JSON.parse(text)).toEqual({
       verdict: 'violated',
       states: expect.any(Number),
       depth: expect.any(Number),
       complete: false,
-      property: 'cars never meet',
-      trace: expect.arrayContaining([{ actor: 'south', event: { type: 'YOUR_TURN', from: 'north' } }]),
+      property: 'a paid order never expires',
+      trace: expect.arrayContaining([{ actor: 'order', event: { type: 'PAY' } }]),
     });
     const holds = await run('gossip', '--writes', '1', '--json');
     expect(JSON.parse(holds.text)).toMatchObject({
@@ -83,11 +87,8 @@ describe('actorum check', () => {
   it.runIf(SOAK)('writes tests that fail until the system is fixed', async () => {
     // A check of single states, one of whole runs, and one that holds in no state.
     const withClaim = (kind: string) =>
-      LIGHTS.replace('always,', `${kind},`).replace(
-        /always\(.*\)\]/,
-        `${kind}('both are red', () => false)]`,
-      );
-    const claims = { always: LIGHTS, eventually: withClaim('eventually'), sometimes: withClaim('sometimes') };
+      ORDER.replace('always,', `${kind},`).replace(/always\(.*/, `${kind}('never true', () => false),`);
+    const claims = { always: ORDER, eventually: withClaim('eventually'), sometimes: withClaim('sometimes') };
     for (const [kind, text] of Object.entries(claims)) {
       await run(file(`${kind}.ts`, text), '--test', file(`${kind}.test.ts`));
     }
@@ -106,7 +107,7 @@ describe('actorum check', () => {
     };
     expect(vitest()).toEqual([0, 3]);
     for (const kind of Object.keys(claims)) {
-      file(`${kind}.ts`, LIGHTS.replace('  properties:', '  duplicates: false,\n  properties:'));
+      file(`${kind}.ts`, FIXED);
     }
     expect(vitest()).toEqual([3, 0]);
   });
@@ -119,7 +120,7 @@ describe('actorum check', () => {
     [['gossip', '--nodes', '0'], /--nodes is "0"/],
     [['gossip', '--seconds', 'ten'], /--seconds is "ten"/],
     [['nothing.ts'], /no file "nothing.ts"/],
-    [[join(ROOT, 'examples/lock.ts'), '--nodes', '3'], /--nodes is a limit of a protocol/],
+    [[join(ROOT, 'examples/order/order.ts'), '--nodes', '3'], /--nodes is a limit of a protocol/],
     [[join(ROOT, 'machines/json.ts')], /exports no machine/],
   ])('%j: says what is wrong', async (args, message) => {
     const error = await run(...args).catch((reason: unknown) => reason);
@@ -131,7 +132,7 @@ describe('actorum check', () => {
   });
 
   it('explains a mistake in a module in one line', async () => {
-    const typo = file('typo.ts', LIGHTS.replace("north: ['south']", "north: ['suoth']"));
-    await expect(run(typo)).rejects.toThrow(/typo.ts: "connect" names "suoth", which is not an actor/);
+    const typo = file('typo.ts', ORDER.replace('events: { order', 'events: { odrer'));
+    await expect(run(typo)).rejects.toThrow(/typo.ts: "events" names "odrer", which is no actor/);
   });
 });

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { createActor, createMachine } from 'xstate-next';
 import { machinesIn } from '../../src/runtime/introspection/machines.ts';
 import { startNode } from '../../src/server/index.ts';
-import { check, scenario, system } from '../../src/testing/model-check/index.ts';
+import { check, scenario } from '../../src/testing/model-check/index.ts';
 import { pathsOf } from '../../src/testing/paths/index.ts';
 import { drawChart } from '../../src/ui/charts/index.ts';
 
@@ -14,7 +14,6 @@ it.each<[string, () => unknown]>([
   ['startNode', () => startNode({ actors: { lamp } })],
   ['drawChart', () => drawChart(lamp)],
   ['pathsOf', () => pathsOf(lamp)],
-  ['system', () => check(system({ actors: { lamp }, properties: [] }))],
   ['scenario', () => check(scenario({ actors: { lamp } } as never))],
 ])('a machine of XState 6 gets a message with the supported version: %s', async (_, use) => {
   await expect(async () => use()).rejects.toThrow(

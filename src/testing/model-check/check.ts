@@ -23,7 +23,7 @@ const MAX_GRAPH = 1_000_000;
 /**
  * Explores every state that a system can reach, whatever order its messages, timeouts and crashes come in.
  *
- * @param model made by `system`, or a built-in protocol
+ * @param model made by `scenario`, or a built-in protocol
  */
 export function check<L, E, S>(model: Model<L, E, S>, options: SearchOptions = {}): CheckResult<L, S, E> {
   const found = new Search(model, options).run();

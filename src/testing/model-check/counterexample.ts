@@ -78,15 +78,10 @@ function linesOf(model: Model, start: Violation['start'], steps: readonly TraceS
  */
 export function eventText(event: unknown, before: unknown): string {
   const { type, ...fields } = event as { readonly [name: string]: unknown; readonly type: string };
-  if (type === 'actorum.crash') return 'crashes, and starts again';
   if (type === 'xstate.init') return 'is created';
   if (type === 'actorum.message')
     return eventText({ ...(fields.event as object), from: fields.from }, before);
-  if (type === 'actorum.timer') {
-    const { id, to, event: late } = fields;
-    if (late === undefined) return ownText(String(id), before) ?? `after the delay "${id}"`;
-    return `after a delay, to ${to}: ${eventText(late, undefined)}`;
-  }
+  if (type === 'actorum.timer') return ownText(String(fields.id), before) ?? `after the delay "${fields.id}"`;
   const sender = fields.from === undefined ? 'by' : 'from';
   const { [sender]: by, actorId: _id, ...details } = fields;
   const text = Object.values(details).every((one) => one === undefined) ? '' : ` ${jsonText(details)}`;

@@ -37,11 +37,11 @@ export function digest(value: unknown, names: Names | null, words: Int32Array, i
   words[index + 1] = finish(b, a);
 }
 
-/** Whether two values have the same hash, after an exchange of names in the second one. */
-export function isSame(one: unknown, other: unknown, names: Names | null = null): boolean {
+/** Whether two values have the same hash. */
+export function isSame(one: unknown, other: unknown): boolean {
   const words = new Int32Array(4);
   digest(one, null, words, 0);
-  digest(other, names, words, 2);
+  digest(other, null, words, 2);
   return words[0] === words[2] && words[1] === words[3];
 }
 
@@ -70,7 +70,7 @@ function nameOf(text: string): string {
   if (hidden === undefined) return text;
   throw new UsageError(
     `"${text}" contains the name "${hidden}" of a symmetric actor`,
-    'keep the name as a text of its own, or leave out "symmetric"',
+    'keep the name as a text of its own, or declare no symmetry',
   );
 }
 

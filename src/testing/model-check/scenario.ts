@@ -17,11 +17,12 @@ import {
   typeOf,
   type World,
 } from '../scenario/world.ts';
-import { TIMER } from './machine-actor.ts';
 import type { Model, Sent } from './model.ts';
 
 /** The actors share an outbox, and properties relate them. So for the search, all of them together are one actor. */
 const CLUSTER = 'cluster';
+/** The end of a delay. */
+const TIMER = 'actorum.timer';
 /** The arrival of an event from another actor. */
 const MESSAGE = 'actorum.message';
 

@@ -13,6 +13,7 @@ import { type Exported, isNamed } from '../../runtime/introspection/machines.ts'
 import { hash } from '../../util/hash.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { LAST_BUILD } from '../faults/deploy.ts';
+import type { Claim } from './properties.ts';
 
 /**
  * An actor of a scenario: its machine, or the machine with a fixed id, which other machines contain, or with its input.
@@ -46,13 +47,7 @@ export type Actors<A> = {
 /** An event that one actor has sent to another, which has not got it yet. Both have their names in the scenario. */
 export type UnderWay = { readonly from: string; readonly to: string; readonly event: AnyEventObject };
 
-/** A property, made by `always`, `sometimes` or `eventually`. */
-export type Property<A = Roles> = {
-  (actors: Actors<A>, messages: readonly UnderWay[]): boolean;
-  readonly kind: 'always' | 'sometimes' | 'eventually';
-  readonly name: string;
-  readonly holds: (actors: Actors<A>, messages: readonly UnderWay[]) => boolean;
-};
+export type Property<A = Roles> = Claim<Actors<A>>;
 
 export type ScenarioOptions<A extends Roles = Roles> = {
   /** The actors, by names of your choice. Their types are the ids of their machines. */

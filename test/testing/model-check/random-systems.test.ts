@@ -1,58 +1,71 @@
 import { expect, it } from 'vitest';
-import { createMachine, emit } from 'xstate';
 import { check } from '../../../src/testing/model-check/check.ts';
+import { type Model, symmetries } from '../../../src/testing/model-check/model.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
-import { always, system } from '../../../src/testing/model-check/system.ts';
 import { Prng } from '../../../src/util/prng.ts';
-import { MORE, SOAK } from '../../support/more.ts';
+import { MORE } from '../../support/more.ts';
 
-// Random machines that send each other events. The reductions may not hide any combination of their states.
+// Random automata that send each other events. The reductions may not hide any combination of their states.
 
 const TYPES = ['A', 'B', 'C'];
+const TIMEOUT = 'timeout';
 const NAMES = ['ann', 'bob', 'cid'];
-const SEEDS = 4 * MORE;
+const SEEDS = 20 * MORE;
 /** Larger systems are left out. */
-const MAX_STATES = 1500;
+const MAX_STATES = 3000;
 
-function machineOf(prng: Prng) {
-  const places = Array.from({ length: 2 + prng.below(3) }, (_, i) => `s${i}`);
-  const anyOf = (from: readonly string[]) => from[prng.below(from.length)] as string;
-  const transition = () => ({
-    target: anyOf(places),
-    actions: prng.chance(0.5) ? [emit({ type: anyOf(TYPES) })] : [],
+/** The next state, and the event that all other actors get. */
+type Transition = { readonly target: number; readonly sends: string | null };
+
+/** The transitions of each state, by their events. */
+function drawAutomaton(prng: Prng): readonly ReadonlyMap<string, Transition>[] {
+  const length = 2 + prng.below(3);
+  const draw = () => ({ target: prng.below(length), sends: prng.chance(0.5) ? prng.pick(TYPES) : null });
+  return Array.from({ length }, () => {
+    const events = [...TYPES, TIMEOUT].filter(() => prng.chance(0.6));
+    return new Map(events.map((event) => [event, draw()]));
   });
-  const states = places.map((place) => {
-    const handled = TYPES.filter(() => prng.chance(0.7)).map((type) => [type, transition()]);
-    return [place, { on: Object.fromEntries(handled), after: prng.chance(0.5) ? { 1: transition() } : {} }];
-  });
-  return createMachine({ id: 'any', initial: 's0', states: Object.fromEntries(states) });
 }
 
 /** The combinations of states that a search sees; null if there are too many. */
 function statesSeen(seed: number, search: SearchOptions): readonly string[] | null {
   const prng = new Prng(seed);
-  const [pair, single] = [machineOf(prng), machineOf(prng)];
-  const [forPair, forSingle] = [0, 1].map(() => [{ type: TYPES[prng.below(3)] as string }]);
+  const [pair, single] = [drawAutomaton(prng), drawAutomaton(prng)];
+  const transitionOf = (actor: string, state: number, event: string) =>
+    (actor === 'cid' ? single : pair)[state]?.get(event);
+  const [request, duplicates] = [prng.pick(TYPES), prng.chance(0.7)];
   const seen = new Set<string>();
-  const observe = ({
-    ann,
-    bob,
-    cid,
-  }: { readonly [name in 'ann' | 'bob' | 'cid']: { readonly value: unknown } }) =>
-    Boolean(seen.add(`${[ann.value, bob.value].sort()} ${cid.value}`));
-  const model = system({
-    actors: { ann: pair, bob: pair, cid: single },
-    connect: Object.fromEntries(NAMES.map((name) => [name, NAMES.filter((other) => other !== name)])),
-    events: { ann: forPair, bob: forPair, cid: forSingle },
-    symmetric: [['ann', 'bob']],
-    duplicates: prng.chance(0.7),
-    crashes: prng.below(2),
-    properties: [always('seen', observe as never)],
-  } as never);
+  const model: Model<number, string, number> = {
+    actors: NAMES,
+    symmetries: symmetries([['ann', 'bob']]),
+    // The number of requests that clients may still send.
+    shared: 2,
+    start: () => ({ local: 0, sent: [], note: null }),
+    step(actor, state, event) {
+      const { target, sends } = transitionOf(actor, state, event) ?? { target: state, sends: null };
+      const others = NAMES.filter((name) => name !== actor);
+      const sent = sends === null ? [] : others.map((to) => ({ to, event: sends }));
+      return [{ local: target, sent, note: null }];
+    },
+    timeouts: (actor, state) => (transitionOf(actor, state, TIMEOUT) ? [TIMEOUT] : []),
+    externalEvents: (left) =>
+      left === 0 ? [] : NAMES.map((to) => ({ to, event: request, shared: left - 1 })),
+    record: (left) => left,
+    view: (state) => state,
+    show: String,
+    isRepeatable: () => duplicates,
+    properties: [
+      {
+        kind: 'always',
+        name: 'seen',
+        holds: ({ actors: { ann, bob, cid } }) => Boolean(seen.add(`${[ann, bob].sort()} ${cid}`)),
+      },
+    ],
+  };
   return check(model, { ...search, maxStates: MAX_STATES }).complete ? [...seen].sort() : null;
 }
 
-it.runIf(SOAK)(`finds the same states with and without reductions in ${SEEDS} random systems`, () => {
+it(`finds the same states with and without reductions in ${SEEDS} random systems`, () => {
   let compared = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const all = statesSeen(seed, { symmetry: false, partialOrder: false });

@@ -1,0 +1,32 @@
+import type { UnderWay } from './scenario.ts';
+
+/**
+ * A property of a scenario, made by `always`, `sometimes` or `eventually`.
+ * @typeParam T the snapshots of the actors, by their names
+ */
+export type Claim<T> = {
+  /** The same as `holds`. Only for results that are functions does TypeScript infer `T` from the actors beside them. */
+  (actors: T, messages: readonly UnderWay[]): boolean;
+  readonly kind: 'always' | 'sometimes' | 'eventually';
+  readonly name: string;
+  readonly holds: (actors: T, messages: readonly UnderWay[]) => boolean;
+};
+
+function claim<T>(kind: Claim<T>['kind'], name: string, holds: Claim<T>['holds']): Claim<T> {
+  return Object.assign(Object.defineProperty(holds.bind(null), 'name', { value: name }), { kind, holds });
+}
+
+/** Holds in every state that the actors can reach. */
+export function always<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
+  return claim('always', name, holds);
+}
+
+/** Holds in at least one state. Guards against a check that explores nothing. */
+export function sometimes<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
+  return claim('sometimes', name, holds);
+}
+
+/** Holds at some time in every run, even if clients stop after any event. All messages arrive, and all delays end. */
+export function eventually<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
+  return claim('eventually', name, holds);
+}
