@@ -1,6 +1,6 @@
 import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { isServed } from '../src/testing/histories/index.ts';
-import { Client, ClientRunner, type Observer, timeoutMsFor } from '../src/testing/processes/clients.ts';
+import { ClientRunner, type Observer, timeoutMsFor } from '../src/testing/processes/clients.ts';
 import { Cluster } from '../src/testing/processes/cluster.ts';
 import { LeaderWatch } from '../src/testing/processes/leader-watch.ts';
 import { Network } from '../src/testing/processes/network.ts';
@@ -35,8 +35,6 @@ export type Figures = {
 export type SubjectOptions = {
   /** What the nodes are (default lin-kv). */
   readonly workload?: Workload;
-  /** Arguments that only this node gets (default none). */
-  readonly argsOf?: (node: string) => readonly string[];
 };
 
 /** A load to measure: the clients, and how many there are. */
@@ -105,7 +103,7 @@ export class Subject {
     count: number,
     logDir: string,
     seed: number,
-    { workload = linKv, argsOf = () => [] }: SubjectOptions = {},
+    { workload = linKv }: SubjectOptions = {},
   ): Promise<Subject> {
     const problems: string[] = [];
     const onViolation = (node: string, problem: string): void => {
@@ -122,7 +120,6 @@ export class Subject {
     });
     const cluster = new Cluster({
       program,
-      argsOf,
       nodes,
       logDir,
       network,
@@ -159,14 +156,9 @@ export class Subject {
   }
 
   /** Measures for about `forMs`, after a while to warm up. */
-  measure(name: WorkloadName, concurrency: number, forMs: number): Promise<Figures> {
+  async measure(name: WorkloadName, concurrency: number, forMs: number): Promise<Figures> {
     const clients = createWorkload(name, this.#nodes, this.#seed + this.#rounds + 1, this.#rounds + 1);
-    return this.measureLoad({ clients, concurrency, forMs });
-  }
-
-  /** The same for a load of any kind. */
-  async measureLoad(load: Load): Promise<Figures> {
-    const [figures] = await this.measureEach(load, 1, WARM_UP_MS);
+    const [figures] = await this.measureEach({ clients, concurrency, forMs }, 1, WARM_UP_MS);
     if (figures === undefined || figures.perSecond === 0) {
       throw new Error(`no operation was served, ${figures?.failed} failed`);
     }
@@ -202,17 +194,6 @@ export class Subject {
     const [problem] = this.#problems;
     if (problem !== undefined) throw new Error(problem);
     return measured;
-  }
-
-  /** Makes each sync of these nodes take so much longer. They were started with `--allow-faults`. */
-  async slowDisks(nodes: readonly string[], delayMs: number): Promise<void> {
-    const client = new Client(`disks${this.#rounds}`, this.#network, { timeoutMs: timeoutMsFor(0) });
-    for (const node of nodes) {
-      const reply = await client.call(node, { type: 'inject', sync_delay_ms: delayMs });
-      if (typeof reply === 'string' || reply.type !== 'inject_ok')
-        throw new Error(`${node} did not slow down its disk`);
-    }
-    client.close();
   }
 
   stop(): Promise<void> {

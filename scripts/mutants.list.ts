@@ -1,7 +1,6 @@
 /**
  * Bugs of ordering and durability, one line each, with the test that must notice each of them. A tool cannot
  * create them: they need two steps in the wrong order, or a message that is sent too early.
- * `npm run mutants:all` creates simple bugs.
  */
 export type Mutant = {
   readonly name: string;
