@@ -42,7 +42,7 @@ type Guard<TContext, TEvent> = (args: { context: TContext; event: TEvent }) => b
  *
  * Each `fn` gets the context and the event. Event types before the function restrict the event; any other event
  * throws, because the chart is wrong. The result is an ordinary action or guard of XState. It also has the function
- * itself as `pureUpdate`, `pureEffects` or `pureGuard`, which the accelerator calls directly (docs/accelerate.md).
+ * itself as `pureUpdate`, `pureEffects` or `pureGuard`, which the accelerator calls directly (decision 0009).
  */
 export function chartActions<TContext, TEvent extends EventObject, TEffect extends EventObject>() {
   type Types = readonly TEvent['type'][];

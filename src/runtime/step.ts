@@ -1,6 +1,7 @@
 import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
-import { replaying } from './accelerate/accelerate.ts';
-import { createScope, withContext } from './accelerate/index.ts';
+import { accelerate } from './accelerate/accelerate.ts';
+import { createScope } from './accelerate/scope.ts';
+import { withContext } from './accelerate/xstate.ts';
 
 /** The result of one event: the next snapshot of the chart, and the effects in order. */
 export type Step<M extends AnyStateMachine> = {
@@ -46,7 +47,7 @@ function joined<T>(some: readonly T[], more: readonly T[]): readonly T[] {
  * belong to that copy. All steps share one scope object.
  */
 export function createStepper<M extends AnyStateMachine>(chart: M): Stepper<M> {
-  const machine = replaying(chart);
+  const machine = accelerate(chart);
   const declared = new Set<string>(machine.events);
   /** The type of the latest event. It is known to be declared, and the next event often has the same type. */
   let latest: string | null = null;

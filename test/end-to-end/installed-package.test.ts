@@ -22,8 +22,7 @@ const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be 
 const TSC = resolve('node_modules/@typescript/native/bin/tsc');
 
 /** A program that uses every entry point of the package. */
-const USE = `import { accelerate } from 'actorum/accelerate';
-import { drawChart } from 'actorum/charts';
+const USE = `import { drawChart } from 'actorum/charts';
 import { connect } from 'actorum/client';
 import { raftMachine } from 'actorum/machines';
 import { pathsOf } from 'actorum/testing';
@@ -31,11 +30,9 @@ import { checkLinearizability } from 'actorum/verify';
 import { map, type Observable } from 'rxjs';
 import { createActor, setup } from 'xstate';
 
-const raft = createActor(accelerate(raftMachine), { input: { id: 'n1', voters: ['n1'], seed: 1 } }).start();
+const raft = createActor(raftMachine, { input: { id: 'n1', voters: ['n1'], seed: 1 } }).start();
 export const term: number = raft.getSnapshot().context.term;
 const lamp = setup({ types: { events: {} as { type: 'press' } } }).createMachine({ on: { press: {} } });
-// @ts-expect-error: an accelerated machine keeps its types
-createActor(accelerate(lamp)).send({ type: 'push' });
 export const drawing: Promise<string> = drawChart(lamp, { overview: true });
 export const visits: Observable<number> = connect()
   .watch<number>('visits')
@@ -52,13 +49,6 @@ const LAMP = `import { createMachine } from 'xstate';
 enum Id { Lamp = 'lamp' }
 const states = { off: { after: { 5000: 'on' } }, on: {} } as const;
 export const lamp = createMachine({ id: Id.Lamp, initial: 'off', states });
-`;
-
-/** Exits with 1 if the machine was not accelerated. Any output is a warning. */
-const ACCELERATED = `import { accelerate } from 'actorum/accelerate';
-import { createMachine } from 'xstate';
-const machine = createMachine({});
-process.exitCode = accelerate(machine) === machine ? 1 : 0;
 `;
 
 describe('the package, installed into an empty project,', () => {
@@ -172,11 +162,6 @@ describe('the package, installed into an empty project,', () => {
         .map(([, link]) => `${page}: ${link}`),
     );
     expect(broken).toEqual([]);
-  });
-
-  installed('accelerates machines, without a warning', () => {
-    writeFileSync(join(folder, 'accelerated.js'), ACCELERATED);
-    expect(run('node', 'accelerated.js')).toEqual({ status: 0, stdout: '', stderr: '' });
   });
 
   installed('has entry points that JavaScript can import', () => {

@@ -80,7 +80,7 @@ export function operationOf(kind: number, type: string, given: Partial<Operation
 }
 
 /** XState's own resolvers. They identify the actions that XState made, and carry them out. */
-export const RESOLVERS = {
+const RESOLVERS = {
   assign: builtIn(assign({})).resolve,
   emit: builtIn(emit({ type: 'any' })),
   enqueueActions: builtIn(enqueueActions(() => {})).resolve,

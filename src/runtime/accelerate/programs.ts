@@ -19,7 +19,7 @@ export class Programs {
     this.#compileAfter = canCompile ? compileAfter : Number.POSITIVE_INFINITY;
   }
 
-  run(configuration: Configuration, snapshot: Snapshot, event: EventObject, scope: AnyActorScope): Run {
+  #run(configuration: Configuration, snapshot: Snapshot, event: EventObject, scope: AnyActorScope): Run {
     return new Run(this.#plans, configuration, snapshot, event, scope);
   }
 
@@ -27,7 +27,7 @@ export class Programs {
   step(configuration: Configuration, snapshot: Snapshot, event: EventObject, scope: AnyActorScope): Snapshot {
     const plans = this.#plans;
     const first = plans.choice(configuration, event.type);
-    const next = this.run(configuration, snapshot, event, scope).proceed(first);
+    const next = this.#run(configuration, snapshot, event, scope).proceed(first);
     first.uses += 1;
     if (first.uses >= this.#compileAfter) this.#compile(configuration, event.type, snapshot.context);
     return next;
@@ -51,9 +51,9 @@ export class Programs {
     };
     return {
       proceed: (snapshot, event, scope, choice) =>
-        this.run(configuration, snapshot, event, scope as never).proceed(choice),
+        this.#run(configuration, snapshot, event, scope as never).proceed(choice),
       settle: (snapshot, event, scope, reached, choice, context, isNew, iteration) =>
-        this.run(configuration, snapshot, event, scope as never).settle(
+        this.#run(configuration, snapshot, event, scope as never).settle(
           reached,
           context,
           isNew,

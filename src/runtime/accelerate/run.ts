@@ -12,11 +12,10 @@ import {
   OUTPUT,
   PATCH,
   Place,
-  RESOLVERS,
   Slot,
 } from './operations.ts';
 import { type Choice, type Configuration, outputOf, type Plan, type Plans } from './plans.ts';
-import { type DirectScope, isDirect } from './scope.ts';
+import type { DirectScope } from './scope.ts';
 import { noteShape } from './shapes.ts';
 import type { ActionArgs, BuiltIn, Snapshot } from './xstate.ts';
 
@@ -35,7 +34,6 @@ export class Run {
   readonly #plans: Plans;
   readonly #first: Snapshot;
   readonly #scope: AnyActorScope;
-  readonly #direct: boolean;
   #configuration: Configuration;
   #context: object;
   #event: EventObject;
@@ -60,20 +58,14 @@ export class Run {
     this.#output = snapshot.output;
     this.#event = event;
     this.#scope = scope;
-    this.#direct = isDirect(scope);
   }
 
   /**
-   * Handles the event, and returns the snapshot after it.
+   * Handles the event from a choice on, and returns the snapshot after it.
    *
    * Only this loop repeats logic of XState: eventless transitions come first, and are selected again while they
    * change something; then come the queued events. The number of microsteps is limited.
    */
-  complete(): Snapshot {
-    return this.proceed(this.#plans.choice(this.#configuration, this.#event.type));
-  }
-
-  /** Does the same, for a program that has reached this choice. */
   proceed(from: Choice): Snapshot {
     return this.#settle(this.#step(this.#choose(from)), null, 1);
   }
@@ -167,7 +159,7 @@ export class Run {
       switch (operation.kind) {
         case PATCH: {
           const patch = (operation.does as Pure<object>)(this.#context, this.#event);
-          if (this.#direct) noteShape(operation.shapes, patch);
+          noteShape(operation.shapes, patch);
           this.#update(patch);
           break;
         }
@@ -193,7 +185,7 @@ export class Run {
     if (kind === ASSIGN) this.#assign(operation, action as Assigns, params);
     else if (kind === ENQUEUE) this.#enqueue(type, action as BuiltIn, params);
     else if (kind === BUILT_IN) this.#builtIn(action as BuiltIn, params);
-    else this.#custom(type, action as Custom | undefined, params);
+    else (action as Custom | undefined)?.(this.#args(), params);
   }
 
   #assign({ spawn }: Operation, { assignment }: Assigns, params: unknown): void {
@@ -227,9 +219,8 @@ export class Run {
   }
 
   #builtIn(action: BuiltIn, params: unknown): void {
-    const args = this.#args();
-    const [, details] = this.#resolve(action, this.#first, args, params);
-    this.#execute(action, args, details);
+    const [, details] = this.#resolve(action, this.#first, this.#args(), params);
+    action.execute?.(this.#scope, details);
   }
 
   #resolve(action: BuiltIn, snapshot: Snapshot, args: ActionArgs, params: unknown) {
@@ -237,34 +228,8 @@ export class Run {
     return action.resolve(this.#scope, snapshot, args, params, action, extra);
   }
 
-  #execute({ type, execute }: BuiltIn, info: ActionArgs, params: unknown): void {
-    const scope = this.#scope;
-    if (this.#direct) {
-      execute?.(scope, params);
-      return;
-    }
-    const { actionExecutor } = scope;
-    actionExecutor({ type, info, params, exec: execute?.bind(null, scope, params) } as never);
-  }
-
-  #custom(type: string, exec: Custom | undefined, params: unknown): void {
-    const info = this.#args();
-    if (this.#direct) {
-      exec?.(info, params);
-      return;
-    }
-    const { actionExecutor } = this.#scope;
-    actionExecutor({ type, info, params, exec } as never);
-  }
-
   #emitAll(events: readonly EventObject[]): void {
-    if (this.#direct) {
-      (this.#scope as unknown as DirectScope).emitAll(events as readonly never[]);
-      return;
-    }
-    for (let i = 0; i < events.length; i++) {
-      this.#execute(RESOLVERS.emit, this.#args(), { event: events[i] as EventObject });
-    }
+    (this.#scope as unknown as DirectScope).emitAll(events as readonly never[]);
   }
 
   #compute({ does, event }: Operation): void {

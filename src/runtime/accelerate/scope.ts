@@ -37,7 +37,7 @@ type ExecutableAction = { exec?: (info: unknown, params: unknown) => void; info:
 /**
  * Creates the scope for XState's `machine.transition(snapshot, event, scope)`. One scope can be used for all steps.
  * This is the fastest way to step a machine without an actor. Actions are executed at once, and emitted events are
- * passed to `emit`. An accelerated machine recognizes this scope, and skips the work for inspectors.
+ * passed to `emit`. An accelerated machine replays only steps with such a scope.
  *
  * @param machine the machine to step. Its actions get a `self` that was never started
  * @param emitAll called instead of `emit` with all events that a marked action has returned. It may keep the list,

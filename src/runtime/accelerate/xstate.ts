@@ -1,8 +1,8 @@
 import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine, EventObject } from 'xstate';
 
 /**
- * The types of XState's internals that the accelerator uses. `self-test.ts` tests whether a version of XState has
- * them, and the differential tests compare the results.
+ * The types of XState's internals that the accelerator uses. The differential tests compare its results with
+ * those of XState.
  */
 
 /** The arguments of users' functions, and of XState's own resolvers. */

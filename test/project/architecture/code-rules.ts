@@ -86,7 +86,6 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'return the text, or take a writer: only a command writes to stdout',
     except: {
       'src/cli/': 'it has the commands',
-      'src/runtime/accelerate/accelerate.ts': 'it logs a warning on stderr, in other programs',
     },
   },
   {

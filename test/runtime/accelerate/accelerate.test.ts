@@ -3,17 +3,14 @@ import {
   type AnyMachineSnapshot,
   type AnyStateMachine,
   assign,
-  createActor,
   createMachine,
   emit,
   enqueueActions,
-  getNextTransitions,
   raise,
   setup,
-  transition,
 } from 'xstate';
-import { createTestModel, getShortestPaths } from 'xstate/graph';
-import { accelerate, createScope } from '../../../src/runtime/accelerate/index.ts';
+import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
+import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 import { Plans } from '../../../src/runtime/accelerate/plans.ts';
 import { RecordingCopy } from '../../../src/runtime/accelerate/recording-copy.ts';
 import { Run } from '../../../src/runtime/accelerate/run.ts';
@@ -55,68 +52,19 @@ function machineOf(config: object): AnyStateMachine {
   return createMachine(config as never) as AnyStateMachine;
 }
 
-/** Checks in every mode that the accelerated machine behaves like XState on these events. */
+/** Checks that the accelerated machine behaves like XState on these events. */
 function compare(machine: AnyStateMachine, ...types: readonly string[]): void {
-  for (const mode of ['direct', 'scope', 'actor'] as const) {
-    const pair = new Pair(machine, new Calls(), mode, 1000);
-    pair.start();
-    for (const type of types) pair.send({ type });
-  }
+  const pair = new Pair(machine, new Calls(), 1000);
+  pair.start();
+  for (const type of types) pair.send({ type });
 }
 
-describe('an accelerated machine is a machine', () => {
-  const fast = accelerate(lamp);
-
-  it('that an actor can run, with snapshots, emitted events and a final state', () => {
-    const actor = createActor(fast);
-    const told: unknown[] = [];
-    actor.on('told' as never, (event) => told.push(event));
-    actor.start();
-    expect(actor.getSnapshot().hasTag('dark')).toBe(true);
-    actor.send({ type: 'press' });
-    const snapshot = actor.getSnapshot();
-    expect(snapshot.matches({ on: 'dim' })).toBe(true);
-    expect([snapshot.can({ type: 'press' }), snapshot.can({ type: 'look' })]).toEqual([true, false]);
-    expect([...snapshot.tags]).toEqual(['bright', 'soft']);
-    expect(snapshot.getMeta()).toEqual({});
-    for (let i = 0; i < 4; i++) actor.send({ type: 'press' });
-    expect(told).toEqual([1, 3, 5].map((n) => ({ type: 'told', n })));
-    expect(actor.getSnapshot()).toMatchObject({ status: 'active', context: { n: 5 } });
-    actor.send({ type: 'press' });
-    expect(actor.getSnapshot()).toMatchObject({ status: 'done', output: 5 });
-  });
-
-  it('whose snapshots have the same shape as those of XState, and refer to it', () => {
-    const stock = createActor(lamp).start();
-    const actor = createActor(fast).start();
-    for (const one of [stock, actor]) one.send({ type: 'press' });
-    expect(Object.keys(actor.getSnapshot())).toEqual(Object.keys(stock.getSnapshot()));
-    expect(actor.getSnapshot().machine).toBe(fast);
-    expect(JSON.stringify(actor.getSnapshot())).toBe(JSON.stringify(stock.getSnapshot()));
-    expect(actor.getPersistedSnapshot()).toEqual(stock.getPersistedSnapshot());
-  });
-
-  it('that works with the functions of XState for next transitions and for exploring graphs', () => {
-    const shown = (machine: AnyStateMachine) => {
-      const [snapshot] = transition(machine, createActor(machine).getSnapshot() as never, { type: 'press' });
-      return getNextTransitions(snapshot as AnyMachineSnapshot).map((next) => [
-        next.eventType,
-        next.source.id,
-      ]);
-    };
-    expect(shown(fast)).toEqual(shown(lamp));
-    expect(shown(fast).length).toBeGreaterThan(1);
-    createTestModel(fast);
-    const paths = (machine: typeof lamp) =>
-      getShortestPaths(machine).map(({ state }) => JSON.stringify(state));
-    expect(paths(fast)).toEqual(paths(lamp));
-  });
-
-  it('whose provide() returns a machine that is not accelerated', () => {
-    expect(fast.provide({}).transition.name).not.toBe(fast.transition.name);
-    expect(fast.implementations).toEqual(lamp.implementations);
-  });
-});
+/** Takes the event `go` in the first state, or in that state with another context. */
+function go(machine: AnyStateMachine, emitted: unknown[] = [], context?: object): AnyMachineSnapshot {
+  const scope = createScope(machine, (event) => emitted.push(event));
+  const first = machine.getInitialSnapshot(scope);
+  return machine.transition({ ...first, context: context ?? first.context }, { type: 'go' }, scope);
+}
 
 describe('it replays', () => {
   it('learnt steps, without asking XState again', () => {
@@ -172,7 +120,7 @@ describe('it replays', () => {
       if (configuration === null) throw new Error('the snapshot does not refer to its machine');
       // New types of events also fill the cache.
       const type = i % 7 === 6 ? `new${i}` : `a${(i * i) % 5}`;
-      snapshot = new Run(plans, configuration, snapshot, { type }, scope).complete();
+      snapshot = new Run(plans, configuration, snapshot, { type }, scope).proceed(plans.choice(configuration, type));
       largest = Math.max(largest, plans.size);
     }
     expect(largest).toBe(100);
@@ -255,10 +203,8 @@ describe('it behaves like XState', () => {
     });
     compare(machine, 'go');
     const told: unknown[] = [];
-    const actor = createActor(accelerate(machine));
-    actor.on('*', ({ type }) => told.push(type));
-    actor.start().send({ type: 'go' });
-    expect(told).toEqual(['first is done', 'second raised']);
+    go(accelerate(machine), told);
+    expect(told).toEqual([{ type: 'first is done' }, { type: 'second raised' }]);
   });
 
   it('for thousands of microsteps, without a limit', () => {
@@ -327,7 +273,7 @@ describe('it behaves like XState', () => {
     }
   });
 
-  it('when an action steps another actor of the same machine', () => {
+  it('when an action takes a step of the same machine', () => {
     const inner = (depth: number): unknown[] => {
       const heard: unknown[] = [];
       const machine: AnyStateMachine = accelerate(
@@ -337,25 +283,14 @@ describe('it behaves like XState', () => {
             go: {
               actions: enqueueActions(({ enqueue, context }) => {
                 enqueue.emit({ type: 'before', depth: context.depth } as never);
-                if (context.depth < 2) {
-                  const other = createActor(machine, {
-                    snapshot: machine.resolveState({
-                      value: {},
-                      context: { depth: context.depth + 1 },
-                    } as never) as never,
-                  });
-                  other.on('*', (event) => heard.push(event));
-                  other.start().send({ type: 'go' });
-                }
+                if (context.depth < 2) go(machine, heard, { depth: context.depth + 1 });
                 enqueue.emit({ type: 'after', depth: context.depth } as never);
               }),
             },
           },
         }),
       );
-      const actor = createActor(machine);
-      actor.on('*', (event) => heard.push(event));
-      actor.start().send({ type: 'go' });
+      go(machine, heard);
       return heard;
     };
     const told = [2, 1, 0].flatMap((depth) => ['before', 'after'].map((type) => ({ type, depth })));
@@ -374,11 +309,9 @@ describe('it behaves like XState', () => {
         },
       },
     });
-    const actor = createActor(accelerate(machine)).start();
-    actor.send({ type: 'go' });
+    const snapshot = go(accelerate(machine));
     enqueueLate();
-    actor.send({ type: 'other' });
-    expect(actor.getSnapshot().context).toEqual({ n: 0 });
+    expect(snapshot.context).toEqual({ n: 0 });
   });
 
   it('for routes, whose target is in the event', () => {
@@ -387,7 +320,7 @@ describe('it behaves like XState', () => {
       initial: 'a',
       states: { a: { id: 'a', route: {} }, b: { id: 'b', route: { guard: () => true } }, c: { id: 'c' } },
     });
-    const pair = new Pair(machine, new Calls(), 'direct', 100);
+    const pair = new Pair(machine, new Calls(), 100);
     pair.start();
     for (const to of ['#b', '#a', '#c', '#b']) pair.send({ type: 'xstate.route', to } as never);
   });

@@ -1,47 +1,31 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type AnyActorScope, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate';
-import { accelerate, createScope } from '../../../src/runtime/accelerate/index.ts';
+import { type AnyActorScope, type AnyMachineSnapshot, type AnyStateMachine } from 'xstate';
+import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
+import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 import type { Calls, Event } from './user-functions.ts';
 
 /** Everything that can be observed of one step. */
 export type Observation = { readonly [aspect: string]: unknown };
 
 /** One of the two machines that are compared. */
-export interface Side {
-  start(input: unknown): Observation;
-  send(event: Event): Observation;
-  /** Continues from a persisted snapshot. */
-  restore(): Observation;
-}
-
-export type Mode = 'direct' | 'scope' | 'actor';
-
-/** A machine that is stepped through `transition`, with a scope of the accelerator or any other scope. */
-export class SteppedSide implements Side {
+class Side {
   readonly #machine: AnyStateMachine;
   readonly #calls: Calls;
   readonly #scope: AnyActorScope;
   #effects: unknown[] = [];
   #snapshot: AnyMachineSnapshot | null = null;
 
-  constructor(machine: AnyStateMachine, calls: Calls, mode: Mode) {
+  constructor(machine: AnyStateMachine, calls: Calls) {
     this.#machine = machine;
     this.#calls = calls;
     const direct = createScope(machine, (event) => this.#effects.push(event));
     const logger = (...args: unknown[]) => this.#effects.push(['log', ...args]);
     const relay = (_from: unknown, _to: unknown, event: unknown) => this.#effects.push(['sent', event]);
     const system = { ...direct.system, _relay: relay };
-    if (mode === 'direct') this.#scope = Object.assign(direct, { logger, system });
-    else this.#scope = { ...direct, logger, system, actionExecutor: this.#executor } as AnyActorScope;
+    this.#scope = Object.assign(direct, { logger, system });
     calls.take();
     this.#effects = [];
   }
-
-  readonly #executor = (action: { type: string; params: unknown; info: unknown; exec?: Executed }) => {
-    const keys = [Object.keys(action), Object.keys(action.info as object)];
-    this.#effects.push(['action', action.type, withoutSelf(action.params), ...keys]);
-    action.exec?.(action.info, action.params);
-  };
 
   start(input: unknown): Observation {
     return this.#observe(() => this.#machine.getInitialSnapshot(this.#scope, input));
@@ -73,81 +57,10 @@ export class SteppedSide implements Side {
   }
 }
 
-type Executed = (info: unknown, params: unknown) => void;
-
-/** A machine in an actor with an inspector. */
-export class ActorSide implements Side {
-  readonly #machine: AnyStateMachine;
-  readonly #calls: Calls;
-  #actor: ReturnType<typeof createActor> | null = null;
-  #told: unknown[] = [];
-
-  constructor(machine: AnyStateMachine, calls: Calls) {
-    this.#machine = machine;
-    this.#calls = calls;
-  }
-
-  start(input: unknown): Observation {
-    return this.#begin({ input });
-  }
-
-  send(event: Event): Observation {
-    // XState logs a warning for every event after the end.
-    if (this.#actor?.getSnapshot().status === 'active') this.#actor.send(event);
-    return this.#observe();
-  }
-
-  restore(): Observation {
-    const snapshot = JSON.parse(JSON.stringify(this.#actor?.getPersistedSnapshot()));
-    return this.#begin({ snapshot });
-  }
-
-  #begin(options: object): Observation {
-    const actor = createActor(this.#machine, {
-      ...options,
-      logger: (...args) => this.#told.push(['log', ...args]),
-      inspect: (inspected) => {
-        const { type } = inspected;
-        if (type === '@xstate.action')
-          this.#told.push([type, inspected.action.type, withoutSelf(inspected.action.params)]);
-        if (type === '@xstate.event') this.#told.push([type, inspected.event]);
-        if (type === '@xstate.snapshot')
-          this.#told.push([type, inspected.event, JSON.stringify(inspected.snapshot)]);
-      },
-    });
-    actor.on('*', (emitted) => this.#told.push(['emitted', emitted]));
-    actor.subscribe({
-      next: (snapshot) => this.#told.push(['next', JSON.stringify(snapshot)]),
-      error: (error) => this.#told.push(['error', describe(error)]),
-      complete: () => this.#told.push('complete'),
-    });
-    this.#actor = actor;
-    actor.start();
-    return this.#observe();
-  }
-
-  #observe(): Observation {
-    const told = this.#told;
-    this.#told = [];
-    return {
-      told,
-      calls: this.#calls.take(),
-      ...observationOf(this.#actor?.getSnapshot() as AnyMachineSnapshot),
-    };
-  }
-}
-
-/** The params of an action, without the actor, which differs between the two sides. */
-function withoutSelf(params: unknown): unknown {
-  return typeof params === 'object' && params !== null && 'to' in params ? { ...params, to: 'self' } : params;
-}
-
 /** Everything that can be observed of a snapshot. */
 function observationOf(snapshot: AnyMachineSnapshot | null): Observation {
   if (snapshot === null) return {};
   const { status, output, _nodes: nodes } = snapshot;
-  // After an error, the snapshot of an actor is a copy without these properties.
-  const isWhole = nodes !== undefined;
   return {
     keys: Object.keys(snapshot),
     status,
@@ -155,8 +68,8 @@ function observationOf(snapshot: AnyMachineSnapshot | null): Observation {
     // The value, the context and the rest as text, because the order of regions matters.
     json: JSON.stringify(snapshot),
     error: describe(snapshot.error),
-    nodes: isWhole && nodes.map(({ id }) => id),
-    meta: isWhole && snapshot.getMeta(),
+    nodes: nodes.map(({ id }) => id),
+    meta: snapshot.getMeta(),
   };
 }
 
@@ -173,12 +86,10 @@ export class Pair {
    * @param limit the size of the accelerator's cache
    * @param compileAfter the number of steps before a program is compiled
    */
-  constructor(machine: AnyStateMachine, calls: Calls, mode: Mode, limit: number, compileAfter = 1) {
+  constructor(machine: AnyStateMachine, calls: Calls, limit: number, compileAfter = 1) {
     const accelerated = accelerate(machine, { limit, compileAfter });
-    const side = (of: AnyStateMachine) =>
-      mode === 'actor' ? new ActorSide(of, calls) : new SteppedSide(of, calls, mode);
-    this.#stock = side(machine);
-    this.#fast = side(accelerated);
+    this.#stock = new Side(machine, calls);
+    this.#fast = new Side(accelerated, calls);
   }
 
   start(input?: unknown): Observation {

@@ -7,7 +7,8 @@ import {
   type EventObject,
   enqueueActions,
 } from 'xstate';
-import { accelerate, createScope } from '../../../src/runtime/accelerate/index.ts';
+import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
+import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 
 /** A compiled program must behave like the interpreter. Each case repeats a step until it is compiled. */
 

@@ -1,10 +1,9 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   type AnyStateMachine,
   and,
   assign,
   cancel,
-  createActor,
   createMachine,
   enqueueActions,
   fromPromise,
@@ -13,7 +12,9 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate';
-import { accelerate, CannotAccelerate } from '../../../src/runtime/accelerate/index.ts';
+import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
+import { createScope } from '../../../src/runtime/accelerate/scope.ts';
+import { CannotAccelerate } from '../../../src/runtime/accelerate/operations.ts';
 
 const child = fromPromise(async () => 1);
 
@@ -81,14 +82,6 @@ describe('accelerate throws an error for a machine that it cannot replay exactly
       expect(() => accelerate(machine())).toThrow(`cannot accelerate the machine "m": ${text}`);
     });
   }
-
-  it('a value that is not a machine, and invalid limits', () => {
-    expect(() => accelerate(child as never)).toThrow('accelerate takes a machine made by XState');
-    expect(() => accelerate(undefined as never)).toThrow(TypeError);
-    for (const limit of [0, -1, 1.5, Number.NaN]) {
-      expect(() => accelerate(withState({}), { limit })).toThrow(`limit is ${limit}, it must be`);
-    }
-  });
 });
 
 describe('a feature that appears only during a step causes an error in that step', () => {
@@ -115,20 +108,11 @@ describe('a feature that appears only during a step causes an error in that step
   ];
   for (const [what, action, text] of cases) {
     it(what, () => {
-      const actor = createActor(accelerate(withState({ on: { go: { actions: action } } })));
-      const errors: unknown[] = [];
-      actor.subscribe({ error: (error) => errors.push(error) });
-      actor.start().send({ type: 'go' });
-      expect(actor.getSnapshot().status).toBe('error');
-      expect(errors[0]).toBeInstanceOf(CannotAccelerate);
-      expect(String(errors[0])).toContain(text);
+      const machine = accelerate(withState({ on: { go: { actions: action } } }));
+      const scope = createScope(machine, () => {});
+      const step = () => machine.transition(machine.getInitialSnapshot(scope), { type: 'go' }, scope);
+      expect(step).toThrow(CannotAccelerate);
+      expect(step).toThrow(text);
     });
   }
-});
-
-it('a machine of another copy of xstate is not accelerated, and there is a warning', () => {
-  const foreign = { id: 'foreign', provide: () => foreign } as unknown as AnyStateMachine;
-  const warn = vi.fn();
-  expect(accelerate(foreign, { warn })).toBe(foreign);
-  expect(warn.mock.calls[0]?.[0]).toContain('the machine "foreign" was made by another copy of xstate');
 });

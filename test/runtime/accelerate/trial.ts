@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { type Mode, Pair } from './differential.ts';
+import { Pair } from './differential.ts';
 import { randomMachine } from './random-machine.ts';
 import { Tape } from './tape.ts';
 import { Calls, EVENT_TYPES } from './user-functions.ts';
@@ -29,12 +29,12 @@ function bytes(length: number): fc.Arbitrary<Uint8Array> {
  * @returns the number of compared steps
  * @throws Error that names the first difference
  */
-export function runTrial({ machine, events }: Trial, mode: Mode): number {
+export function runTrial({ machine, events }: Trial): number {
   const calls = new Calls();
   const tape = new Tape(events);
   const limit = tape.pick(LIMITS);
   const compileAfter = tape.pick(COMPILE_AFTER);
-  const pair = new Pair(randomMachine(new Tape(machine), calls), calls, mode, limit, compileAfter);
+  const pair = new Pair(randomMachine(new Tape(machine), calls), calls, limit, compileAfter);
   pair.start();
   const steps = Math.ceil(events.length / 3);
   for (let i = 0; i < steps; i++) {
