@@ -1,4 +1,4 @@
-import { always, scenario, sometimes } from 'actorum/check';
+import { always, scenario, sometimes } from 'actorum/testing';
 import { assign, setup } from 'xstate';
 
 /** A lease with fencing tokens, and a document that refuses the writes of earlier holders. See README.md. */

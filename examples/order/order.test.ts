@@ -1,5 +1,5 @@
 import { drawChart } from 'actorum/charts';
-import { check } from 'actorum/check';
+import { check } from 'actorum/testing';
 import { expect, it } from 'vitest';
 import { testNode } from '../test-node.ts';
 import scenario, { order } from './order.ts';

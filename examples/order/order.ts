@@ -1,4 +1,4 @@
-import { always, eventually, scenario, sometimes } from 'actorum/check';
+import { always, eventually, scenario, sometimes } from 'actorum/testing';
 import { assign, emit, fromPromise, setup } from 'xstate';
 
 /**

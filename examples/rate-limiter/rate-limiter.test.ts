@@ -1,4 +1,4 @@
-import { check } from 'actorum/check';
+import { check } from 'actorum/testing';
 import { expect, it } from 'vitest';
 import { testNode } from '../test-node.ts';
 import scenario, { limiter } from './rate-limiter.ts';

@@ -1,4 +1,4 @@
-import { always, eventually, scenario, sometimes } from 'actorum/check';
+import { always, eventually, scenario, sometimes } from 'actorum/testing';
 import { assign, setup } from 'xstate';
 
 /** A token bucket for each user: five requests at once, then one a second. See README.md. */

@@ -1,4 +1,4 @@
-import { always, scenario, sometimes } from 'actorum/check';
+import { always, scenario, sometimes } from 'actorum/testing';
 import { assign, enqueueActions, sendTo, setup } from 'xstate';
 
 /** Seat reservation without double booking: a booking holds all of its seats, or none. See README.md. */

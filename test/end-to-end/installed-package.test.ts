@@ -25,8 +25,7 @@ const TSC = resolve('node_modules/@typescript/native/bin/tsc');
 const USE = `import { drawChart } from 'actorum/charts';
 import { connect } from 'actorum/client';
 import { raftMachine } from 'actorum/machines';
-import { pathsOf } from 'actorum/testing';
-import { checkLinearizability } from 'actorum/verify';
+import { check, checkLinearizability, pathsOf } from 'actorum/testing';
 import { map, type Observable } from 'rxjs';
 import { createActor, setup } from 'xstate';
 
@@ -41,7 +40,7 @@ const actor = connect().actor<typeof lamp>('lamp', 'l-1');
 export const sent = () => actor.send({ type: 'press' });
 // @ts-expect-error: an actor of a cluster has the types of its machine
 export const wrong = () => actor.send({ type: 'push' });
-export const functions = [pathsOf, checkLinearizability];
+export const functions = [check, pathsOf, checkLinearizability];
 `;
 
 /** TypeScript that Node 20 cannot run. */

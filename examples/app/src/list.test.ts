@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { check } from 'actorum/check';
+import { check } from 'actorum/testing';
 import { connect } from 'actorum/client';
 import { startNode } from 'actorum/node';
 import { expect, it, onTestFinished } from 'vitest';

@@ -1,4 +1,4 @@
-import { always, scenario, sometimes } from 'actorum/check';
+import { always, scenario, sometimes } from 'actorum/testing';
 import { assign, setup } from 'xstate';
 
 export type Item = { id: number; text: string; done: boolean };

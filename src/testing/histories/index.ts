@@ -1,5 +1,5 @@
 /**
- * Checkers for histories (`actorum/verify`). They read the operations of clients with their replies, and decide
+ * Checkers for histories. They read the operations of clients with their replies, and decide
  * whether registers are linearizable and sessions keep their guarantees. Others check transactions, logs, sets,
  * counters and ids. They share no code with the system that they check.
  *

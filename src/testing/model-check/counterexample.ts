@@ -103,7 +103,7 @@ function ownText(type: string, state: unknown): string | null {
 /**
  * A test for vitest that fails until the system is fixed. It repeats the trace, if there is one that breaks a property of single
  * states. Otherwise it checks the whole system again.
- * @param subject the expression of the model, what it needs from actorum/check, and the line that imports the rest
+ * @param subject the expression of the model, what it needs from actorum/testing, and the line that imports the rest
  */
 export function testOf(
   { property, violation, cycle }: CheckResult,
@@ -115,7 +115,7 @@ export function testOf(
   const body = isRepeatable
     ? `  const steps = [\n${steps.join('\n')}\n  ];\n  expect(replay(${subject.model}, steps)).toBeNull();`
     : `  expect(check(${subject.model}).property).toBeNull();`;
-  const imports = [`import { ${imported} } from 'actorum/check';`, "import { expect, it } from 'vitest';"];
+  const imports = [`import { ${imported} } from 'actorum/testing';`, "import { expect, it } from 'vitest';"];
   return `${[...imports, ...(subject.from === null ? [] : [subject.from])].join('\n')}
 
 it(${JSON.stringify(property)}, () => {

@@ -93,7 +93,7 @@ export function testOf({ type, id, files, steps, isTruncated }: Recorded): strin
   });
   return `// The history of a durable actor as a test. Save it in the directory in which the node was started.
 // Guards and actions run. Invocations do not: their results are those of the history.
-import { type RecordedStep, replayHistory } from 'actorum/check';
+import { type RecordedStep, replayHistory } from 'actorum/testing';
 import { expect, it } from 'vitest';
 ${paths.map((path, index) => `import * as machines${index || ''} from ${literal(path)};`).join('\n')}
 

@@ -45,11 +45,7 @@ const PORTABLE = [
 ];
 
 /** Parts of those folders that run only in Node. */
-const NODE_ONLY = [
-  '^src/storage/files/',
-  '^src/actors/(user-code|actor-monitor)\\.ts$',
-  '^src/testing/simulator/remote/',
-];
+const NODE_ONLY = ['^src/storage/files/', '^src/actors/(user-code|actor-monitor)\\.ts$'];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 
@@ -68,7 +64,7 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
       name: 'known-folders',
       comment: 'move the file, or give its folder a place in test/project/architecture/import-rules.ts',
       from: {},
-      module: { path: `^${parent}/`, pathNot: within(folders), numberOfDependentsLessThan: 100 },
+      module: { path: `^${parent}/`, pathNot: [within(folders), '^src/testing/index\\.ts$'], numberOfDependentsLessThan: 100 },
     },
   ];
 }

@@ -24,7 +24,7 @@ symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'));
 const seats = readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8');
 writeFileSync(
   join(cwd, 'seats.ts'),
-  seats.replace("guard: 'isOwner',", '').replace('actorum/check', join(ROOT, 'dist/check.js')),
+  seats.replace("guard: 'isOwner',", '').replace('actorum/testing', join(ROOT, 'dist/testing.js')),
 );
 
 it.runIf(SOAK)('check shows the fewest events that book a seat twice', () => {

@@ -19,7 +19,7 @@ function run(source: string, machines: object): void {
   const vitest = { it: (_: string, test: () => void) => test(), expect };
   const modules: Record<string, object> = {
     vitest,
-    'actorum/check': { replayHistory },
+    'actorum/testing': { replayHistory },
     './parcel.ts': machines,
   };
   new Function('require', transformSync(source, { loader: 'ts', format: 'cjs' }).code)(

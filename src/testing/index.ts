@@ -1,0 +1,25 @@
+/**
+ * Tools for your own tests (`actorum/testing`):
+ *
+ * - `scenario` describes durable actors for `actorum check`, `sim` and `test`: docs/test-your-actors.md.
+ * - `pathsOf` generates tests from one machine: docs/test-your-machines.md.
+ * - `checkLinearizability` and the other checkers judge recorded histories: docs/verify.md.
+ *
+ * @example
+ * const orders = scenario({
+ *   actors: { order },
+ *   events: { order: [{ type: 'PAY', amount: 5 }] },
+ *   properties: [always('paid at most once', ({ order }) => order.timesEmitted('paid') <= 1)],
+ * });
+ * expect(check(orders)).toMatchObject({ verdict: 'holds' });
+ * @module
+ */
+
+export * from './histories/index.ts';
+export * from './model-check/index.ts';
+export * from './paths/index.ts';
+
+// Two of the folders use each of these names.
+export type { CheckResult as HistoryResult, Violation as HistoryViolation } from './histories/index.ts';
+export type { CheckResult, Model as SearchModel, Violation } from './model-check/index.ts';
+export type { Model } from './paths/index.ts';
