@@ -8,7 +8,7 @@ import { ActorList, type ListedActor } from '../client/actor-list.ts';
 import type { Connection } from '../client/connection.ts';
 import { pagesOf, partOf } from '../client/reads.ts';
 import { wallMs } from '../host/clock.ts';
-import { loadMachines } from '../testing/scenario/load.ts';
+import { loadMachines } from '../server/load-machines.ts';
 import { formatNumber } from '../util/format.ts';
 import { actors } from './actor-texts.ts';
 import { Progress } from './terminal.ts';

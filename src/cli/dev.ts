@@ -24,8 +24,8 @@ import { formatMs, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import { command, flagOf, parse, repeated } from './command.ts';
 import { CHILD, type Code, DevNode, type Loaded, runDevNode } from './dev-node.ts';
-import { untilInterrupted } from './observers.ts';
 import { readServeOptions } from './serve.ts';
+import { untilInterrupted } from './terminal.ts';
 
 const DEV = command(
   'dev',

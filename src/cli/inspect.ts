@@ -6,8 +6,8 @@ import { parseHeader, parseRecord } from '../trace/reader.ts';
 import { findNodes, pageWith } from '../ui/inspect/index.ts';
 import { UsageError, writing } from '../util/usage.ts';
 import { command, parse, port, tlsCaOption, tokenFileOption } from './command.ts';
-import { openView, untilInterrupted } from './observers.ts';
-import { warnAs } from './terminal.ts';
+import { openView } from './observers.ts';
+import { untilInterrupted, warnAs } from './terminal.ts';
 
 const warn = warnAs('inspect');
 

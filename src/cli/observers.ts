@@ -13,6 +13,7 @@ import { Tracer } from '../trace/tracer.ts';
 import type { LiveView } from '../ui/inspect/index.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
 import { port as portNumber } from './command.ts';
+import { type SignalSource, untilInterrupted } from './terminal.ts';
 
 /** The outputs for observers of a run by `node`, `sim` or `test`: a trace file, our live view, and Stately's. */
 
@@ -79,12 +80,6 @@ export type Observers = {
   close(): Promise<void>;
 };
 
-/** The source of SIGINT and SIGTERM: `process`, or a replacement in tests. */
-export type SignalSource = Record<
-  'once' | 'off',
-  (signal: 'SIGINT' | 'SIGTERM', listener: () => void) => unknown
->;
-
 /**
  * Opens the trace file and the live view, and begins to connect to `--inspect-url`.
  * @param tell called with the address of the page, and once when an output fails
@@ -131,14 +126,6 @@ export async function openObservers(
       await output?.close();
     },
   };
-}
-
-/** Resolves with the first signal that asks the process to end. */
-export function untilInterrupted(signals: SignalSource): Promise<void> {
-  return new Promise((resolve) => {
-    signals.once('SIGINT', resolve);
-    signals.once('SIGTERM', resolve);
-  });
 }
 
 /**

@@ -6,9 +6,9 @@ import { readLink } from '../ui/play/link.ts';
 import { STORIES, storyNamed } from '../ui/play/stories/index.ts';
 import { UsageError, writing } from '../util/usage.ts';
 import { command, helpList, parse, port, seed } from './command.ts';
-import { unservable, untilInterrupted } from './observers.ts';
+import { unservable } from './observers.ts';
 import { runOptions, runTexts } from './sim-options.ts';
-import { print } from './terminal.ts';
+import { print, untilInterrupted } from './terminal.ts';
 
 const PLAY = command(
   'play',

@@ -4,10 +4,10 @@ import { ActorTypes } from '../actors/actor-types.ts';
 import { tuneHeap } from '../host/heap.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
 import type { Authorize } from '../server/authorization.ts';
+import { loadMachines } from '../server/load-machines.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
 import type { Serving } from '../server/running-node.ts';
 import { serve } from '../server/serving.ts';
-import { loadMachines } from '../testing/scenario/load.ts';
 import { UsageError } from '../util/usage.ts';
 import { choice, command, flagOf, number, parse, RARE, repeated } from './command.ts';
 

@@ -42,3 +42,17 @@ export class Progress {
     if (this.#isShown) showStatus('');
   }
 }
+
+/** The source of SIGINT and SIGTERM: `process`, or a replacement in tests. */
+export type SignalSource = Record<
+  'once' | 'off',
+  (signal: 'SIGINT' | 'SIGTERM', listener: () => void) => unknown
+>;
+
+/** Resolves with the first signal that asks the process to end. */
+export function untilInterrupted(signals: SignalSource): Promise<void> {
+  return new Promise((resolve) => {
+    signals.once('SIGINT', resolve);
+    signals.once('SIGTERM', resolve);
+  });
+}

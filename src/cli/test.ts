@@ -16,7 +16,8 @@ import { survivalOf } from '../testing/workloads/lww-kv.ts';
 import type { Validity, Workload } from '../testing/workloads/workload.ts';
 import { exitCodeOf, headlineText } from '../testing/workloads/workload.ts';
 import { counted, formatMoment, formatPairs, messageOf, type Style, styleOf } from '../util/format.ts';
-import { type Observers, openObservers, type SignalSource } from './observers.ts';
+import { type Observers, openObservers } from './observers.ts';
+import type { SignalSource } from './terminal.ts';
 import { commandLine, warnAs } from './terminal.ts';
 import { readArguments, readOptions, type TestOptions } from './test-options.ts';
 

@@ -15,11 +15,10 @@
  * @module
  */
 
-export * from './histories/index.ts';
-export * from './model-check/index.ts';
-export * from './paths/index.ts';
-
 // Two of the folders use each of these names.
 export type { CheckResult as HistoryResult, Violation as HistoryViolation } from './histories/index.ts';
+export * from './histories/index.ts';
 export type { CheckResult, Model as SearchModel, Violation } from './model-check/index.ts';
+export * from './model-check/index.ts';
 export type { Model } from './paths/index.ts';
+export * from './paths/index.ts';

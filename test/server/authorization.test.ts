@@ -8,10 +8,10 @@ import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { connect } from '../../src/client/index.ts';
 import { createLogger } from '../../src/host/log.ts';
 import type { AccessRequest, Authorize } from '../../src/server/index.ts';
+import { loadMachines } from '../../src/server/load-machines.ts';
 import { checkOptions } from '../../src/server/options.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
-import { loadMachines } from '../../src/testing/scenario/load.ts';
 import { onPostgres, sharedStore } from './own-nodes.ts';
 
 const SECRET = 'the-secret';

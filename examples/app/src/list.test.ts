@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { check } from 'actorum/testing';
 import { connect } from 'actorum/client';
 import { startNode } from 'actorum/node';
+import { check } from 'actorum/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import scenario, { list } from './list.ts';
 

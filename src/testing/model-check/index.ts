@@ -1,8 +1,8 @@
 /** The exhaustive check of scenarios and protocols. docs/check.md explains the method. */
 
-export { always, type Claim, eventually, sometimes } from '../scenario/properties.ts';
+export { always, type Claim, eventually, sometimes, type UnderWay } from '../scenario/properties.ts';
 export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
-export type { Past, ScenarioOptions, UnderWay } from '../scenario/scenario.ts';
+export type { Past, ScenarioOptions } from '../scenario/scenario.ts';
 export { type CheckResult, check } from './check.ts';
 export type { Model, Property, Sent, World } from './model.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';

@@ -1,4 +1,7 @@
-import type { UnderWay } from './scenario.ts';
+import type { AnyEventObject } from 'xstate';
+
+/** An event that one actor has sent to another, which has not got it yet. Both have their names in the scenario. */
+export type UnderWay = { readonly from: string; readonly to: string; readonly event: AnyEventObject };
 
 /**
  * A property of a scenario, made by `always`, `sometimes` or `eventually`.

@@ -44,9 +44,6 @@ export type Actors<A> = {
     Past<EmittedFrom<MachineOf<A[Name]>>['type']>;
 };
 
-/** An event that one actor has sent to another, which has not got it yet. Both have their names in the scenario. */
-export type UnderWay = { readonly from: string; readonly to: string; readonly event: AnyEventObject };
-
 export type Property<A = Roles> = Claim<Actors<A>>;
 
 export type ScenarioOptions<A extends Roles = Roles> = {

@@ -7,15 +7,8 @@ import { detailsOf, partsOf, restingStateOf } from '../../actors/record.ts';
 import { step } from '../../actors/step.ts';
 import { nodesOf, snapshotOf } from '../../actors/xstate-internals.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
-import {
-  type Actors,
-  type Copy,
-  CREATE,
-  type Past,
-  type Roles,
-  type Scenario,
-  type UnderWay,
-} from './scenario.ts';
+import type { UnderWay } from './properties.ts';
+import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';
 
 /** The actors of a scenario as properties see them. The checker of histories and the search share this. */
 

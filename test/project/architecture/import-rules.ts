@@ -47,6 +47,11 @@ const PORTABLE = [
 /** Parts of those folders that run only in Node. */
 const NODE_ONLY = ['^src/storage/files/', '^src/actors/(user-code|actor-monitor)\\.ts$'];
 
+/** The files of src/cli/ that test or show something. All others belong to commands for production. */
+const TOOLS = '^src/cli/(check|inspect|lab|observers|play|sim|test|verify|worker-pool)[.-]';
+/** These load a tool only when the command line asks for it: a command, or `--test-actors`. */
+const LOADERS = '^src/cli/(main|node)\\.ts$';
+
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 
 /** Each folder of `parent` is listed, and imports none that comes later. */
@@ -64,7 +69,11 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
       name: 'known-folders',
       comment: 'move the file, or give its folder a place in test/project/architecture/import-rules.ts',
       from: {},
-      module: { path: `^${parent}/`, pathNot: [within(folders), '^src/testing/index\\.ts$'], numberOfDependentsLessThan: 100 },
+      module: {
+        path: `^${parent}/`,
+        pathNot: [within(folders), '^src/testing/index\\.ts$'],
+        numberOfDependentsLessThan: 100,
+      },
     },
   ];
 }
@@ -79,6 +88,18 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     comment: 'move what two stores share out of their folders',
     from: { path: '^src/stores/([^/]+)/' },
     to: { path: '^src/stores/[^/]+/', pathNot: '^src/stores/$1/' },
+  },
+  {
+    name: 'no-testing-in-production',
+    comment: 'a command for production loads nothing of src/testing/, not even through other files',
+    from: { path: '^src/cli/', pathNot: [TOOLS, LOADERS] },
+    to: { path: '^src/testing/', reachable: true },
+  },
+  {
+    name: 'testing-on-demand',
+    comment: 'load src/testing/ with import(), and only for the option that needs it',
+    from: { path: LOADERS },
+    to: { path: '^src/testing/', dependencyTypesNot: ['dynamic-import'] },
   },
   {
     name: 'no-cycles',

@@ -10,10 +10,10 @@ import {
   setup,
 } from 'xstate';
 import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
-import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 import { Plans } from '../../../src/runtime/accelerate/plans.ts';
 import { RecordingCopy } from '../../../src/runtime/accelerate/recording-copy.ts';
 import { Run } from '../../../src/runtime/accelerate/run.ts';
+import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 import { internalsOf, type Snapshot } from '../../../src/runtime/accelerate/xstate.ts';
 import { Pair } from './differential.ts';
 import { Calls } from './user-functions.ts';
@@ -120,7 +120,9 @@ describe('it replays', () => {
       if (configuration === null) throw new Error('the snapshot does not refer to its machine');
       // New types of events also fill the cache.
       const type = i % 7 === 6 ? `new${i}` : `a${(i * i) % 5}`;
-      snapshot = new Run(plans, configuration, snapshot, { type }, scope).proceed(plans.choice(configuration, type));
+      snapshot = new Run(plans, configuration, snapshot, { type }, scope).proceed(
+        plans.choice(configuration, type),
+      );
       largest = Math.max(largest, plans.size);
     }
     expect(largest).toBe(100);

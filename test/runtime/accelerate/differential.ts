@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type AnyActorScope, type AnyMachineSnapshot, type AnyStateMachine } from 'xstate';
+import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
 import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 import type { Calls, Event } from './user-functions.ts';

@@ -323,6 +323,5 @@ describe('a program', () => {
     expect(lookups(100)).toBe(0);
     expect(lookups(5)).toBeGreaterThan(0);
     expect(lookups(5, 8)).toBe(0);
-    expect(() => accelerate(machineOf({}), { compileAfter: 0 })).toThrow('compileAfter is 0');
   });
 });

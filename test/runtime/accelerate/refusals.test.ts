@@ -13,8 +13,8 @@ import {
   stopChild,
 } from 'xstate';
 import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
-import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 import { CannotAccelerate } from '../../../src/runtime/accelerate/operations.ts';
+import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 
 const child = fromPromise(async () => 1);
 
