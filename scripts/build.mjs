@@ -1,4 +1,4 @@
-// Builds dist/: the executable, the modules of the libraries and commands, the pages, and the type declarations.
+// Builds dist/: the executable, the modules of the libraries and commands, the pages, the types, and the client package.
 // See docs/decisions/0002-dependencies.md.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -185,7 +185,12 @@ writeFileSync(
   `actorum.js and the pages contain code of these packages.\n\n${licences(bundled).join('\n')}`,
 );
 
-if (withTypes) {
-  const { status } = spawnSync('npx', ['tsc', '-p', 'scripts/tsconfig.types.json'], { stdio: 'inherit' });
+function run(command, ...args) {
+  const { status } = spawnSync(command, args, { stdio: 'inherit' });
   if (status !== 0) process.exit(status ?? 1);
+}
+
+if (withTypes) {
+  run('npx', 'tsc', '-p', 'scripts/tsconfig.types.json');
+  run(process.execPath, 'scripts/client-package.mjs', 'dist/actorum-client');
 }

@@ -1,0 +1,45 @@
+// Writes the package actorum-client into a folder: `actorum/client` without the dependencies of the server.
+// Usage: node scripts/client-package.mjs FOLDER. See docs/decisions/0002-dependencies.md.
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import * as esbuild from 'esbuild';
+
+const [folder] = process.argv.slice(2);
+if (folder === undefined) throw new Error('name the folder for the package, such as dist/actorum-client');
+
+const { version, license, engines, dependencies, peerDependencies } = JSON.parse(
+  readFileSync('package.json', 'utf8'),
+);
+const manifest = {
+  name: 'actorum-client',
+  version,
+  description: 'The client of Actorum for Node and browsers: durable XState actors, keys and their changes.',
+  license,
+  type: 'module',
+  sideEffects: false,
+  engines,
+  exports: {
+    '.': { types: './types/src/client/index.d.ts', default: './index.js' },
+    './package.json': './package.json',
+  },
+  dependencies: { rxjs: dependencies.rxjs },
+  peerDependencies: { xstate: peerDependencies.xstate },
+};
+
+await esbuild.build({
+  entryPoints: ['src/client/index.ts'],
+  outdir: folder,
+  bundle: true,
+  // An import of a module of Node fails the build.
+  platform: 'neutral',
+  external: Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }),
+  target: 'es2022',
+  logLevel: 'warning',
+});
+writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
+copyFileSync('src/client/README.md', join(folder, 'README.md'));
+copyFileSync('LICENSE', join(folder, 'LICENSE'));
+
+const types = ['tsc', '-p', 'scripts/tsconfig.client.json', '--outDir', join(folder, 'types')];
+process.exitCode = spawnSync('npx', types, { stdio: 'inherit' }).status ?? 1;
