@@ -219,7 +219,9 @@ describe('the sender', () => {
 
   it('skips the steps of a node while the receiver reads nothing, and then sends the latest states', async () => {
     const { url, server, connections } = await listen(0, (socket) => socket.pause());
-    const tracer = openSender(url).createTracer(() => 0);
+    let records = 0;
+    // The tracer reads the clock once for each record.
+    const tracer = openSender(url).createTracer(() => (records += 1));
     await expect.poll(() => connections.length, PATIENT).toBe(1);
     for (let value = 1; value <= STEPS; value += 1) {
       if (value === STEPS - 500) write(tracer, 'late', 1);
@@ -230,7 +232,7 @@ describe('the sender', () => {
     const messages = await receiveAll(() => connections[0]);
     expect(announced(messages)).toContain('n1 register late');
     // The operating system buffers some megabytes, too.
-    expect(countEvents(messages)).toBeLessThan(STEPS / 2);
+    expect(records).toBeLessThan(STEPS / 2);
   });
 });
 
