@@ -1159,7 +1159,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an owner goes on during a restore',
-    file: 'src/actors/raft-actors.ts',
+    file: 'src/stores/raft/raft-actors.ts',
     search: '    this.#restores += 1;\n    this.#endOwnership();',
     replace: '',
     test: 'test/replica/raft/backup.test.ts',
@@ -1191,7 +1191,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a new leader runs the finished promises of actors again',
-    file: 'src/actors/raft-actors.ts',
+    file: 'src/stores/raft/raft-actors.ts',
     search: 'this.#ledTerm === appliedTerm && !isRestoring) this.#own(appliedTerm);',
     replace: 'this.#ledTerm !== null && !isRestoring) this.#own(this.#ledTerm);',
     ...DEPLOYS,
@@ -1214,7 +1214,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a deposed owner's batch is committed in its next term",
-    file: 'src/actors/raft-actors.ts',
+    file: 'src/stores/raft/raft-actors.ts',
     search: 'this.#ownership = { term, owner, timers, unappended: [], callbacks: [], next: 0 };',
     replace:
       'const unappended = ((this as any).old?.unappended ?? []).map((entry: Entry) => ({ ...entry, term })); this.#ownership = (this as any).old = { term, owner, timers, unappended, callbacks: unappended.map(() => () => {}), next: 0 };',

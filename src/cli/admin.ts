@@ -9,8 +9,8 @@ import {
   type Members,
   type Transport,
   transferLeadership,
-} from '../maelstrom/admin/changes.ts';
-import { connectHttp } from '../maelstrom/admin/http-transport.ts';
+} from '../stores/raft/admin/changes.ts';
+import { connectHttp } from '../stores/raft/admin/http-transport.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
 import {
   actionOf,

@@ -18,7 +18,7 @@ import { isFields } from '../protocol/values.ts';
 import { type Audience, limitedRefusal, shownTo } from './actor-answers.ts';
 import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question } from './authorization.ts';
 import { checkKey, ownedBy } from './headers.ts';
-import { ENVELOPE_BYTES, failure, withConditions } from './key-routes.ts';
+import { ENVELOPE_BYTES, failure, withConditions } from './route-helpers.ts';
 
 /** Changes and reads of one actor, with their checks. HTTP requests and the calls of an embedded node both come here. */
 

@@ -31,8 +31,8 @@ import {
   queryIn,
   wantsEvents,
 } from './headers.ts';
-import { conditionIn, pageOf, pageText, watch, withConditions } from './key-routes.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
+import { conditionIn, pageOf, pageText, watch, withConditions } from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
 
 /** `/actors`: the actors of the user's machines. */

@@ -11,8 +11,8 @@ import { DURATIONS, durationOf } from '../util/duration.ts';
 import { shownTo, stateOf } from './actor-answers.ts';
 import { admit, type Caller, checkStatus, grantFor, readActor } from './actor-calls.ts';
 import { checkKey, etag, indexIn, jsonIn } from './headers.ts';
-import { beginEvents } from './key-routes.ts';
 import type { RouteContext } from './route-context.ts';
+import { beginEvents } from './route-helpers.ts';
 
 /** Follows actors for a client: one in a stream, many in a stream, or one until it meets a condition. */
 

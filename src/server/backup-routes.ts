@@ -8,8 +8,8 @@ import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isRestoreOperation } from '../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../protocol/values.ts';
 import { backupText } from './backup-file.ts';
-import { failure } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
+import { failure } from './route-helpers.ts';
 
 /** `/backup` and `/restore`, which `actorum backup` and `actorum restore` use. */
 

@@ -14,8 +14,8 @@ import {
 import type { ChangeSink } from '../actors/actor-service.ts';
 import { unlessDamaged } from '../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../runtime/ports.ts';
-import { ChangeHistory, type RecordedChange } from './change-history.ts';
-import type { NodeStatus, ServedNode } from './served-node.ts';
+import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
+import type { NodeStatus, ServedNode } from '../stores/raft/served-node.ts';
 
 /** Where the changes come from: the keys of a node, or its actors. */
 export type ChangeSource = Pick<ServedNode, 'changes'> & {

@@ -8,9 +8,9 @@ import { HttpError, malformed, notSupported, operationFailed } from '../actors/e
 import { OVERLOADED } from '../replica/gossip/leaderless-replica.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import { jsonIn, keyIn, queryIn, wantsEvents } from './headers.ts';
-import { ENVELOPE_BYTES, failure, pageOf } from './key-routes.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { addClientResource, type Handler, type RouteContext } from './route-context.ts';
+import { ENVELOPE_BYTES, failure, pageOf } from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
 
 /** `/kv` of the conflict store. Each node answers from its own state. */

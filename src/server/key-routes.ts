@@ -2,17 +2,13 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import {
   type ClientOperation,
   type DeleteOperation,
-  type EncodedIdempotencyKey,
   ERROR,
-  encodeIdempotencyKey,
-  type IdempotencyKey,
   type WriteOperation,
 } from '../../machines/operations.ts';
-import { type Answer, firstPage, type PreparedStream } from '../actors/actor-service.ts';
+import { firstPage, type PreparedStream } from '../actors/actor-service.ts';
 import {
   changesGone,
   type HttpError,
-  malformed,
   notSupported,
   operationFailed,
   preconditionFailed,
@@ -20,7 +16,8 @@ import {
 } from '../actors/errors.ts';
 import { scopeToTarget } from '../protocol/idempotency.ts';
 import { RESTORING } from '../replica/raft/backup.ts';
-import { asEvents, type ChangeStreams, type EventSink, type Watched } from './change-streams.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
+import type { ChangeStreams, Watched } from './change-streams.ts';
 import {
   etag,
   indexIn,
@@ -34,18 +31,22 @@ import {
 } from './headers.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
+import {
+  conditionIn,
+  ENVELOPE_BYTES,
+  failure,
+  pageOf,
+  pageText,
+  watch,
+  withConditions,
+} from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
-import type { ServedNode } from './served-node.ts';
 
 /** `/kv`: the keys of the store and their changes. */
 
 const PREFIX = '/kv/';
-const DEFAULT_PAGE = 100;
-const LONGEST_PAGE = 1000;
 /** How long a node may take to apply an index that the client has seen elsewhere. */
 const CATCH_UP_MS = 5_000;
-/** The space of an operation around its key and value. */
-export const ENVELOPE_BYTES = 100;
 
 export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: ChangeStreams): void {
   const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
@@ -98,8 +99,6 @@ async function describeRegister(node: ServedNode, key: string): Promise<Register
   if (written === undefined) return { chart: 'linear-register', state: 'absent', versions: [] };
   return { chart: 'linear-register', state: 'present', versions: [{ value, index: written }] };
 }
-
-type Query = { readonly [name: string]: string | undefined };
 
 async function read(
   node: ServedNode,
@@ -159,36 +158,6 @@ async function change(
   return `{"index":${index}}`;
 }
 
-/** Adds the fields that are given to a new operation. A copy by spread would take several times as long. */
-export function withConditions<Op extends object>(
-  op: Op,
-  ifIndex: number | null,
-  idempotencyKey: IdempotencyKey | null,
-): Op {
-  const fields = op as { ifIndex?: number; once?: EncodedIdempotencyKey };
-  if (ifIndex !== null) fields.ifIndex = ifIndex;
-  if (idempotencyKey !== null) fields.once = encodeIdempotencyKey(idempotencyKey);
-  return op;
-}
-
-/** The index at which the key must have been written last; 0 if it must not exist, null without a condition. */
-export function conditionIn({ headers }: FastifyRequest): number | null {
-  const expected = versionsIn(headers['if-match'], 'If-Match');
-  const known = versionsIn(headers['if-none-match'], 'If-None-Match');
-  if (known !== null) {
-    if (known === '*' && expected === null) return 0;
-    throw malformed('If-None-Match must be * for a change, without If-Match');
-  }
-  if (expected === null) return null;
-  const [version] = expected === '*' ? [] : expected;
-  if (expected.length !== 1 || version === undefined) {
-    throw malformed('If-Match must be one ETag for a change, such as "17"');
-  }
-  // No key was written at index 0, and the node takes it for a key that does not exist.
-  if (version === 0) throw preconditionFailed('no key was last written at index 0');
-  return version;
-}
-
 /** A page of the keys with a prefix, as the node has them. */
 async function list(
   node: ServedNode,
@@ -217,32 +186,6 @@ async function list(
   );
 }
 
-/**
- * The body of a page.
- * @param items as JSON
- * @param more further JSON fields, each after a comma
- */
-export function pageText(
-  reply: FastifyReply,
-  items: readonly string[],
-  next: unknown,
-  index: number,
-  more = '',
-): string {
-  reply.header('actorum-index', index).type('application/json; charset=utf-8');
-  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${index}}`;
-}
-
-/** The page that a client wants: how many items, and after which one. */
-export function pageOf(request: FastifyRequest): { readonly limit: number; readonly after: string | null } {
-  const { limit: wanted, after } = request.query as Query;
-  const limit = wanted === undefined ? DEFAULT_PAGE : Number(wanted);
-  if (!Number.isInteger(limit) || limit < 1 || limit > LONGEST_PAGE) {
-    throw malformed(`limit is ${JSON.stringify(wanted)}; it must be a number from 1 to ${LONGEST_PAGE}`);
-  }
-  return { limit, after: after || null };
-}
-
 /** @see ActorService.watch */
 export async function prepareStream(
   node: ServedNode,
@@ -257,42 +200,6 @@ export async function prepareStream(
   if (streams.isClosed) throw unavailable('this node is shutting down');
   if (after !== null && !streams.reachesBack(watched, index)) throw changesGone(index);
   return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, watched, index)) };
-}
-
-/** Sends changes as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
-export async function watch(
-  routes: RouteContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  prepare: (after: number | null) => Promise<PreparedStream>,
-): Promise<FastifyReply> {
-  const { since } = request.query as Query;
-  const { index, open } = await prepare(
-    indexIn(request.headers['last-event-id'], 'Last-Event-ID') ?? indexIn(since, 'since'),
-  );
-  const sink = beginEvents(routes, reply, { 'actorum-index': index });
-  if (sink !== null) open(asEvents(sink));
-  return reply;
-}
-
-/** Sends the headers of a stream of server-sent events. Returns null if the connection is closed. */
-export function beginEvents(
-  { openResponses }: RouteContext,
-  reply: FastifyReply,
-  headers = {},
-): EventSink | null {
-  reply.hijack();
-  const sink = openResponses.stream(reply.raw);
-  if (sink === null) return null;
-  reply.raw.writeHead(200, {
-    'content-type': 'text/event-stream; charset=utf-8',
-    // Compression in a proxy or a middleware would hold events back.
-    'cache-control': 'no-store, no-transform',
-    connection: 'close',
-    'x-accel-buffering': 'no',
-    ...headers,
-  });
-  return sink;
 }
 
 /** The index that the cluster has reached now, confirmed by a majority. */
@@ -315,10 +222,4 @@ function includes(versions: readonly number[] | '*', written: number): boolean {
 
 function changedSince(key: string, written: number): HttpError {
   return preconditionFailed(`the key ${JSON.stringify(key)} was last written at index ${written}`);
-}
-
-export function failure(outcome: Answer['outcome']): HttpError {
-  return operationFailed(
-    outcome.type === 'error' ? outcome : { code: ERROR.crash, text: `unexpected outcome ${outcome.type}` },
-  );
 }

@@ -3,9 +3,9 @@ import type { Observable } from 'rxjs';
 import type { ActorCount } from '../actors/actor-service.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Backlog } from '../actors/ports.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
 import { addHistogram, type Observe } from './histogram.ts';
-import type { ServedNode } from './served-node.ts';
 
 /** The upper ends of the buckets for latencies, in seconds: from a local read to the timeout of a write. */
 const LATENCY_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];

@@ -5,10 +5,10 @@ import { malformed, operationFailed, unavailable } from '../actors/errors.ts';
 import { pause } from '../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../protocol/messages.ts';
 import { isFields } from '../protocol/values.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
 import { jsonIn } from './headers.ts';
 import { latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
-import type { ServedNode } from './served-node.ts';
 
 /** What operators and their programs ask: health, readiness, members and the leader. */
 

@@ -3,14 +3,15 @@ import type { BackupStore } from '../actors/backup-store.ts';
 import { nameOf } from '../actors/record.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { backupPages } from '../replica/raft/backup.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
 import { addActorRoutes } from './actor-routes.ts';
 import { addBackupRoutes } from './backup-routes.ts';
 import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
-import { addKeyRoutes, catchUp, ENVELOPE_BYTES, latestIndex, prepareStream } from './key-routes.ts';
+import { addKeyRoutes, catchUp, latestIndex, prepareStream } from './key-routes.ts';
 import { addRaftMetrics } from './metrics.ts';
 import { addOperatorRoutes } from './operator-routes.ts';
 import type { OpenBackend } from './route-context.ts';
-import type { ServedNode } from './served-node.ts';
+import { ENVELOPE_BYTES } from './route-helpers.ts';
 import { addTraceRoute } from './trace-route.ts';
 
 /** A node of the Raft store, behind the HTTP interface. */

@@ -2,9 +2,9 @@ import type { Observable } from 'rxjs';
 import { partsOf } from '../actors/record.ts';
 import type { Logger } from '../host/log.ts';
 import type { Notice } from '../protocol/notice.ts';
+import type { NetworkNode } from '../stores/raft/network-node.ts';
 import { UsageError } from '../util/usage.ts';
 import { type HttpServer, openHttp } from './http.ts';
-import type { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
 import type { OpenBackend } from './route-context.ts';
 

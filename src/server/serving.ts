@@ -5,22 +5,22 @@ import type { ActorTypes } from '../actors/actor-types.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
-import { httpTransport } from '../maelstrom/admin/http-transport.ts';
 import { type NodeStorage, openStorage } from '../maelstrom/open-disk.ts';
 import { identityOf } from '../replica/cluster-identity.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict-node.ts';
+import { httpTransport } from '../stores/raft/admin/http-transport.ts';
+import { fetchInvitation, joinCluster, NoAnswer } from '../stores/raft/joining.ts';
+import { NetworkNode } from '../stores/raft/network-node.ts';
+import type { Invitation } from '../stores/raft/served-node.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
 import { conflictBackend } from './conflict-backend.ts';
-import { fetchInvitation, joinCluster, NoAnswer } from './joining.ts';
-import { NetworkNode } from './network-node.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
 import { logNotice, openInterface, type Serving } from './running-node.ts';
-import type { Invitation } from './served-node.ts';
 
 /** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
 const FILE = 'addresses.json';

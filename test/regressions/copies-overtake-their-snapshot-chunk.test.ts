@@ -3,7 +3,7 @@ import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { NO_SANDBOX } from '../../src/actors/ports.ts';
 import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
-import { NetworkNode } from '../../src/server/network-node.ts';
+import { NetworkNode } from '../../src/stores/raft/network-node.ts';
 import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transport.ts';
 
 /**

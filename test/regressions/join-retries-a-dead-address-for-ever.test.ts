@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { Body } from '../../src/maelstrom/admin/changes.ts';
-import { joinCluster, NoAnswer } from '../../src/server/joining.ts';
+import type { Body } from '../../src/stores/raft/admin/changes.ts';
+import { joinCluster, NoAnswer } from '../../src/stores/raft/joining.ts';
 
 /**
  * A node with `--join` asked a member that was gone for ever. It never became ready, never exited, and logged no error.

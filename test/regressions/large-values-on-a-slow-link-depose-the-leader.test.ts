@@ -3,7 +3,7 @@ import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { NO_SANDBOX } from '../../src/actors/ports.ts';
 import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
-import { NetworkNode } from '../../src/server/network-node.ts';
+import { NetworkNode } from '../../src/stores/raft/network-node.ts';
 
 // The bug: a value of 1 MB takes half a second on a link of 20 Mbit/s. Heartbeats waited behind it, so the followers
 // elected another leader, which sent the value again.

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { RaftCluster } from '../actors/raft-cluster.ts';
+import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 /**
  * The cluster did not remember the state in the answer to an event. A client that repeated its event got the present

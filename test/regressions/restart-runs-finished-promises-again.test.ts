@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
-import { RaftCluster } from '../actors/raft-cluster.ts';
+import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 /**
  * After a restart of all nodes, the new leader applied its log again, and ran the effects of each old entry. So every

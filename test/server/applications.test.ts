@@ -11,10 +11,10 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { type AnyStateMachine, assign, createMachine, setup, waitFor } from 'xstate';
 import { z } from 'zod';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
-import { RaftActors } from '../../src/actors/raft-actors.ts';
 import { connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type Schemas, startNode } from '../../src/server/index.ts';
 import { OPERATIONS } from '../../src/server/route-schemas.ts';
+import { RaftActors } from '../../src/stores/raft/raft-actors.ts';
 import { ownNodes } from './own-nodes.ts';
 import { startServer } from './test-server.ts';
 

@@ -4,7 +4,7 @@ import { NO_SANDBOX } from '../../src/actors/ports.ts';
 import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
-import { NetworkNode } from '../../src/server/network-node.ts';
+import { NetworkNode } from '../../src/stores/raft/network-node.ts';
 
 /** The node n1 of `actorum serve` without a network, with its disk in memory, until the end of the test. */
 export async function loneNode(voters: readonly string[]): Promise<{ node: NetworkNode; disk: Disk }> {

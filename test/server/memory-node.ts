@@ -5,8 +5,8 @@ import type { Answer } from '../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { nameOfKey } from '../../src/replica/raft/key-registers.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
-import type { Change } from '../../src/server/change-history.ts';
-import type { NodeStatus, ServedNode, StoredItem } from '../../src/server/served-node.ts';
+import type { Change } from '../../src/stores/raft/change-history.ts';
+import type { NodeStatus, ServedNode, StoredItem } from '../../src/stores/raft/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import type { PeerState } from '../../src/transport/peer-transport.ts';
 

@@ -1,7 +1,7 @@
 import { openSandbox } from '../../actors/user-code.ts';
 import { afterThisTurn } from '../../host/clock.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
-import { ClusterNode } from '../../server/node.ts';
+import { ClusterNode } from '../../stores/raft/node.ts';
 import { loadScenario } from './load.ts';
 
 /** Processes under test are paused and share their cores, so only an endless step should pass its deadline. */

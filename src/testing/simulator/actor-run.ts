@@ -2,7 +2,7 @@ import { invariant } from '../../../machines/assert.ts';
 import { sameJson } from '../../../machines/json.ts';
 import { NO_SANDBOX } from '../../actors/ports.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
-import { ClusterNode } from '../../server/node.ts';
+import { ClusterNode } from '../../stores/raft/node.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted } from '../../util/format.ts';
 import { SETTLE_MS } from '../scenario/replay.ts';

@@ -1,7 +1,7 @@
 import { type Json, withoutTypes } from '../../../machines/json.ts';
 import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
 import { actorSource, asEvents, ChangeStreams, type EventSink } from '../../server/change-streams.ts';
-import { ClusterNode } from '../../server/node.ts';
+import { ClusterNode } from '../../stores/raft/node.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Watched } from '../scenario/checker.ts';
 import type { SimulatedHost } from './host.ts';

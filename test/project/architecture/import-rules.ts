@@ -111,8 +111,8 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     name: 'independent-of-raft',
     comment:
       'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/protocol/',
-    from: { path: '^src/(actors|stores/postgres)/', pathNot: '^src/actors/raft-actors\\.ts$' },
-    to: { path: '^src/(replica/|maelstrom/|stores/raft/|actors/raft-actors\\.ts$)' },
+    from: { path: '^src/(actors|stores/postgres)/' },
+    to: { path: '^src/(replica/|maelstrom/|stores/raft/)' },
   },
   {
     name: 'pure-charts',

@@ -3,7 +3,7 @@ import { createMachine } from 'xstate';
 import type { BackupRecord } from '../../../machines/backup.ts';
 import { ERROR, type RestoreOperation } from '../../../machines/operations.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
-import { RaftCluster } from '../../actors/raft-cluster.ts';
+import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
 const machine = createMachine({
   initial: 'a',

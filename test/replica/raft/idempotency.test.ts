@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { IdempotencyRecords, REQUESTS, SWEPT_CLIENTS } from '../../../src/replica/raft/idempotency.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
-import { RaftCluster } from '../../actors/raft-cluster.ts';
+import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
 const once = (clientId: string) => ({ clientId, number: 0, ackedBelow: 0 });
 

@@ -3,14 +3,14 @@ import {
   type ClientOperation,
   encodeIdempotencyKey,
   type IdempotencyKey,
-} from '../../machines/operations.ts';
-import type { Answer } from '../../src/actors/actor-service.ts';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
-import { ClusterNode } from '../../src/server/node.ts';
-import { simulatedCore } from '../../src/testing/simulator/actor-run.ts';
-import { SimulatedHost } from '../../src/testing/simulator/host.ts';
-import { Schedule } from '../../src/testing/simulator/schedule.ts';
-import { Prng } from '../../src/util/prng.ts';
+} from '../../../machines/operations.ts';
+import type { Answer } from '../../../src/actors/actor-service.ts';
+import { ActorTypes } from '../../../src/actors/actor-types.ts';
+import { ClusterNode } from '../../../src/stores/raft/node.ts';
+import { simulatedCore } from '../../../src/testing/simulator/actor-run.ts';
+import { SimulatedHost } from '../../../src/testing/simulator/host.ts';
+import { Schedule } from '../../../src/testing/simulator/schedule.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 

@@ -1,13 +1,13 @@
 import type { Observable } from 'rxjs';
-import type { Json } from '../../machines/json.ts';
-import type { ClientOperation } from '../../machines/operations.ts';
-import type { Membership } from '../../machines/raft/types.ts';
-import type { Measurement } from '../actors/actor-monitor.ts';
-import type { Answer } from '../actors/actor-service.ts';
-import type { Notice } from '../protocol/notice.ts';
-import type { FrozenItems } from '../replica/raft/state-items.ts';
-import type { Tracer } from '../trace/tracer.ts';
-import type { Addresses, PeerState } from '../transport/peer-transport.ts';
+import type { Json } from '../../../machines/json.ts';
+import type { ClientOperation } from '../../../machines/operations.ts';
+import type { Membership } from '../../../machines/raft/types.ts';
+import type { Measurement } from '../../actors/actor-monitor.ts';
+import type { Answer } from '../../actors/actor-service.ts';
+import type { Notice } from '../../protocol/notice.ts';
+import type { FrozenItems } from '../../replica/raft/state-items.ts';
+import type { Tracer } from '../../trace/tracer.ts';
+import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
 import type { Change } from './change-history.ts';
 import type { NodeActors } from './node-actors.ts';
 

@@ -1,4 +1,4 @@
-import type { Json } from '../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
 
 /** The latest write to a key has changed or deleted it. */
 export type Change = {

@@ -1,6 +1,6 @@
-import type { NodeMessage } from '../../machines/maelstrom/events.ts';
-import type { Notice } from '../protocol/notice.ts';
-import type { Ports } from '../runtime/ports.ts';
+import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
+import type { Notice } from '../../protocol/notice.ts';
+import type { Ports } from '../../runtime/ports.ts';
 
 type Body = Parameters<Ports['wire']['send']>[2];
 

@@ -1,29 +1,29 @@
 import { Subject } from 'rxjs';
-import { type ActorChange, type ActorRow, bytesOf } from '../../machines/durable/changes.ts';
-import { encodeChange } from '../../machines/durable/encoding.ts';
+import { type ActorChange, type ActorRow, bytesOf } from '../../../machines/durable/changes.ts';
+import { encodeChange } from '../../../machines/durable/encoding.ts';
 import {
   decodeIdempotencyKey,
   type IdempotencyKey,
   type Outcome,
   type ReadActorOperation,
   type StepLogOperation,
-} from '../../machines/operations.ts';
-import type { Entry, OwnerRequest } from '../../machines/raft/events.ts';
-import type { Result } from '../../machines/requests/events.ts';
-import { scopeToTarget } from '../protocol/idempotency.ts';
-import type { RaftReplica } from '../replica/raft/raft-replica.ts';
-import { unlessDamaged } from '../replica/raft/state-items.ts';
-import { type ActorHooks, STEP_LOG } from '../replica/raft/state-machine.ts';
-import type { Streams } from '../replica/replica.ts';
-import { emit, listen } from '../runtime/chart-actor.ts';
-import { DueTimers } from './due-timers.ts';
-import { Owner } from './owner.ts';
-import type { Backlog, OwnerHost } from './ports.ts';
-import { ABSENT, lookOf, present } from './reads.ts';
-import { nameOf } from './record.ts';
-import { showAsStored } from './step.ts';
-import type { StepLogPage } from './step-log.ts';
-import type { ActorStore, Loaded } from './store.ts';
+} from '../../../machines/operations.ts';
+import type { Entry, OwnerRequest } from '../../../machines/raft/events.ts';
+import type { Result } from '../../../machines/requests/events.ts';
+import { DueTimers } from '../../actors/due-timers.ts';
+import { Owner } from '../../actors/owner.ts';
+import type { Backlog, OwnerHost } from '../../actors/ports.ts';
+import { ABSENT, lookOf, present } from '../../actors/reads.ts';
+import { nameOf } from '../../actors/record.ts';
+import { showAsStored } from '../../actors/step.ts';
+import type { StepLogPage } from '../../actors/step-log.ts';
+import type { ActorStore, Loaded } from '../../actors/store.ts';
+import { scopeToTarget } from '../../protocol/idempotency.ts';
+import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
+import { unlessDamaged } from '../../replica/raft/state-items.ts';
+import { type ActorHooks, STEP_LOG } from '../../replica/raft/state-machine.ts';
+import type { Streams } from '../../replica/replica.ts';
+import { emit, listen } from '../../runtime/chart-actor.ts';
 
 /** The most requests that wait while a new leader commits the entries of earlier terms. Nodes repeat the others. */
 const MAX_EARLY = 20_000;

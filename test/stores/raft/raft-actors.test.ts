@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { encodeIdempotencyKey } from '../../machines/operations.ts';
-import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
+import { encodeIdempotencyKey } from '../../../machines/operations.ts';
+import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
 import { RaftCluster } from './raft-cluster.ts';
 
 /** A counter that adds `by`, and notes each node that runs its action. */

@@ -1,9 +1,8 @@
-import { type JsonRequest, requestJson } from '../host/request-json.ts';
-import { changeMembers, everyone, fetchMembers, type Transport } from '../maelstrom/admin/changes.ts';
-import { isFields } from '../protocol/values.ts';
-import type { Addresses } from '../transport/peer-transport.ts';
-import { UsageError } from '../util/usage.ts';
-import type { NameOf } from './options.ts';
+import { type JsonRequest, requestJson } from '../../host/request-json.ts';
+import { isFields } from '../../protocol/values.ts';
+import type { Addresses } from '../../transport/peer-transport.ts';
+import { UsageError } from '../../util/usage.ts';
+import { changeMembers, everyone, fetchMembers, type Transport } from './admin/changes.ts';
 import type { Invitation } from './served-node.ts';
 
 /** How a node becomes a member of a running cluster: it asks any member for the addresses, and then to be added. */
@@ -12,9 +11,14 @@ type Access = Pick<JsonRequest, 'token' | 'ca'>;
 
 /**
  * Learns the addresses of all members.
+ * @param nameOf gives the name of an option as the user writes it, for errors
  * @throws UsageError when no node of a cluster answers at this address
  */
-export async function fetchInvitation(url: string, access: Access, nameOf: NameOf): Promise<Invitation> {
+export async function fetchInvitation(
+  url: string,
+  access: Access,
+  nameOf: (option: 'join' | 'tokenFile') => string,
+): Promise<Invitation> {
   const join = `${nameOf('join')} ${url}`;
   const { status, body } = await requestJson(`${url}/peers`, access).catch((error: Error) => {
     throw new UsageError(`${join}: ${error.message}`, 'name the HTTP address of a running member');

@@ -1,7 +1,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { changeMembers, fetchMembers, transferLeadership } from '../../../src/maelstrom/admin/changes.ts';
-import { connectHttp } from '../../../src/maelstrom/admin/http-transport.ts';
-import { startServer, type TestServer } from '../../server/test-server.ts';
+import {
+  changeMembers,
+  fetchMembers,
+  transferLeadership,
+} from '../../../../src/stores/raft/admin/changes.ts';
+import { connectHttp } from '../../../../src/stores/raft/admin/http-transport.ts';
+import { startServer, type TestServer } from '../../../server/test-server.ts';
 
 describe('admin requests over HTTP', () => {
   let server: TestServer;

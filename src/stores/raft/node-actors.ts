@@ -1,19 +1,19 @@
 import { filter, map, merge, type Observable } from 'rxjs';
-import { type ActorChange, type ActorRow, summaryOf } from '../../machines/durable/changes.ts';
-import type { Outcome } from '../../machines/operations.ts';
+import { type ActorChange, type ActorRow, summaryOf } from '../../../machines/durable/changes.ts';
+import type { Outcome } from '../../../machines/operations.ts';
 import {
   type ActorCount,
   type ActorFilter,
   type FoundActor,
   selects,
   shown,
-} from '../actors/actor-service.ts';
-import type { ActorTypes } from '../actors/actor-types.ts';
-import type { RaftActors } from '../actors/raft-actors.ts';
-import { answerText, DELETED_VIEW, nameOf } from '../actors/record.ts';
-import type { StoredActor } from '../protocol/stored-actors.ts';
-import type { ActorGroup, ActorTables } from '../replica/raft/actor-tables.ts';
+} from '../../actors/actor-service.ts';
+import type { ActorTypes } from '../../actors/actor-types.ts';
+import { answerText, DELETED_VIEW, nameOf } from '../../actors/record.ts';
+import type { StoredActor } from '../../protocol/stored-actors.ts';
+import type { ActorGroup, ActorTables } from '../../replica/raft/actor-tables.ts';
 import type { Change, RecordedChange } from './change-history.ts';
+import type { RaftActors } from './raft-actors.ts';
 
 /** The committed actors in the state of a node. Nothing here runs the user's code. */
 export class NodeActors {

@@ -7,8 +7,8 @@ import {
   type Members,
   type Transport,
   transferLeadership,
-} from '../../../src/maelstrom/admin/changes.ts';
-import { ScriptedCluster } from '../golden/cluster.ts';
+} from '../../../../src/stores/raft/admin/changes.ts';
+import { ScriptedCluster } from '../../../maelstrom/golden/cluster.ts';
 
 /** Complete changes in a simulated cluster, in virtual time. */
 
