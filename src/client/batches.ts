@@ -29,7 +29,7 @@ const REFUSED_MS = 60_000;
 
 /**
  * Sends concurrent calls in few HTTP requests, through `POST /batch`. A single call goes as the request that it is, and
- * at once. See docs/decisions/0058-batches.md.
+ * at once. An HTTP request costs the client and the node more than the write that it carries.
  */
 export class Batches {
   readonly #send: (node: ClusterNode, request: Request, signal: AbortSignal) => Promise<Response>;

@@ -2,7 +2,7 @@ import { TYPES_MARK } from '../../machines/json.ts';
 
 /**
  * How dates, maps and the like travel: as plain JSON, with a field `$types` that says what each such value was. Nodes and
- * clients share this file. See docs/decisions/0056-actor-refs.md.
+ * clients share this file. See docs/http.md, "Dates and maps".
  */
 
 /** The media type of requests and answers that may have `$types`. */

@@ -9,7 +9,7 @@ import { addClientResource, type Handler, type Method, type RouteContext } from 
 
 /**
  * `POST /batch`: many calls for single keys and actors in one request. Each runs through the handler of its own route, so
- * it has the same checks, the same authorization and the same answer. See docs/decisions/0058-batches.md.
+ * it has the same checks, the same authorization and the same answer.
  */
 
 export const MAX_CALLS = 256;

@@ -32,7 +32,7 @@ const PATHS: readonly [string, string] = ['journal.0', 'journal.1'];
 const DATABASE_SYNCS = 4;
 
 /**
- * A drive on which the journal of the real node runs (decision 0042). It has two files, and a database that keeps a
+ * A drive on which the journal of the real node runs. It has two files, and a database that keeps a
  * commit as a whole or not at all, as LMDB does. A crash or a failure may leave any sectors of an unfinished frame.
  */
 class JournaledDrive extends SimulatedDrive<Bytes> {

@@ -224,7 +224,7 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
     mode: prng.pick(['vv', 'vv', 'lww']),
     gossipIntervalMs: prng.pick([500, 200, 100]),
     tombstoneGraceMs: prng.pick([0, 100, 1000, 3_600_000]),
-    // A drive without a journal is faster, and leaves more kinds of damage (decision 0042).
+    // A drive without a journal is faster, and leaves more kinds of damage.
     journalBytes: seed % 10 === 5 ? prng.pick([4096, 16_384, 262_144]) : 0,
     nemesis,
     crashAt: null,
