@@ -26,7 +26,7 @@ const CHECK = command(
   'check',
   `Tries every order of events, messages, timers and results in a few durable actors, or in a protocol of Actorum. If a property can break, it prints the fewest steps that lead there.
 
-The file is a module for "actorum serve --actors" that exports a scenario (docs/check.md). The protocols are listed below, with limits for what happens in one run.`,
+The file is a module for "actorum serve --actors" that exports a scenario (docs/test-your-actors.md). The protocols are listed below, with limits for what happens in one run.`,
 )
   .usage('<file | protocol> [options]')
   .argument('[subject...]')
@@ -269,7 +269,7 @@ Limits: ${bounds}. A run with more of them may still break a property.
         ? `Every run of up to ${amount(Math.max(0, depth - 1), 'steps')} is covered.`
         : 'The properties "always" and "sometimes" hold; the search for runs that break "eventually" was not completed.';
     return `${name}: no violation so far, but the search was cut off: ${size}
-${covered} If it seems to have no end: docs/check.md, "When it does not end".
+${covered} If it seems to have no end: docs/test-your-actors.md, "When it does not end".
 `;
   }
   if (violation === null) {
@@ -290,7 +290,7 @@ Searched ${amount(states, 'states')} (${seconds.toFixed(1)} s).${hint}
 `;
 }
 
-/** The result as docs/check.md describes it. */
+/** The result as docs/test-your-actors.md describes it. */
 function toJson({ verdict, states, depth, complete, property, violation, cycle }: CheckResult): object {
   const trace = (violation?.trace ?? []).map(({ actor, event }) => ({ actor, event }));
   const repeats = cycle === null ? {} : { cycle: cycle.map(({ actor, event }) => ({ actor, event })) };

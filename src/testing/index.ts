@@ -3,7 +3,7 @@
  *
  * - `scenario` describes durable actors for `actorum check`, `sim` and `test`: docs/test-your-actors.md.
  * - `pathsOf` generates tests from one machine: docs/test-your-machines.md.
- * - `checkLinearizability` and the other checkers judge recorded histories: docs/verify.md.
+ * - `checkLinearizability` and the other checkers judge recorded histories: docs/test-a-cluster.md.
  *
  * @example
  * const orders = scenario({

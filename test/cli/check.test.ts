@@ -8,10 +8,10 @@ import { checkCommand } from '../../src/cli/check.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const PAGE = readFileSync(join(ROOT, 'docs/check.md'), 'utf8');
+const PAGE = readFileSync(join(ROOT, 'docs/test-your-actors.md'), 'utf8');
 const block = (language: string) =>
   new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms').exec(PAGE)?.[1] as string;
-/** The order of docs/check.md, which has a bug, and what the page says about it. */
+/** The order of docs/test-your-actors.md, which has a bug, and what the page says about it. */
 const [ORDER, PRINTED] = [block('ts'), block('text')];
 const FIXED = ORDER.replace(/^ {2}after: .*\n/m, '').replace(
   'open: {',
@@ -47,7 +47,7 @@ async function run(...args: string[]): Promise<{ readonly code: number; readonly
 }
 
 describe('actorum check', () => {
-  it('prints the trace that docs/check.md shows, and exits with 1', async () => {
+  it('prints the trace that docs/test-your-actors.md shows, and exits with 1', async () => {
     const { code, text } = await run(file('order.ts'));
     expect(text).toContain(PRINTED.replace('order.ts:', `${file('order.ts')}:`));
     expect(code).toBe(1);

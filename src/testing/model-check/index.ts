@@ -1,4 +1,4 @@
-/** The exhaustive check of scenarios and protocols. docs/check.md explains the method. */
+/** The exhaustive check of scenarios and protocols. docs/testing.md explains the method. */
 
 export { always, type Claim, eventually, sometimes, type UnderWay } from '../scenario/properties.ts';
 export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
