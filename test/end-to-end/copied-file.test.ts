@@ -52,14 +52,14 @@ describe('actorum.js, copied to an empty folder,', () => {
   });
 
   it('fails with one line when Node is too old', () => {
-    const versions = "{ ...process.versions, node: '18.20.8' }";
-    const older = `Object.defineProperties(process, { versions: { value: ${versions} }, version: { value: 'v18.20.8' } })`;
+    const versions = "{ ...process.versions, node: '20.18.3' }";
+    const older = `Object.defineProperties(process, { versions: { value: ${versions} }, version: { value: 'v20.18.3' } })`;
     writeFileSync(join(folder, 'older.cjs'), older);
     expect(run('-r', './older.cjs', 'actorum.js', 'node')).toEqual({
       status: 2,
       stdout: '',
       stderr:
-        'actorum needs Node.js 20 or later, and this is v18.20.8: install a later one from https://nodejs.org\n',
+        'actorum needs Node.js 20.19 or later, and this is v20.18.3: install a later one from https://nodejs.org\n',
     });
   });
 });
