@@ -1201,7 +1201,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/actors/owner.ts',
     search: 'this.#pending += pending.length;',
     replace:
-      'this.#pending += pending.length; for (const { job, change } of pending) if (job.request?.first === null && change.row) job.request.reply(outcomeOf(change), 1e9);',
+      'this.#pending += pending.length; for (const { done: { job }, change } of pending) if (job.request?.storedResult === null && change.row) job.request.reply(outcomeOf(change), 1e9);',
     ...DEPLOYS,
   },
   {
@@ -1209,7 +1209,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/actors/owner.ts',
     search: 'this.#pending += pending.length;',
     replace:
-      'this.#pending += pending.length; for (const { job, result } of pending) if (result.refusal) job.request?.reply(result.refusal, 0);',
+      'this.#pending += pending.length; for (const { done: { job, result } } of pending) if (result.refusal) job.request?.reply(result.refusal, 0);',
     ...DEPLOYS,
   },
   {
@@ -1236,7 +1236,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a step runs on the committed state, and misses the uncommitted ones',
-    file: 'src/actors/owner.ts',
+    file: 'src/actors/owner-queue.ts',
     search: 'if (actor.row === undefined) {',
     replace: '{',
     ...DEPLOYS,
@@ -1251,7 +1251,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an event for an actor is applied again when it is repeated',
-    file: 'src/actors/owner.ts',
+    file: 'src/actors/owner-queue.ts',
     search: 'if (request !== undefined) request.storedResult = storedResult;',
     replace: '',
     ...DEPLOYS,

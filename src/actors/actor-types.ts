@@ -4,6 +4,7 @@ import type { Json } from '../../machines/json.ts';
 import { checkXStateVersion } from '../runtime/introspection/machines.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { UsageError } from '../util/usage.ts';
+import { type Environment, REAL_ENVIRONMENT } from './environment.ts';
 import { type Chain, chainOf, isLater, type Migrate } from './migration.ts';
 import { type ChildRecord, detailsOf, nameOf, partsOf } from './record.ts';
 import { type Schemas, schemasOf } from './schemas.ts';
@@ -59,29 +60,6 @@ export type ActorType = {
   readonly schemas: Schemas | null;
 };
 
-/** How an invocation ends. */
-export type InvocationResult = { readonly output: unknown } | { readonly error: unknown };
-
-/** What replaces time, chance and the outside world when `actorum sim`, `test` or `check` runs machines. */
-export type StandIns = {
-  /** Whether the machines' own actions run. */
-  readonly runsActions: boolean;
-  /** How long a delay of a machine takes. */
-  delayMs(ms: number): number;
-  /** How an invocation can end; none if it stays open. It is not run. */
-  resultsOf(child: ChildRecord, root: AnyStateMachine): readonly InvocationResult[];
-  /** The input of an actor that is created without one. */
-  inputOf(name: string, id: string): unknown;
-  /** The type as this build has it. */
-  deployed(type: ActorType): ActorType;
-  /** Called when an invocation would start. */
-  onStart(name: string, key: string): void;
-  /** Whether this build has a guard that refuses the event. */
-  refuses(event: string): boolean;
-  /** Calls a function with a clock that shows `nowMs`, and with random numbers that depend only on `seed`. */
-  isolate<T>(nowMs: number, seed: () => string, run: () => T): T;
-};
-
 type Named = {
   readonly name: string;
   readonly machine: AnyStateMachine;
@@ -99,8 +77,7 @@ export const MODULE_MACHINES = Symbol.for('actorum.machines');
 /** The machines that a node runs. */
 export class ActorTypes {
   readonly codec = new Codec();
-  /** Null in production. */
-  readonly standIns: StandIns | null;
+  readonly environment: Environment;
   /** The export `authorize` of the machines' modules, for the HTTP interface. It travels with the code that it guards. */
   readonly authorize: unknown;
   /** The modules that export the machines, as far as they are known. */
@@ -112,15 +89,15 @@ export class ActorTypes {
    * @param machines several with the same name are versions of one type
    * @throws UsageError when two machines have the same name and version, or `meta` has a wrong value
    */
-  constructor(machines: readonly Named[], standIns: StandIns | null = null) {
-    this.standIns = standIns;
+  constructor(machines: readonly Named[], environment = REAL_ENVIRONMENT) {
+    this.environment = environment;
     this.files = [...new Set(machines.flatMap(({ file }) => file ?? []))];
     this.authorize = machines[0]?.authorize;
     for (const { name, machine } of machines) checkXStateVersion(machine, name);
     for (const name of new Set(machines.map((one) => one.name))) {
       const versions = machines.flatMap((one) => (one.name === name ? [one.machine] : []));
       const type = typeOf(name, versions);
-      this.#types.set(name, standIns?.deployed(type) ?? type);
+      this.#types.set(name, { ...type, ...environment.deploy(type) });
     }
     for (const { machine } of machines) {
       for (const part of familyOf(machine)) {

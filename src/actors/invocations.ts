@@ -2,8 +2,9 @@ import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import { DueQueue } from '../util/due-queue.ts';
 import { hash } from '../util/hash.ts';
-import type { ActorType, InvocationResult } from './actor-types.ts';
+import type { ActorType } from './actor-types.ts';
 import { CommittedRefs } from './committed-refs.ts';
+import type { InvocationResult } from './environment.ts';
 import { LiveActor, type StepContext } from './live-actor.ts';
 import { load } from './persistence.ts';
 import {
@@ -75,10 +76,6 @@ const SURVIVED_MS = 10_000;
 const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as const;
 /** In each tick, a new owner reads so many actors of earlier owners, and starts so many of their invocations. */
 const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
-/** The longest time that the stand-in for an invocation takes. */
-const STAND_IN_MS = 600;
-/** A stand-in fails alike at each attempt, and a run is short. */
-const STAND_IN_RETRIES = 2;
 const MAX_ERROR_LENGTH = 500;
 
 /**
@@ -384,11 +381,11 @@ export class Invocations {
     const attempt: Attempt = { monitored: monitor?.attempt(actor.name, child.key, source, invocation) };
     Object.assign(open, { phase: 'running', attempt });
     this.#resuming.delete(open);
-    types.standIns?.onStart(actor.name, child.key);
+    types.environment.onAttempt(actor.name, child.key);
     this.#plan(open, () => this.#startWork(open, attempt, row, wallMs()));
     for (const event of open.early.splice(0)) this.#pass(open, event);
     if (source.timeoutMs !== undefined) {
-      timers.set(`delay ${child.key}`, this.#scaled(source.timeoutMs), () => {
+      timers.set(`delay ${child.key}`, types.environment.scaleDelay(source.timeoutMs), () => {
         const error = new Error(`${source.name} has not ended within ${source.timeoutMs} ms`);
         this.#settle(open, attempt, { error: Object.assign(error, { name: 'TimeoutError' }) }, 'timeout');
       });
@@ -435,18 +432,18 @@ export class Invocations {
     const self = live.actorOf(child.key);
     const logic = self && live.children.get(self)?.logic;
     if (self === undefined || logic === undefined) return this.#later(open, attempt, () => this.#end(open));
-    if (types.standIns !== null) {
-      const results = types.standIns.resultsOf(child, live.type.machine);
-      // The same key has the same result, as at a service that recognises repeated calls.
-      const result = results[(hash(0, child.key) >>> 8) % results.length];
-      attempt.work = { receive() {}, stop: () => timers.clear(child.key) };
-      if (result === undefined) return;
-      const ms = (hash(nowMs, child.key) >>> 8) % STAND_IN_MS;
-      return timers.set(child.key, ms, () => this.#settle(open, attempt, result));
-    }
-    actor.refs.connect(live, self);
-    if (source.isPromise) xstate.identify(self, child.key, child.key);
-    attempt.work = xstate.startWork(self, logic);
+    attempt.work = types.environment.startWork({
+      child,
+      machine: type.machine,
+      nowMs,
+      timers,
+      settle: (result) => this.#settle(open, attempt, result),
+      startLogic() {
+        actor.refs.connect(live, self);
+        if (source.isPromise) xstate.identify(self, child.key, child.key);
+        return xstate.startWork(self, logic);
+      },
+    });
   }
 
   /** Takes the result of an attempt. The machine gets it, unless it is an error that is retried. */
@@ -466,7 +463,7 @@ export class Invocations {
       );
       this.#later(open, attempt, () => this.#end(open));
     };
-    const retries = Math.min(source.retries ?? 0, this.#host.types.standIns ? STAND_IN_RETRIES : Infinity);
+    const retries = Math.min(source.retries ?? 0, this.#host.types.environment.maxRetries);
     if ('output' in result || why === 'unreadable' || (invocation.failures ?? 0) >= retries)
       return finish(result);
     const run = () => {
@@ -492,7 +489,7 @@ export class Invocations {
     const failures = (open.invocation.failures ?? 0) + 1;
     // The jitter keeps invocations that have failed together from coming back together.
     const share = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
-    const ms = Math.ceil(this.#scaled(share * backoffMsOf(open.source, failures)));
+    const ms = Math.ceil(this.#host.types.environment.scaleDelay(share * backoffMsOf(open.source, failures)));
     const retryMs = this.#host.wallMs() + ms;
     this.#end(open);
     this.#host.monitor?.retry(open.source.name);
@@ -509,10 +506,6 @@ export class Invocations {
       this.#slots.enqueue(open, wallMs());
       this.#dispatch();
     });
-  }
-
-  #scaled(ms: number): number {
-    return this.#host.types.standIns?.delayMs(ms) ?? ms;
   }
 
   /** Subscribers are the user's code, so they run under the deadline, too. */

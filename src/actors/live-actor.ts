@@ -89,7 +89,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.#context = context;
     this.root = xstate.createRoot(name, this);
     this.#observe(this.root);
-    if (types.standIns?.runsActions === false) xstate.skipOwnActions(this.root);
+    if (!types.environment.runsActions) xstate.skipOwnActions(this.root);
   }
 
   /** Enters the first state. @throws what the machine throws */
@@ -153,7 +153,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   onActor(child: Actor): void {
-    if (this.types.standIns?.runsActions === false) xstate.skipOwnActions(child);
+    if (!this.types.environment.runsActions) xstate.skipOwnActions(child);
     this.#observe(child);
     if (this.phase !== 'stepping') return;
     const id = xstate.lacksId(child) ? `x:${++this.spawned}` : child.id;
@@ -205,7 +205,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const ms = Math.max(0, delayMs) || 0;
     const timer: LiveTimer = {
       key: this.#unusedKey('', (key) => this.timers.some((one) => one.key === key)),
-      dueMs: this.#context.nowMs + (this.types.standIns?.delayMs(ms) ?? ms),
+      dueMs: this.#context.nowMs + this.types.environment.scaleDelay(ms),
       event,
     };
     if (id !== undefined) timer.id = String(id);

@@ -7,138 +7,109 @@ import {
 } from '../../machines/durable/changes.ts';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
-import { buildReusedKeyError } from '../protocol/idempotency.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { innerFrames } from '../util/format.ts';
-import { hash } from '../util/hash.ts';
-import { TransientMap } from '../util/transient-map.ts';
 import { historyOf } from './history.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
+import { ExpirySweeper } from './owner-expiry.ts';
+import { answerRetry, Deduplicator, type Reply } from './owner-idempotency.ts';
+import { type Job, JobQueue, type LoadedActor, MAX_BATCH } from './owner-queue.ts';
+import { TimerPoller } from './owner-timers.ts';
 import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
 import { duringDeploy, unknownEvent } from './reads.ts';
-import { DELETED_VIEW, detailsOf, nameOf, partsOf, viewOf } from './record.ts';
+import { detailsOf, partsOf, viewOf } from './record.ts';
 import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
 import { recordedCause } from './step-log.ts';
-import type { ActorStore, Loaded } from './store.ts';
+import type { ActorStore } from './store.ts';
 
-export type Reply = (outcome: Outcome, index: number) => void;
-
-type Request = {
-  readonly idempotencyKey: IdempotencyKey | null;
-  readonly hash: number;
-  readonly ifIndex: number | undefined;
-  readonly reply: Reply;
-  /** Set for a request that was answered before. */
-  storedResult: Loaded['storedResult'];
-};
-
-type Job = {
-  readonly actor: LoadedActor;
-  cause: Cause | Edit;
-  readonly request?: Request | undefined;
-  /** The step fails with this reason, without running. */
-  fault?: string;
-  /** In how many of its runs the process has stood still. */
-  stalls?: number;
-};
-
-/** An actor with jobs or uncommitted changes. All others are only in the store. */
-type LoadedActor = {
-  readonly name: string;
-  /** Its latest state, committed or not; undefined until the store has loaded it. */
-  row: ActorRow | null | undefined;
-  /** The index of its latest step; null if that is not committed yet. */
-  index: number | null;
-  /** The result of its latest step, while that is not committed. */
-  latest: StepResult | null;
-  jobs: number;
-  dueJobs: number;
-  /** Its changes with a row that are not committed yet. */
-  writes: number;
-};
-
+/** A job that has run, and is not committed yet. */
 type CompletedJob = {
   readonly job: Job;
+  /** The cause of the job, except that `due` has become `timer`, and `expire` has become `remove`. */
   readonly cause: Cause | Edit;
   readonly context: StepContext;
+  /** The row on which the job ran. */
   readonly before: ActorRow | null;
   readonly result: StepResult;
   readonly history: ActorChange['step'];
 };
+/** A change that the store has not confirmed yet. */
 type Pending = { readonly done: CompletedJob; readonly change: ActorChange; readonly bytes: number };
+type ActorState = Pick<LoadedActor, 'row' | 'index'>;
 
-/** The owner stops running ahead of its store at these limits. */
+/** The owner runs no more steps while this many changes, or bytes of changes, wait for their commit. */
 const MAX_PENDING = 10_000;
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
-/** An actor is suspended if its invocations send events faster than it takes them, and so many wait. */
-const MAX_JOBS = 100_000;
-/** The most steps between two turns of the node. */
-const MAX_BATCH = 1000;
-/** The owner looks at its clock at least so often, in case the clock was corrected. */
-const POLL_MS = 500;
-/** The owner deletes at most so many expired actors of a type at a time, and then pauses for so long. */
-const EXPIRY = { actors: 200, busyMs: 20, idleMs: 1000 } as const;
-/** After a step has blocked the process until its deadline, no other step runs for so long. */
+/** After the user's code has blocked the process until its deadline, no other step runs for this long. */
 const REST_MS = 50;
+const REST_TIMER = 'actor rest';
 
 /**
- * Runs all durable actors of one ownership. It runs each step once, and ahead of the store, so a busy actor does not wait
- * for a round trip per event. Nothing leaves before its commit: no answer, no refusal, no invocation and no message. When
- * the ownership ends, this object is closed, and all uncommitted state goes with it.
+ * Runs the steps of all durable actors during one ownership, and commits their results. Each step runs once, without
+ * waiting for the commit of the step before it, so a busy actor does not wait for a round trip per event.
+ *
+ * Answers, refusals, invocations and messages all wait for the commit of their step. When the ownership ends, this
+ * object is closed, and its uncommitted state is discarded. The files `owner-*.ts` supply the jobs.
  */
 export class Owner {
   readonly #store: ActorStore;
   readonly #host: OwnerHost;
+  readonly #queue: JobQueue;
+  readonly #deduplicator: Deduplicator;
+  readonly #timers: TimerPoller;
+  readonly #expiry: ExpirySweeper;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
-  readonly #actors = new TransientMap<string, LoadedActor>();
-  /** For each request under way, the copies that wait for its end. */
-  readonly #copies = new TransientMap<string, ((index: number) => void)[]>();
-  /** The actors that this code cannot read, as far as that was logged. */
+  /** The actors for which the log already says that this code cannot read them. */
   readonly #unreadable = new Set<string>();
-  #queue: Job[] = [];
   #pending = 0;
   #pendingBytes = 0;
+  /** The number of step contexts so far. It makes their tokens unique. */
   #steps = 0;
-  #pollMs = Number.POSITIVE_INFINITY;
-  /** What the user's code has sent and logged. It is taken up outside of the sandbox. */
-  readonly #later: (readonly [name: string, cause: Cause])[] = [];
+  /** Events and log lines from the user's code. `work` handles them outside the sandbox, where nothing interrupts it. */
+  readonly #laterEvents: { readonly name: string; readonly cause: Cause }[] = [];
   readonly #notices: Notice[] = [];
   #isWorking = false;
-  /** The user's code has passed its deadline, and the node catches up on its other work. */
+  /** True for `REST_MS` after a missed deadline, so that the node can catch up on its other work. */
   #isResting = false;
   #isClosed = false;
 
   constructor(store: ActorStore, host: OwnerHost) {
+    const queue = new JobQueue(store, host);
     this.#store = store;
     this.#host = host;
-    const submit = (name: string, cause: Cause | Edit) => this.#submit(name, cause);
+    this.#queue = queue;
+    this.#deduplicator = new Deduplicator({
+      submit: (name, op, request) => queue.submit(name, op, request),
+      canSubmit: (name) => queue.isBusy(name) || queue.holds(name),
+    });
+    this.#timers = new TimerPoller(store, host, queue);
+    this.#expiry = new ExpirySweeper(store, host, queue);
     this.#outbox = new Outbox(
-      (message) => submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
+      (message) => queue.submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
       (name) => store.share?.isFull(name) === true,
     );
     this.#invocations = new Invocations({
       ...host,
       epochOf: (name) => store.epochOf(name),
-      holds: (name) => this.#holds(name),
-      submit,
-      context: (name) => this.#context(name),
+      holds: (name) => queue.holds(name),
+      submit: (name, cause) => queue.submit(name, cause),
+      context: (name) => this.#createContext(name),
     });
     store.scan((names, messages) => {
       this.#invocations.recover(names);
       this.#outbox.add(messages);
     });
     this.pollTimers();
-    // Under test, the checker expects a client behind each deletion.
-    if (host.types.standIns === null) this.#expireAfter(EXPIRY.idleMs);
+    this.#expiry.start();
   }
 
   /** Whether all work so far is committed. */
   get isIdle(): boolean {
-    return this.#actors.size === 0;
+    return this.#queue.isIdle;
   }
 
   /** The number of steps that wait for `work`. */
@@ -146,7 +117,7 @@ export class Owner {
     return this.#queue.length;
   }
 
-  /** The receivers for which no more messages may be sent. */
+  /** The actors for which so many messages wait that sending another one fails. */
   get fullMailboxes(): readonly string[] {
     return this.#outbox.full;
   }
@@ -155,7 +126,7 @@ export class Owner {
     return { sources: this.#invocations.counts, outbox: this.#outbox.size };
   }
 
-  /** Logs that this code cannot read an actor, once. */
+  /** Logs that this code cannot read an actor. Each actor is logged only once. */
   reportUnreadable(actor: string, text: string): void {
     if (this.#unreadable.has(actor)) return;
     this.#unreadable.add(actor);
@@ -163,41 +134,74 @@ export class Owner {
   }
 
   /**
-   * Carries out a request, once. All its copies get the first answer.
-   * @param idempotencyKey its idempotency key; null for a request that has no copies
-   * @param reply called after the commit; never if the ownership ends before
+   * Carries out a request. Each retry with the same idempotency key gets the first answer, and changes nothing.
+   * @param idempotencyKey null for a request that is never retried
+   * @param reply called after the commit; never called if the ownership ends first
    */
   request(op: ActorOperation, idempotencyKey: IdempotencyKey | null, reply: Reply): void {
-    const name = nameOf(op.actor, op.id);
-    const { ifIndex } = op;
-    if (idempotencyKey === null)
-      return this.#submit(name, op, { idempotencyKey, hash: 0, ifIndex, storedResult: null, reply });
-    const id = `${idempotencyKey.number} ${idempotencyKey.clientId}`;
-    const copies = this.#copies.get(id);
-    // A request for another actor is no copy, and that actor may move to another owner meanwhile.
-    if (copies !== undefined)
-      return void copies.push((index) =>
-        this.#actors.has(name) || this.#holds(name)
-          ? this.request(op, idempotencyKey, reply)
-          : reply(buildReusedKeyError(idempotencyKey), index),
-      );
-    this.#copies.set(id, []);
-    this.#submit(name, op, {
-      idempotencyKey,
-      hash: hash(0, `${op.type} ${ifIndex} ${name} ${contentOf(op)}`),
-      ifIndex,
-      storedResult: null,
-      reply: (outcome, index) => {
-        const waiting = this.#copies.get(id) ?? [];
-        this.#copies.delete(id);
-        reply(outcome, index);
-        for (const again of waiting) again(index);
-      },
-    });
+    this.#deduplicator.admit(op, idempotencyKey, reply);
   }
 
-  /** The context for one run of the user's code. */
-  #context(name: string): StepContext {
+  /**
+   * Starts and stops invocations, runs the next batch of steps, and passes their results to the store.
+   * @param limit the most steps of this batch
+   */
+  work(limit = MAX_BATCH): void {
+    if (this.#isResting) return;
+    this.#isWorking = true;
+    if (!this.#invocations.work()) this.#rest();
+    for (const { name, cause } of this.#laterEvents.splice(0)) this.#queue.submit(name, cause);
+    if (!this.#isResting && this.#canRunBatch()) this.#commit(this.#runBatch(limit));
+    this.#isWorking = false;
+    let lines = 0;
+    for (const notice of this.#notices.splice(0))
+      if (notice.kind !== 'actor log' || ++lines <= MAX_BATCH) this.#host.notify(notice);
+    if (this.#laterEvents.length > 0 || this.#invocations.hasWork || this.#canRunBatch()) this.#host.wake();
+  }
+
+  /** Prepares a planned shutdown. It records that the running invocations have not crashed this process. */
+  release(): void {
+    this.#invocations.release();
+  }
+
+  /** Like `release`, but only for the actors that move to another owner. Wait for `isDrained`, and then call `drop`. */
+  drain(): void {
+    this.#invocations.drain();
+  }
+
+  /** Whether all work is committed for the actors that move to another owner. */
+  get isDrained(): boolean {
+    return !this.#invocations.hasUnsaved && this.#queue.isDrained;
+  }
+
+  /** Stops the invocations of the actors that move to another owner, and leaves their messages to that owner. */
+  drop(): void {
+    this.#invocations.drop();
+    this.#outbox.retain((name) => this.#queue.holds(name));
+  }
+
+  /** Tries to deliver all held messages again. Call it when the code of the other processes has changed. */
+  retryMessages(): void {
+    this.#outbox.resumeAll();
+  }
+
+  /** Asks the store for due timers soon. */
+  pollTimers(): void {
+    this.#timers.pollAt(this.#host.wallMs());
+  }
+
+  /** Ends the ownership. To stop its invocations, call `work` on the result until `hasWork` is false. */
+  close(): Pick<Invocations, 'work' | 'hasWork'> {
+    this.#isClosed = true;
+    this.#timers.stop();
+    this.#expiry.stop();
+    this.#host.timers.clear(REST_TIMER);
+    this.#invocations.close();
+    return this.#invocations;
+  }
+
+  /** Creates the context for one run of the user's code. */
+  #createContext(name: string): StepContext {
     this.#steps += 1;
     const epoch = this.#store.epochOf(name);
     const token = `${epoch}-${this.#steps.toString(36)}`;
@@ -209,246 +213,112 @@ export class Owner {
   readonly #log: StepContext['log'] = (name, text) =>
     this.#notifyLater({ kind: 'actor log', text: `${titleOf(name)}: ${text}` });
 
-  /** The user's code calls this, also within a step that may be interrupted. So it only notes the event. */
+  /** The user's code calls this, and the sandbox may interrupt that code anywhere. So this only records the event. */
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
     if (this.#isClosed) return;
-    this.#later.push([name, { type: 'invocation', from, to, event, traceparent }]);
+    this.#laterEvents.push({ name, cause: { type: 'invocation', from, to, event, traceparent } });
     if (!this.#isWorking) this.#host.sandbox.as(null, () => this.#host.wake());
   };
 
-  /**
-   * Starts and stops invocations, runs the next batch of steps, and passes their results to the store.
-   * @param most the most steps of this batch
-   */
-  work(most = MAX_BATCH): void {
-    if (this.#isResting) return;
-    this.#isWorking = true;
-    if (!this.#invocations.work()) this.#rest();
-    for (const [name, cause] of this.#later.splice(0)) this.#submit(name, cause);
-    if (!this.#isResting && this.#queue.length > 0 && this.#hasRoom()) this.#commit(this.#runBatch(most));
-    this.#isWorking = false;
-    let lines = 0;
-    for (const notice of this.#notices.splice(0))
-      if (notice.kind !== 'actor log' || ++lines <= MAX_BATCH) this.#host.notify(notice);
-    const hasWork = this.#later.length > 0 || this.#invocations.hasWork;
-    if (hasWork || (this.#queue.length > 0 && this.#hasRoom())) this.#host.wake();
-  }
-
-  /** Notes that this process has survived its invocations, before it stops on purpose. */
-  release(): void {
-    this.#invocations.release();
-  }
-
-  /** The same for the actors that the store no longer `holds`. Wait for `isDrained`, and then call `drop`. */
-  drain(): void {
-    this.#invocations.drain();
-  }
-
-  /** Whether all work for those actors is committed. */
-  get isDrained(): boolean {
-    return !this.#invocations.hasUnsaved && [...this.#actors.keys()].every((name) => this.#holds(name));
-  }
-
-  /** Stops the invocations of those actors, and leaves their messages to the next owner. */
-  drop(): void {
-    this.#invocations.drop();
-    this.#outbox.retain((name) => this.#holds(name));
-  }
-
-  /** Tries all held messages again, because the code of the other processes has changed. */
-  retryMessages(): void {
-    this.#outbox.resumeAll();
-  }
-
-  /** Asks the store for due timers soon. */
-  pollTimers(): void {
-    this.#pollAt(this.#host.wallMs());
-  }
-
-  /** Ends the ownership, and stops all invocations. Call `work` until `hasWork` of the result is false. */
-  close(): Pick<Invocations, 'work' | 'hasWork'> {
-    this.#isClosed = true;
-    for (const timer of ['actor timers', 'actor expiry', 'actor rest']) this.#host.timers.clear(timer);
-    this.#invocations.close();
-    return this.#invocations;
-  }
-
   #rest(): void {
     this.#isResting = true;
-    this.#host.timers.set('actor rest', REST_MS, () => {
+    this.#host.timers.set(REST_TIMER, REST_MS, () => {
       this.#isResting = false;
       this.#host.wake();
     });
   }
 
-  #holds(name: string): boolean {
-    return this.#store.share?.holds(name) ?? true;
-  }
-
-  #hasRoom(): boolean {
-    return this.#pending < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
-  }
-
-  #submit(name: string, cause: Cause | Edit, request?: Request): void {
-    // The next owner meets the timers, messages and invocations again.
-    if (request === undefined && cause.type !== 'attempt' && !this.#holds(name)) return;
-    const actor = this.#actors.get(name) ?? {
-      name,
-      row: undefined,
-      index: 0,
-      latest: null,
-      jobs: 0,
-      dueJobs: 0,
-      writes: 0,
-    };
-    if (actor.jobs > MAX_JOBS && cause.type === 'invocation') return;
-    this.#actors.set(name, actor);
-    actor.jobs += 1;
-    this.#store.load(name, request?.idempotencyKey ?? null, ({ row, index, storedResult }) => {
-      if (actor.row === undefined) {
-        actor.row = row;
-        actor.index = index;
-      }
-      if (request !== undefined) request.storedResult = storedResult;
-      if (actor.row?.dueMs != null)
-        this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
-      if (cause.type === 'due') actor.dueJobs += 1;
-      this.#queue.push({ actor, cause, request });
-      if (actor.jobs === MAX_JOBS + 1) {
-        const reason = `${titleOf(name)} has more than ${MAX_JOBS} events that wait; its invocations must send fewer`;
-        this.#submit(name, { type: 'suspend', reason });
-      }
-      this.#host.wake();
-    });
-  }
-
-  /** Timers that are overdue, for example after an outage, fire before anything that comes later. */
-  #queueDueTimers(actor: LoadedActor, untilMs: number): void {
-    const { row } = actor;
-    if (actor.dueJobs > 0 || row == null || row.dueMs === null || row.dueMs > untilMs) return;
-    for (const { dueMs } of detailsOf(row).timers ?? []) {
-      if (dueMs > untilMs) break;
-      actor.jobs += 1;
-      actor.dueJobs += 1;
-      this.#queue.push({ actor, cause: { type: 'due', untilMs } });
-    }
-  }
-
-  #pollAt(dueMs: number): void {
-    if (dueMs >= this.#pollMs) return;
-    const { timers, wallMs } = this.#host;
-    this.#pollMs = dueMs;
-    timers.set('actor timers', Math.max(1, Math.min(POLL_MS, dueMs - wallMs())), () => {
-      const nowMs = wallMs();
-      // After a long outage, a million timers may be due at once.
-      const limit = Math.max(0, MAX_BATCH - this.#queue.length);
-      this.#pollMs = Number.POSITIVE_INFINITY;
-      this.#store.dueTimers(nowMs, limit, (names, nextMs) => {
-        for (const name of names) this.#submit(name, { type: 'due', untilMs: nowMs });
-        if (nextMs !== null) this.#pollAt(nextMs);
-      });
-    });
-  }
-
-  /** Deletes the finished actors whose retention has passed. */
-  #expireAfter(delayMs: number): void {
-    const { timers, types, wallMs } = this.#host;
-    const expiring = types.all.filter(({ retentionMs }) => retentionMs !== null);
-    if (expiring.length === 0) return;
-    timers.set('actor expiry', delayMs, () => {
-      this.#expireAfter(EXPIRY.idleMs);
-      for (const { name: type, retentionMs } of expiring) {
-        this.#store.finished(type, wallMs() - (retentionMs as number), EXPIRY.actors, (found) => {
-          for (const [name, index] of found)
-            if (!this.#actors.has(name)) this.#submit(name, { type: 'expire', index });
-          if (found.length === EXPIRY.actors) this.#expireAfter(EXPIRY.busyMs);
-        });
-      }
-    });
+  #canRunBatch(): boolean {
+    return this.#queue.length > 0 && this.#pending < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
   }
 
   /**
-   * Runs steps under one deadline. The sandbox can interrupt the loop anywhere, so the loop changes nothing but its own
-   * variables, and a step counts only when its result is in the list.
+   * Runs steps under one deadline. The sandbox can interrupt the loop anywhere, so the loop changes only local variables,
+   * and a step counts only once its result is in `completed`.
    */
-  #runBatch(most: number): readonly CompletedJob[] {
+  #runBatch(limit: number): readonly CompletedJob[] {
     const { sandbox } = this.#host;
-    const jobs = this.#queue.slice(0, Math.min(most, MAX_BATCH));
-    const done: CompletedJob[] = [];
-    const latest = new Map<LoadedActor, Pick<LoadedActor, 'row' | 'index'>>();
+    const jobs = this.#queue.peek(limit);
+    const completed: CompletedJob[] = [];
+    const states = new Map<LoadedActor, ActorState>();
     const holding = new Set<LoadedActor>();
     const ended = sandbox.run((hasTime) => {
       for (const job of jobs) {
-        const one = this.#run(job, latest.get(job.actor) ?? job.actor, holding.has(job.actor));
-        const { row, emitted, isHeld } = one.result;
-        if (isHeld) holding.add(job.actor);
-        const { index } = latest.get(job.actor) ?? job.actor;
-        if (row !== undefined)
-          latest.set(job.actor, { row, index: row === null ? 0 : emitted ? null : index });
-        done.push(one);
+        const { actor } = job;
+        const state = states.get(actor) ?? actor;
+        const done = this.#runJob(job, state, holding.has(actor));
+        const { row, emitted, isHeld } = done.result;
+        if (isHeld) holding.add(actor);
+        if (row === null) states.set(actor, { row, index: 0 });
+        else if (row !== undefined) states.set(actor, { row, index: emitted ? null : state.index });
+        completed.push(done);
         if (!hasTime()) return;
       }
     });
-    if (ended !== 'in time') {
-      this.#host.monitor?.interrupted();
-      this.#rest();
-    }
-    const interrupted = ended === 'in time' ? undefined : jobs[done.length];
-    if (interrupted !== undefined && ended === 'stalled' && interrupted.stalls !== MAX_STALLS)
-      interrupted.stalls = (interrupted.stalls ?? 0) + 1;
-    else if (interrupted !== undefined)
-      interrupted.fault = `it has not returned within its deadline of ${sandbox.deadlineMs} ms; move long work into a promise`;
-    this.#queue = this.#queue.slice(done.length);
-    return done;
+    if (ended !== 'in time') this.#onInterrupted(jobs[completed.length], ended === 'stalled');
+    this.#queue.remove(completed.length);
+    return completed;
+  }
+
+  /** The interrupted job stays in the queue. It runs again after a stall, and otherwise fails in the next batch. */
+  #onInterrupted(job: Job | undefined, hasStalled: boolean): void {
+    const { monitor, sandbox } = this.#host;
+    monitor?.interrupted();
+    this.#rest();
+    if (job === undefined) return;
+    if (hasStalled && job.stalls !== MAX_STALLS) job.stalls = (job.stalls ?? 0) + 1;
+    else
+      job.fault = `it has not returned within its deadline of ${sandbox.deadlineMs} ms; move long work into a promise`;
   }
 
   /** @param isHolding the actor could not take an earlier message of this batch */
-  #run(
-    job: Job,
-    { row = null, index }: Pick<LoadedActor, 'row' | 'index'>,
-    isHolding: boolean,
-  ): CompletedJob {
+  #runJob(job: Job, { row = null, index }: ActorState, isHolding: boolean): CompletedJob {
     const { types, sandbox, monitor } = this.#host;
     const { actor, request, fault = null } = job;
     const { name } = actor;
-    const context = this.#context(name);
+    const context = this.#createContext(name);
     let { cause } = job;
-    const ended = (result: StepResult): CompletedJob => {
+    const complete = (result: StepResult): CompletedJob => {
       const history =
         result.emitted === undefined ? undefined : historyOf(types, name, cause, row, result, context.nowMs);
       return { job, cause, context, before: row, result, history };
     };
-    if (request !== undefined && request.storedResult !== null) return ended({});
+    if (request !== undefined && request.storedResult !== null) return complete({});
     if (request?.ifIndex !== undefined && request.ifIndex !== index) {
       const text = `${titleOf(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
-      return ended({ refusal: { type: 'error', code: ERROR.preconditionFailed, text } });
+      return complete({ refusal: { type: 'error', code: ERROR.preconditionFailed, text } });
     }
     if (cause.type === 'message' && (isHolding || this.#outbox.isHolding(name)))
-      return ended({ isHeld: true });
+      return complete({ isHeld: true });
     if (cause.type === 'due') {
       const timer = row?.dueMs != null && row.dueMs <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
-      if (timer === undefined) return ended({});
+      if (timer === undefined) return complete({});
       if (fault === null) monitor?.timer(name, context.nowMs - timer.dueMs);
       cause = { type: 'timer', key: timer.key };
     }
     if (cause.type === 'expire') {
-      if (cause.index !== index) return ended({});
+      if (cause.index !== index) return complete({});
       cause = { type: 'remove' };
     }
     if (cause.type === 'attempt' || cause.type === 'suspend')
-      return ended(row === null ? {} : edited(row, cause));
+      return complete(row === null ? {} : edited(row, cause));
     const given = cause;
     const run = (traceparent?: string) => {
       const own = traceparent === undefined ? context : { ...context, traceparent };
       const result = sandbox.as(name, () => step(types, name, row, given, own, fault));
+      // If a receiver's mailbox is full, the step is repeated with that fault, which makes it fail.
       const full = this.#outbox.faultOf(result.sent ?? []);
       return full === null ? result : step(types, name, row, given, own, full);
     };
-    return ended(this.#deferred(name, given, monitor === undefined ? run() : monitor.step(name, given, run)));
+    const result = monitor === undefined ? run() : monitor.step(name, given, run);
+    return complete(this.#deferDuringDeploy(name, given, result));
   }
 
-  /** A process with other code may get the actor soon, and take an event that this one has ignored. So that event is kept. */
-  #deferred(name: string, cause: Cause, result: StepResult): StepResult {
+  /**
+   * During a rolling deploy, another process may soon own the actor, and take an event that this code ignores.
+   * So such an event is not dropped: a message stays in the outbox, and a client is told to retry.
+   */
+  #deferDuringDeploy(name: string, cause: Cause, result: StepResult): StepResult {
     const { deploy } = this.#host;
     const { event, ignoredIn: value, childStates } = result;
     const receiver = childStates !== undefined ? { childStates } : value !== undefined && { value };
@@ -462,6 +332,7 @@ export class Owner {
     return isAwaited ? { event, refusal: unknownEvent(type, event.type) } : result;
   }
 
+  /** Applies the results of a batch to the loaded actors, and passes the changes to the store. */
   #commit(batch: readonly CompletedJob[]): void {
     const pending: Pending[] = [];
     for (const done of batch) {
@@ -482,10 +353,10 @@ export class Owner {
         if (result.refusal !== undefined && this.#host.deploy?.awaitsCode(actor.name))
           result.refusal = duringDeploy(result.failure.text);
       }
-      const change = this.#changeOf(done);
+      const change = this.#buildChange(done);
       if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
       else {
-        // The row is committed, or its commit starts the invocations.
+        // Restart the invocations of a recovered actor. If it has an uncommitted row, the commit of that row does so.
         if (cause.type === 'recover' && result.failure === undefined && actor.writes === 0)
           this.#invocations.follow(actor.name, actor.row ?? null, {});
         this.#finish(done);
@@ -497,12 +368,12 @@ export class Owner {
     let next = 0;
     this.#store.commit(
       pending.map(({ change }) => change),
-      (index) => this.#committed(pending[next++] as Pending, index),
+      (index) => this.#onCommitted(pending[next++] as Pending, index),
     );
   }
 
-  /** What a step has to commit; null for nothing. */
-  #changeOf({
+  /** Builds the change that a job must commit, and settles its messages in the outbox. Null if there is nothing to commit. */
+  #buildChange({
     job: { actor, request },
     cause,
     context,
@@ -516,7 +387,7 @@ export class Owner {
       name,
       timeMs: context.nowMs,
     };
-    // A repeated request writes nothing. Its commit proves that this owner still owns the actor.
+    // A retry writes nothing. Its empty commit proves that this owner still owns the actor.
     if (request !== undefined && request.storedResult !== null) return change;
     if (row !== undefined) change.row = row;
     if (emitted !== undefined) change.emitted = emitted;
@@ -528,17 +399,18 @@ export class Owner {
     else if (emitted !== undefined) this.#outbox.resume(name);
     if (taken.length > 0) change.taken = taken.map(({ id }) => id);
     if (request === undefined && row === undefined && taken.length === 0) return null;
-    // A repetition of a request that has come too early must run again.
+    // A temporary refusal gets no idempotency record, because the retry of that request must run again.
     if (request?.idempotencyKey != null && refusal?.code !== ERROR.temporarilyUnavailable) {
       const { idempotencyKey, hash } = request;
       const outcome = outcomeWithoutStep(cause, result);
       change.request = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     }
-    if (this.#host.types.standIns !== null) change.cause = recordedCause(cause, before, result);
+    if (this.#host.types.environment.recordsCauses) change.cause = recordedCause(cause, before, result);
     return change;
   }
 
-  #committed({ done, change, bytes }: Pending, index: number): void {
+  /** Releases the effects of a change that is now durable: invocations, timers, messages and the answer. */
+  #onCommitted({ done, change, bytes }: Pending, index: number): void {
     const { job, cause, before, result } = done;
     const { actor, request } = job;
     const { name, row, sent, emitted } = change;
@@ -548,53 +420,36 @@ export class Owner {
       actor.writes -= 1;
       if (actor.latest === result && row !== null) actor.index = index;
       this.#invocations.follow(name, row, result);
-      if (row?.dueMs != null) this.#pollAt(row.dueMs);
-      if (row !== null && emitted !== undefined) this.#host.observer()?.(this.#stepOf(done, row, emitted));
+      if (row?.dueMs != null) this.#timers.pollAt(row.dueMs);
+      if (row !== null && emitted !== undefined)
+        this.#host.observer()?.(this.#describeStep(done, row, emitted));
     }
     if (sent !== undefined && this.#store.share === undefined) this.#outbox.add(sent);
     if (request?.storedResult === null)
       request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
-    else if (request !== undefined) this.#repeat(request, before, index);
+    else if (request !== undefined) answerRetry(request, before, index);
     this.#finish(done);
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
   }
 
-  #finish({ job: { actor }, cause, result: { failure, row } }: CompletedJob): void {
-    // A replacement with an unknown state is the operator's mistake, and must not raise an alert.
+  /** Logs the failure of a job, if it has one, and ends the job. */
+  #finish({ job, cause, result: { failure, row } }: CompletedJob): void {
+    // An operator who replaces the state with an invalid one gets the error. That mistake must not raise an alert.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;
     if (failure !== undefined && !failure.isUnreadable && !isMistake) {
       const frames = innerFrames(failure.stack, 3);
       const text = `${failure.text}${row === undefined ? '' : '; it is suspended'}`;
       this.#host.notify({
         kind: 'failed actor',
-        actor: actor.name,
+        actor: job.actor.name,
         text: frames.length === 0 ? text : `${text}; thrown ${frames.join(' ')}`,
       });
     }
-    actor.jobs -= 1;
-    if (actor.jobs > 0) return;
-    this.#actors.delete(actor.name);
-    this.#store.share?.forget(actor.name);
+    this.#queue.finish(job);
   }
 
-  /** Answers a request that was answered before. */
-  #repeat(
-    { storedResult: first, idempotencyKey, hash, reply }: Request,
-    row: ActorRow | null,
-    index: number,
-  ): void {
-    if (first === 'expired' || first === null) {
-      const text = 'the request was answered before, and its outcome is no longer known';
-      return reply({ type: 'error', code: ERROR.timeout, text }, index);
-    }
-    const { outcome } = first;
-    if (first.hash !== hash) return reply(buildReusedKeyError(idempotencyKey as IdempotencyKey), index);
-    if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, first.index);
-    // The record of a large actor lacks its state, and the history no longer has it. Only the index and the emitted events are those of the first time.
-    reply({ ...outcome, view: row?.view ?? DELETED_VIEW, isPresent: true }, first.index);
-  }
-
-  #stepOf({ job, cause, result }: CompletedJob, row: ActorRow, emitted: string): ActorStep {
+  /** Describes a committed step for traces and the live view. */
+  #describeStep({ job, cause, result }: CompletedJob, row: ActorRow, emitted: string): ActorStep {
     const { name } = job.actor;
     const [type] = partsOf(name);
     const { machine } = this.#host.types.get(type) ?? {};
@@ -604,14 +459,7 @@ export class Owner {
   }
 }
 
-/** The answer to a request that is refused, or deletes its actor. */
+/** The answer to a request that was refused or has deleted its actor; undefined for any other request. */
 function outcomeWithoutStep(cause: Cause | Edit, { refusal }: StepResult): Outcome | undefined {
   return refusal ?? (cause.type === 'remove' ? { type: 'delete_ok' } : undefined);
-}
-
-/** What distinguishes two requests of the same type for the same actor. */
-function contentOf(op: ActorOperation): string | undefined {
-  if (op.type === 'send') return op.event;
-  if (op.type === 'create') return op.input;
-  return op.type === 'replace' ? op.state : op.type === 'fire' ? op.timer : '';
 }

@@ -28,7 +28,6 @@ import {
   rowOf,
   viewOf,
 } from './record.ts';
-import { implicitInput } from './schemas.ts';
 import { reasonOf, Unstorable } from './values.ts';
 import { activeNodes, isRunning, nodesOf, REJECTED, RESOLVED, snapshotOf } from './xstate-internals.ts';
 
@@ -126,7 +125,7 @@ export function step(
   // The child has ended with its deleted actor. A late answer to it creates no new one.
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
-  const isExplicit = type.isExplicit && types.standIns === null;
+  const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
   const before = stepper.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
     isExplicit,
     step: null,
@@ -140,7 +139,7 @@ export function step(
   if (effects[0]?.type === 'run') {
     const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
     const seed = () => `${name} ${context.token} ${row?.view}`;
-    ran = types.standIns === null ? run() : types.standIns.isolate(context.nowMs, seed, run);
+    ran = types.environment.runStep(context.nowMs, seed, run);
     ({ effects } = stepper.step(snapshot, ran.ended));
   }
   const result: StepResult = { event: ran?.event };
@@ -280,12 +279,9 @@ function runMachine(
   }
 }
 
-function inputOf({ types, name }: LiveActor, cause: Cause): unknown {
+function inputOf({ types, type, name }: LiveActor, cause: Cause): unknown {
   if (cause.type === 'create' && cause.input !== undefined) return types.codec.decode(cause.input);
-  const [type, id] = partsOf(name);
-  return types.standIns === null
-    ? implicitInput(types.get(type)?.schemas, id)
-    : types.standIns.inputOf(name, id);
+  return types.environment.defaultInput(name, type.schemas);
 }
 
 /** The event of a cause. `run` gives it to the actor, and returns whether the result counts. Null for a cause without one. */
@@ -293,7 +289,7 @@ function deliveryOf(
   live: LiveActor,
   cause: Cause,
 ): { readonly event: AnyEventObject; run(): boolean } | null {
-  const { codec, standIns } = live.types;
+  const { codec, environment } = live.types;
   if (cause.type === 'timer') {
     const timer = live.timers.find(({ key }) => key === cause.key);
     // A deploy may have removed the `after` of the timer. The actor is then saved without it.
@@ -316,7 +312,7 @@ function deliveryOf(
   if (cause.type !== 'send' && cause.type !== 'message') return null;
   const { event: text, child } = cause.type === 'send' ? { ...cause, child: undefined } : cause.message;
   const event = codec.decode(text, live) as AnyEventObject;
-  if (cause.type === 'send' && standIns?.refuses(event.type)) return { event, run: () => false };
+  if (cause.type === 'send' && environment.refusesEvent(event.type)) return { event, run: () => false };
   const to: Address = child === undefined ? [live.name] : [live.name, child];
   return { event, run: () => live.deliver(to, event) };
 }

@@ -47,7 +47,7 @@ export type ActorStore = {
     type: string,
     beforeMs: number,
     limit: number,
-    done: (actors: readonly (readonly [name: string, index: number])[]) => void,
+    done: (actors: readonly { readonly name: string; readonly index: number }[]) => void,
   ): void;
 };
 

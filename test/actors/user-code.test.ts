@@ -35,7 +35,7 @@ it.each([
   [
     'of a module is logged, also if a ref has refused its call',
     true,
-    `const ref = new LiveActor({ standIns: null }, {}, 't/a', {}).refOf(['t/b']); setTimeout(() => ref.getSnapshot())`,
+    `const ref = new LiveActor({ environment: { runsActions: true } }, {}, 't/a', {}).refOf(['t/b']); setTimeout(() => ref.getSnapshot())`,
     [
       0,
       'null uncaught exception: Error: t/b is another durable actor, so its snapshot is not here; send it an event',
@@ -70,7 +70,7 @@ it('lets a minor collection free the objects of a batch and of its actors', () =
     setFlagsFromString('--expose-gc');
     const gc = (await import('node:vm')).runInNewContext('gc');
     const oldBytes = () => getHeapSpaceStatistics().find((space) => space.space_name === 'old_space').space_used_size;
-    const batch = (nowMs) => sandbox.run(() => new LiveActor({ standIns: null }, {}, 't/a', { nowMs }));
+    const batch = (nowMs) => sandbox.run(() => new LiveActor({ environment: { runsActions: true } }, {}, 't/a', { nowMs }));
     gc();
     const before = oldBytes();
     for (let count = 0; count < 100; count += 1) {

@@ -247,7 +247,7 @@ export class PostgresStore implements ActorStore {
     this.#session.run(async () => {
       // The owner asks again soon.
       const rows = await this.#session.attempt(() => this.#session.database.read<ActorColumns>(text, values));
-      if (rows !== undefined) done(rows.map(({ name, index }) => [fromText(name), index]));
+      if (rows !== undefined) done(rows.map(({ name, index }) => ({ name: fromText(name), index })));
     });
   }
 

@@ -235,7 +235,12 @@ export class RaftActors implements ActorHooks {
         unlessDamaged(() => {
           const groups = tables.groups(nameOf(type, '')).filter(({ status }) => status === 'done');
           const oldest = tables.oldest(groups, null, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
-          done(oldest.map(({ id }) => [nameOf(type, id), tables.get(nameOf(type, id))?.index ?? 0]));
+          done(
+            oldest.map(({ id }) => ({
+              name: nameOf(type, id),
+              index: tables.get(nameOf(type, id))?.index ?? 0,
+            })),
+          );
         }),
     };
   }

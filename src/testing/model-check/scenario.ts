@@ -146,7 +146,7 @@ function pendingIn(
     for (const { key, id = key } of suspended === undefined ? timers : [])
       add(name, { type: TIMER, id }, { type: 'timer', key });
     for (const child of invocationsOf(row)) {
-      for (const result of scenario.types.standIns?.resultsOf(child, typeOf(scenario, name).machine) ?? []) {
+      for (const result of scenario.listResults(child, typeOf(scenario, name).machine)) {
         const type = `xstate.${'output' in result ? 'done' : 'error'}.actor.${child.id}`;
         const cause = {
           type: 'invocation',

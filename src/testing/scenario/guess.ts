@@ -1,19 +1,15 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
-import {
-  type ActorType,
-  ActorTypes,
-  familyOf,
-  type InvocationResult,
-  takenBy,
-} from '../../actors/actor-types.ts';
+import { type ActorType, ActorTypes, familyOf, takenBy } from '../../actors/actor-types.ts';
+import type { InvocationResult } from '../../actors/environment.ts';
 import { endOfInvocation } from '../../actors/invocations.ts';
 import { detailsOf, invocationsOf, nameOf } from '../../actors/record.ts';
 import { type Cause, step } from '../../actors/step.ts';
 import type { Exported } from '../../runtime/introspection/machines.ts';
 import { copyOf } from '../../runtime/plain-data.ts';
-import { errorsOf, Scenario, standInsFor } from './scenario.ts';
+import { createSimulatedEnvironment } from './environment.ts';
+import { errorsOf, Scenario } from './scenario.ts';
 import { STILL } from './world.ts';
 
 /** An object that has every field that is read, each again such an object. */
@@ -44,7 +40,10 @@ type Walk = {
  */
 export function guessScenario(machines: readonly Exported[]): Scenario {
   let input: Fields | undefined;
-  const types = new ActorTypes(machines, standInsFor({ inputOf: (_name, id) => input ?? { id } }));
+  const types = new ActorTypes(
+    machines,
+    createSimulatedEnvironment({ defaultInput: (_name, id) => input ?? { id } }),
+  );
   const walks = types.all.map((type) => {
     const walkWith = (fields?: Fields) => {
       input = fields;

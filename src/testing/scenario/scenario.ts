@@ -1,18 +1,11 @@
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
-import {
-  type ActorType,
-  ActorTypes,
-  familyOf,
-  type InvocationResult,
-  type StandIns,
-  statesOf,
-} from '../../actors/actor-types.ts';
-import { nameOf } from '../../actors/record.ts';
-import { withVirtualGlobals } from '../../host/virtual-globals.ts';
+import { ActorTypes, familyOf, statesOf } from '../../actors/actor-types.ts';
+import type { Environment, InvocationResult } from '../../actors/environment.ts';
+import { type ChildRecord, nameOf } from '../../actors/record.ts';
 import { type Exported, isNamed } from '../../runtime/introspection/machines.ts';
-import { hash } from '../../util/hash.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { LAST_BUILD } from '../faults/deploy.ts';
+import { createSimulatedEnvironment } from './environment.ts';
 import type { Claim } from './properties.ts';
 
 /**
@@ -83,43 +76,9 @@ export type Copy = {
   readonly events: readonly { readonly to: string; readonly event: AnyEventObject }[];
 };
 
-/** Longer delays are shortened, so that they end in a run. Shorter ones are lengthened, so that loops do not fill it. */
-const MIDDLE_MS = 500;
-
-/** The time for a delay in a run. Delays keep their order: 1 ms takes 0.2 s, 30 minutes 1.4 s, and a year 4.7 s. */
-export function standInMs(ms: number): number {
-  return MIDDLE_MS * Math.sqrt(Math.sqrt(Math.sqrt(Math.max(0.5, ms) / MIDDLE_MS)));
-}
-
-/** Stand-ins without invocations that end, for a given build of the code. */
-export function standInsFor(given: Partial<StandIns>, build = 0): StandIns {
-  return {
-    runsActions: false,
-    delayMs: (ms) => standInMs(ms) * (1 - (build % 3) / 10),
-    resultsOf: () => [],
-    inputOf: (_name, id) => ({ id }),
-    deployed: (type) => deployed(type, Math.floor(build / 2)),
-    onStart() {},
-    refuses: (event) => build > 0 && (hash(build, event) >>> 8) % 5 === 0,
-    isolate: (nowMs, seed, run) => withVirtualGlobals(nowMs, () => hash(0, seed()), run),
-    ...given,
-  };
-}
-
-/** A type after so many later versions, whose migrations change nothing. */
-function deployed(type: ActorType, count: number): ActorType {
-  const versions = Array.from({ length: count }, (_, at) => `${type.version || 0}.${at + 1}`);
-  const steps = versions.map((to, at) => ({
-    from: versions[at - 1] ?? type.version,
-    to,
-    migrate: <T>(old: T) => old,
-  }));
-  return { ...type, version: versions.at(-1) ?? type.version, chain: [...type.chain, ...steps] };
-}
-
 /** The checked options of a scenario. `actorum sim`, `test` and `check` share it. */
 export class Scenario {
-  /** The machines, with stand-ins for their delays and invocations: as they are, and after the last possible deploy. */
+  /** The machines in the simulated environment: as they are, and after the last possible deploy. */
   readonly types: ActorTypes;
   readonly latest: ActorTypes;
   readonly properties: readonly Property[];
@@ -176,15 +135,22 @@ export class Scenario {
     this.copy(null);
   }
 
-  /** The machines as a node has them after so many deploys. @param onStart called when an invocation would start */
-  typesOf(build: number, onStart: StandIns['onStart'] = () => {}): ActorTypes {
-    const { results = {}, runsActions = false } = this.#options;
+  /** The results with which an invocation can end. Without any, it stays open. */
+  listResults({ id, src, invocation }: ChildRecord, root: AnyStateMachine): readonly InvocationResult[] {
+    const { results = {} } = this.#options;
     const given = (key: string) => (Object.hasOwn(results, key) ? results[key] : undefined);
-    const resultsOf: StandIns['resultsOf'] = ({ id, src, invocation }, root) =>
+    return (
       given(id) ??
       given(src) ??
-      (invocation?.kind === 'promise' ? [{ output: null }, ...errorsOf(root, id)] : []);
-    const inputOf: StandIns['inputOf'] = (name, id) => {
+      (invocation?.kind === 'promise' ? [{ output: null }, ...errorsOf(root, id)] : [])
+    );
+  }
+
+  /** The machines as a node has them after `build` deploys. @param onAttempt called when an invocation would start */
+  typesOf(build: number, onAttempt: Environment['onAttempt'] = () => {}): ActorTypes {
+    const { runsActions = false } = this.#options;
+    const listResults = this.listResults.bind(this);
+    const defaultInput = (name: string, id: string) => {
       const { input } =
         this.#roles.find((one) =>
           [name, name.replace(/-\d+$/, '')].includes(nameOf(one.type, one.id ?? one.role)),
@@ -193,7 +159,14 @@ export class Scenario {
         {};
       return input == null ? { id } : this.types.codec.decode(input);
     };
-    return new ActorTypes(this.#machines, standInsFor({ runsActions, resultsOf, inputOf, onStart }, build));
+    const environment = createSimulatedEnvironment({
+      build,
+      runsActions,
+      listResults,
+      defaultInput,
+      onAttempt,
+    });
+    return new ActorTypes(this.#machines, environment);
   }
 
   /** Whether there can be several copies. An actor with a fixed id would be part of all of them. */

@@ -1,0 +1,49 @@
+import type { JobQueue } from './owner-queue.ts';
+import type { OwnerHost } from './ports.ts';
+import type { ActorStore } from './store.ts';
+
+const TIMER = 'actor expiry';
+/** One sweep deletes at most this many actors of each type. */
+const MAX_ACTORS = 200;
+/** The pause between two sweeps: short after a sweep that has reached `MAX_ACTORS`, and long otherwise. */
+const PAUSE_MS = { busy: 20, idle: 1000 } as const;
+
+/** Deletes the finished actors whose `meta.retention` has passed. */
+export class ExpirySweeper {
+  readonly #store: ActorStore;
+  readonly #host: OwnerHost;
+  readonly #queue: JobQueue;
+
+  constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
+    this.#store = store;
+    this.#host = host;
+    this.#queue = queue;
+  }
+
+  start(): void {
+    const { all, environment } = this.#host.types;
+    const hasRetention = all.some(({ retentionMs }) => retentionMs !== null);
+    if (hasRetention && environment.enforcesRetention) this.#sweepAfter(PAUSE_MS.idle);
+  }
+
+  stop(): void {
+    this.#host.timers.clear(TIMER);
+  }
+
+  #sweepAfter(delayMs: number): void {
+    this.#host.timers.set(TIMER, delayMs, () => this.#sweep());
+  }
+
+  #sweep(): void {
+    const { types, wallMs } = this.#host;
+    this.#sweepAfter(PAUSE_MS.idle);
+    for (const { name: type, retentionMs } of types.all) {
+      if (retentionMs === null) continue;
+      this.#store.finished(type, wallMs() - retentionMs, MAX_ACTORS, (found) => {
+        for (const { name, index } of found)
+          if (!this.#queue.isBusy(name)) this.#queue.submit(name, { type: 'expire', index });
+        if (found.length === MAX_ACTORS) this.#sweepAfter(PAUSE_MS.busy);
+      });
+    }
+  }
+}

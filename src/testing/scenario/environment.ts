@@ -1,0 +1,69 @@
+import type { AnyStateMachine } from 'xstate';
+import type { Environment, InvocationResult, Versions } from '../../actors/environment.ts';
+import { type ChildRecord, partsOf } from '../../actors/record.ts';
+import { withVirtualGlobals } from '../../host/virtual-globals.ts';
+import { hash } from '../../util/hash.ts';
+
+export type SimulationOptions = {
+  /** The number of simulated deploys so far. Later builds have other delays, later versions, and refuse some events. */
+  readonly build?: number;
+  readonly runsActions?: boolean;
+  /** The results with which an invocation can end. Without any, it stays open. */
+  listResults?(child: ChildRecord, root: AnyStateMachine): readonly InvocationResult[];
+  defaultInput?(name: string, id: string): unknown;
+  readonly onAttempt?: Environment['onAttempt'];
+};
+
+/** Longer delays are shortened, so that they end within a run. Shorter ones are lengthened, so that loops do not fill it. */
+const MIDDLE_MS = 500;
+/** The longest time that a simulated invocation takes. */
+const MAX_INVOCATION_MS = 600;
+
+/** The environment in which `actorum sim`, `test` and `check` run machines. It never starts the user's invocations. */
+export function createSimulatedEnvironment({
+  build = 0,
+  runsActions = false,
+  listResults = () => [],
+  defaultInput = (_name, id) => ({ id }),
+  onAttempt = () => {},
+}: SimulationOptions): Environment {
+  return {
+    runsActions,
+    enforcesExplicitCreation: false,
+    // The checker expects a client's request behind each deletion.
+    enforcesRetention: false,
+    recordsCauses: true,
+    // A simulated invocation fails in the same way at each attempt, and a run is short.
+    maxRetries: 2,
+    deploy: (given) => addVersions(given, Math.floor(build / 2)),
+    scaleDelay: (ms) => compressDelay(ms) * (1 - (build % 3) / 10),
+    defaultInput: (name) => defaultInput(name, partsOf(name)[1]),
+    refusesEvent: (type) => build > 0 && (hash(build, type) >>> 8) % 5 === 0,
+    runStep: (nowMs, seed, run) => withVirtualGlobals(nowMs, () => hash(0, seed()), run),
+    onAttempt,
+    startWork({ child, machine, nowMs, timers, settle }) {
+      const results = listResults(child, machine);
+      // The same key gets the same result, as from a service that recognises repeated calls.
+      const result = results[(hash(0, child.key) >>> 8) % results.length];
+      const ms = (hash(nowMs, child.key) >>> 8) % MAX_INVOCATION_MS;
+      if (result !== undefined) timers.set(child.key, ms, () => settle(result));
+      return { receive() {}, stop: () => timers.clear(child.key) };
+    },
+  };
+}
+
+/** The time for a delay in a run. Delays keep their order: 1 ms takes 0.2 s, 30 minutes 1.4 s, and a year 4.7 s. */
+function compressDelay(ms: number): number {
+  return MIDDLE_MS * Math.sqrt(Math.sqrt(Math.sqrt(Math.max(0.5, ms) / MIDDLE_MS)));
+}
+
+/** Adds `count` later versions, whose migrations change nothing. */
+function addVersions({ version, chain }: Versions, count: number): Versions {
+  const versions = Array.from({ length: count }, (_, at) => `${version || 0}.${at + 1}`);
+  const steps = versions.map((to, at) => ({
+    from: versions[at - 1] ?? version,
+    to,
+    migrate: <T>(old: T) => old,
+  }));
+  return { version: versions.at(-1) ?? version, chain: [...chain, ...steps] };
+}
