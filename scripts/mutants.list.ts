@@ -1192,8 +1192,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a new leader runs the finished promises of actors again',
     file: 'src/stores/raft/raft-actors.ts',
-    search: 'this.#ledTerm === appliedTerm && !isRestoring) this.#own(appliedTerm);',
-    replace: 'this.#ledTerm !== null && !isRestoring) this.#own(this.#ledTerm);',
+    search: 'this.#ledTerm === appliedTerm && !isRestoring)\n      this.#beginOwnership(appliedTerm);',
+    replace: 'this.#ledTerm !== null && !isRestoring) this.#beginOwnership(this.#ledTerm);',
     ...DEPLOYS,
   },
   {
@@ -1307,8 +1307,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an older worker drops a new event while the newer worker restarts',
     file: 'src/stores/postgres/deploy.ts',
-    search: 'recent: this.#lacksOf(RESTART_SECONDS),',
-    replace: 'recent: this.#lacksOf(null),',
+    search: 'recent: this.#findMissing(RESTART_SECONDS),',
+    replace: 'recent: this.#findMissing(null),',
     test: 'test/stores/postgres/deploy.test.ts',
     title: 'while that one restarts',
   },

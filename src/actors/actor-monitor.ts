@@ -18,8 +18,8 @@ import { monotonicMs } from '../host/clock.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import type { Answer } from './actor-service.ts';
 import type { AttemptOutcome, Monitor } from './ports.ts';
-import { partsOf } from './record.ts';
-import { reasonOf } from './values.ts';
+import { splitName } from './record.ts';
+import { describeError } from './values.ts';
 
 /** What actors have done, for the metrics. */
 export type Measurement =
@@ -35,20 +35,20 @@ export type Measurement =
 /** Measures what actors do, and traces it. It creates spans only while the process has an OpenTelemetry SDK. */
 export class ActorMonitor implements Monitor {
   readonly measurements = new Subject<Measurement>();
-  /** The step that runs. The sandbox can interrupt it anywhere. */
+  /** The step that is running. It is a field, so that `interrupted` can end it when the sandbox interrupts the step. */
   #step: { readonly type: string; readonly beganMs: number; readonly span: Span | undefined } | null = null;
 
   readonly step: Monitor['step'] = (name, cause, run) => {
-    // A new owner reads all unfinished actors, and few of them take a step.
+    // A new owner loads every unfinished actor, and few of these loads run the machine. So they are not measured.
     if (cause.type === 'recover') return run(undefined);
-    const [type, id] = partsOf(name);
-    const span = startSpan(`step ${type}`, parse(cause.traceparent));
+    const [type, id] = splitName(name);
+    const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent));
     this.#step = { type, beganMs: monotonicMs(), span };
-    const result = span === undefined ? run(undefined) : within(span, () => run(format(span)));
+    const result = span === undefined ? run(undefined) : within(span, () => run(formatTraceparent(span)));
     if (span?.isRecording()) {
       const { row, event, refusal } = result;
       span.setAttributes({
-        ...attributesOf(type, id),
+        ...buildAttributes(type, id),
         'actorum.cause': cause.type,
         ...(typeof event?.type === 'string' && { 'actorum.event': event.type }),
         ...(row && { 'actorum.state': stateText(headOf(row.view).value) }),
@@ -64,26 +64,26 @@ export class ActorMonitor implements Monitor {
   }
 
   timer(name: string, lagMs: number): void {
-    this.measurements.next({ kind: 'timer', type: partsOf(name)[0], ms: Math.max(0, lagMs) });
+    this.measurements.next({ kind: 'timer', type: splitName(name)[0], ms: Math.max(0, lagMs) });
   }
 
   readonly attempt: Monitor['attempt'] = (name, key, source, { attempts, traceparent }) => {
     const beganMs = monotonicMs();
-    const span = startSpan(`invoke ${source.name}`, parse(traceparent));
+    const span = startSpan(`invoke ${source.name}`, parseTraceparent(traceparent));
     span?.setAttributes({
-      ...attributesOf(...partsOf(name)),
+      ...buildAttributes(...splitName(name)),
       'actorum.invocation.key': key,
       'actorum.invocation.attempt': attempts,
     });
     return {
-      traceparent: span && format(span),
+      traceparent: span && formatTraceparent(span),
       run: (call) => (span === undefined ? call() : within(span, call)),
       end: (outcome, error) => {
         const ms = monotonicMs() - beganMs;
         if (source.isPromise) this.measurements.next({ kind: 'attempt', source: source.name, outcome, ms });
         span?.setAttribute('actorum.invocation.outcome', outcome);
         if (span !== undefined)
-          end(span, outcome === 'rejected' || outcome === 'timeout' ? reasonOf(error) : undefined);
+          end(span, outcome === 'rejected' || outcome === 'timeout' ? describeError(error) : undefined);
       },
     };
   };
@@ -102,39 +102,41 @@ export class ActorMonitor implements Monitor {
 }
 
 /**
- * Passes a request on, within a span. The operation carries the trace to the owner, also from a node without an SDK.
- * @param headers those of an HTTP request; null for a call of an embedded node
+ * Calls `request` within a new span. The operation carries the trace context to the owner, even if this node has no
+ * SDK.
+ * @param headers the headers of an HTTP request; null for a call to an embedded node
  */
 export function traceRequest(
   op: ActorOperation,
   headers: { readonly [name: string]: unknown } | null,
   request: (op: ActorOperation) => Promise<Answer>,
 ): Promise<Answer> {
-  const remote = parse(headers?.traceparent);
+  const remote = parseTraceparent(headers?.traceparent);
   if (tracer() === undefined)
     return request(remote === undefined ? op : { ...op, traceparent: headers?.traceparent as string });
-  // An instrumentation of HTTP has made a span for this request. Any other span was only active when the node started.
+  // Use the active span as the parent only if HTTP instrumentation has created it for this request. Any other active
+  // span is left over from the start of the node.
   const active = trace.getActiveSpan();
   const own = active?.spanContext();
   const isOwn =
     headers === null || (remote === undefined ? active?.isRecording() : own?.traceId === remote.traceId);
   const kind = headers === null || isOwn ? SpanKind.INTERNAL : SpanKind.SERVER;
   const span = startSpan(`${op.type} ${op.actor}`, isOwn ? own : remote, kind) as Span;
-  span.setAttributes(attributesOf(op.actor, op.id));
-  const traceparent = format(span);
+  span.setAttributes(buildAttributes(op.actor, op.id));
+  const traceparent = formatTraceparent(span);
   return request(traceparent === undefined ? op : { ...op, traceparent }).then((answer) => {
     end(span, answer.outcome.type === 'error' ? answer.outcome.text : undefined);
     return answer;
   });
 }
 
-/** Undefined until an SDK is registered. */
+/** Returns undefined until the process has registered an OpenTelemetry SDK. */
 function tracer(): Tracer | undefined {
   const provider = trace.getTracerProvider() as Partial<ProxyTracerProvider>;
   return (provider.getDelegateTracer ?? provider.getTracer)?.call(provider, 'actorum');
 }
 
-/** The parent is always explicit: a turn of the node has the context of whichever request has caused it. */
+/** The parent is always explicit, because the active context may belong to any of the requests that run in one batch. */
 function startSpan(
   name: string,
   parent: SpanContext | undefined,
@@ -156,7 +158,7 @@ function end(span: Span, failure: string | undefined): void {
   span.end();
 }
 
-function attributesOf(type: string, id: string): Attributes {
+function buildAttributes(type: string, id: string): Attributes {
   return { 'actorum.actor.type': type, 'actorum.actor.id': id };
 }
 
@@ -164,14 +166,14 @@ function attributesOf(type: string, id: string): Attributes {
 const TRACEPARENT =
   /^(?:00(?=.{53}$)|(?!00|ff)[\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:-.{0,200})?$/;
 
-function parse(traceparent: unknown): SpanContext | undefined {
+function parseTraceparent(traceparent: unknown): SpanContext | undefined {
   if (typeof traceparent !== 'string') return undefined;
   const [, traceId = '', spanId = '', flags = ''] = TRACEPARENT.exec(traceparent) ?? [];
   const parent = { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true };
   return isSpanContextValid(parent) ? parent : undefined;
 }
 
-function format(span: Span): string | undefined {
+function formatTraceparent(span: Span): string | undefined {
   const own = span.spanContext();
   if (!isSpanContextValid(own)) return undefined;
   return `00-${own.traceId}-${own.spanId}-${own.traceFlags.toString(16).padStart(2, '0')}`;

@@ -9,8 +9,9 @@ import type { Deploy } from './ports.ts';
 /**
  * The actors of a cluster, as the HTTP interface sees them. The Raft store and PostgreSQL both implement it.
  *
- * A read takes `seen`: with null it is linearizable, and otherwise at least as new as that index. All methods but
- * `request` and `read` reject with an `HttpError` when the store cannot answer.
+ * Each read takes `seen`, an index that the client has seen. The answer is at least as new as that index. With null,
+ * the read is linearizable. All methods but `request` and `read` reject with an `HttpError` when the store cannot
+ * answer.
  */
 export type ActorService = {
   readonly types: ActorTypes;
@@ -22,7 +23,10 @@ export type ActorService = {
   request(op: ActorOperation, bytes: number): Promise<Answer>;
   /** Resolves with `look_ok` or an error. A watch of this actor can begin at the index of the answer. */
   read(type: string, id: string, seen: number | null): Promise<Answer>;
-  /** The steps after an index, oldest first; null if the actor does not exist. `isTruncated`: earlier ones are gone. */
+  /**
+   * The steps of an actor after an index, oldest first; null if the actor does not exist. `isTruncated` is true if the
+   * history has dropped some of the requested steps.
+   */
   history(
     type: string,
     id: string,
@@ -30,7 +34,8 @@ export type ActorService = {
     seen: number | null,
   ): Promise<(Page<HistoryEntry> & { readonly isTruncated: boolean }) | null>;
   /**
-   * Actors of a type, by the UTF-8 bytes of their ids. With `beforeMs`, the oldest come first.
+   * Lists the actors of a type, sorted by the UTF-8 bytes of their ids. With `beforeMs`, the actors that have been in
+   * their state longest come first.
    * @param page `after` is the `position` of the last actor of the previous page
    */
   list(type: string, filter: ActorFilter, page: ListOptions, seen: number | null): Promise<Page<FoundActor>>;
@@ -41,7 +46,7 @@ export type ActorService = {
     seen: number | null,
   ): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }>;
   /**
-   * Prepares a stream of the steps of one actor. Each comes as the JSON of its answer.
+   * Prepares a stream of the steps of one actor. The stream carries each step as the JSON of an answer to an event.
    * @param after the index after which it begins; null for now
    * @throws HttpError 410 when the steps after that index are no longer known
    */
@@ -51,7 +56,7 @@ export type ActorService = {
 /** The outcome of an operation, and the index at which it was applied or read; null without one. */
 export type Answer = { readonly outcome: ClientOutcome; readonly index: number | null };
 
-/** Items, whether others follow, and the index at which they were read. */
+/** A page of items, whether more pages follow, and the index at which the items were read. */
 export type Page<T> = { readonly items: readonly T[]; readonly hasMore: boolean; readonly index: number };
 
 /** A page ends early when its items have more characters than this. */
@@ -64,7 +69,7 @@ export type ListOptions = {
   readonly withRows: boolean;
 };
 
-/** A stream that begins after `index`. Nothing is held until `open`. */
+/** A stream that begins after `index`. It uses no resources until `open` is called. */
 export type PreparedStream = { readonly index: number; open(sink: ChangeSink): void };
 
 /** Takes the changes of a stream. After a call that returns false, the stream waits for `drain`. */
@@ -72,9 +77,12 @@ export type ChangeSink = {
   change(index: number, data: string): boolean;
   /** The client has all changes up to this index, and can resume from it. */
   progress(index: number): boolean;
-  /** The stream stops at `close`. */
+  /** `drain`: the sink can take more changes. `close`: the client has gone, so the stream must stop. */
   on(event: 'drain' | 'close', listener: () => void): unknown;
-  /** The stream ends, and the client should resume it. `destroy` does not wait until the client has read all. */
+  /**
+   * Ends the stream, so that the client resumes it. `end` waits until the client has read everything; `destroy` does
+   * not.
+   */
   end(): unknown;
   destroy(): unknown;
 };
@@ -86,7 +94,7 @@ export type ActorFilter = {
   readonly status?: string | undefined;
   /** Empty for actors without a version. */
   readonly version?: string | undefined;
-  /** They have got their state value at this time or before, in milliseconds since 1970. */
+  /** Selects the actors that entered their state value at this time or before, in milliseconds since 1970. */
   readonly beforeMs?: number | undefined;
 };
 
@@ -102,18 +110,18 @@ export type ListedActor = Summary & { readonly id: string; readonly index: numbe
 export type FoundActor = {
   readonly actor: ListedActor;
   readonly position: string;
-  /** Null unless it was asked for. */
+  /** Null unless the list was read with `withRows`. */
   readonly row: ActorRow | null;
 };
-/** `since` is that of the actor which has been in the state longest. */
+/** A group of actors. `since` tells when the actor that has been in this state longest entered it. */
 export type ActorCount = Summary & { readonly count: number };
 
-export function shown({ value, status, version }: ActorSummary, sinceMs: number): Summary {
+export function describeSummary({ value, status, version }: ActorSummary, sinceMs: number): Summary {
   return { value: JSON.parse(value), status, version: version || null, since: sinceMs || null };
 }
 
 /** Whether the actors with this summary match a filter, apart from its `beforeMs`. */
-export function selects({ state, status, version }: ActorFilter, summary: ActorSummary): boolean {
+export function matchesFilter({ state, status, version }: ActorFilter, summary: ActorSummary): boolean {
   return (
     summary.status === (status ?? summary.status) &&
     summary.version === (version ?? summary.version) &&
@@ -121,8 +129,8 @@ export function selects({ state, status, version }: ActorFilter, summary: ActorS
   );
 }
 
-/** The first items of a sequence: at most `limit`, and about `PAGE_CHARACTERS`. */
-export function firstPage<T>(
+/** Takes one page from a sequence: at most `limit` items, and about `PAGE_CHARACTERS` characters. */
+export function takePage<T>(
   all: Iterable<T>,
   limit: number,
   lengthOf: (item: T) => number,

@@ -5,15 +5,21 @@ import { checkXStateVersion } from '../runtime/introspection/machines.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { UsageError } from '../util/usage.ts';
 import { type Environment, REAL_ENVIRONMENT } from './environment.ts';
-import { type Chain, chainOf, isLater, type Migrate } from './migration.ts';
-import { type ChildRecord, detailsOf, nameOf, partsOf } from './record.ts';
-import { type Schemas, schemasOf } from './schemas.ts';
+import { buildChain, type Chain, isLater, type Migrate } from './migration.ts';
+import { type ChildRecord, nameOf, parseDetails, splitName } from './record.ts';
+import { readSchemas, type Schemas } from './schemas.ts';
 import { checkSources, type Source, type SourceOptions } from './sources.ts';
 import { Codec, type StoredClass } from './values.ts';
-import { INVOKED_IN_PLACE, invokedLogic, machineOf, nodesOf, spawnedLogics } from './xstate-internals.ts';
+import {
+  findInvokedLogic,
+  INLINE_INVOKE,
+  listSpawnedLogics,
+  machineOf,
+  resolveNodes,
+} from './xstate-internals.ts';
 
 /**
- * The fields of a machine's `meta` that concern a cluster. See docs/actors.md.
+ * The fields of a machine's `meta` that Actorum reads. See docs/actors.md.
  *
  * @example
  * meta: { migrate: ({ value, context }) => ({ value, context: { ...context, tip: 0 } }) } satisfies DurableMeta
@@ -25,14 +31,17 @@ export type DurableMeta = {
   readonly migrate?: Migrate | { readonly [from: string]: Migrate };
   /** How many steps the history of each actor keeps, from 0 to 100,000. Default: 100, or fewer if they exceed 4 MB. */
   readonly history?: number;
-  /** Finished actors are deleted after this time: milliseconds, or a text such as `30 days`. Default: they stay. */
+  /**
+   * Finished actors are deleted after this time: milliseconds, or a text such as `30 days`. By default they are never
+   * deleted.
+   */
   readonly retention?: number | string;
   readonly classes?: { readonly [name: string]: StoredClass };
-  /** Options for promises, by their names in `setup({ actors })`, or by the `id` of an `invoke` that has one in place. */
+  /** Options for promises, by their names in `setup({ actors })`, or by the `id` of an `invoke` with inline logic. */
   readonly sources?: { readonly [name: string]: SourceOptions };
 };
 
-/** These fields stay in the cluster: `getMeta()` of a client lacks them. */
+/** The fields of `meta` that only the server sees. `getMeta()` in a client leaves them out. */
 export const CLUSTER_META: readonly string[] = [
   'creation',
   'migrate',
@@ -42,7 +51,7 @@ export const CLUSTER_META: readonly string[] = [
   'sources',
 ] satisfies (keyof DurableMeta)[];
 
-/** A machine of the user as a type of durable actors. */
+/** A type of durable actors: one of the user's machines, with its checked settings. */
 export type ActorType = {
   readonly name: string;
   /** The latest version of the machine. Earlier ones only contribute their migrations. */
@@ -54,9 +63,9 @@ export type ActorType = {
   readonly isExplicit: boolean;
   /** How many steps each history keeps; null for the default. */
   readonly historySteps: number | null;
-  /** How long finished actors stay; null for ever. */
+  /** How long finished actors are kept; null keeps them for ever. */
   readonly retentionMs: number | null;
-  /** What the events and inputs of clients must fit; null if nothing is checked. */
+  /** The schemas that validate the events and inputs of clients; null if the machine has none. */
   readonly schemas: Schemas | null;
 };
 
@@ -67,18 +76,18 @@ type Named = {
   readonly file?: string;
 };
 
-/** A deletion removes a whole history in one turn. */
+/** The limit for `meta.history`. Deleting an actor removes its whole history at once, which blocks the node meanwhile. */
 const MAX_HISTORY = 100_000;
-/** Begins the `src` of a child whose logic was given in place, and not by a name of `setup({ actors })`. */
-const IN_PLACE = '#';
-/** The loader of a module sets this field of its machines: all machines that the module has created. */
+/** The prefix of `src` for a child whose logic was given inline, and not by a name from `setup({ actors })`. */
+const INLINE = '#';
+/** The module loader sets this field on each exported machine. It lists all machines that the module has created. */
 export const MODULE_MACHINES = Symbol.for('actorum.machines');
 
 /** The machines that a node runs. */
 export class ActorTypes {
   readonly codec = new Codec();
   readonly environment: Environment;
-  /** The export `authorize` of the machines' modules, for the HTTP interface. It travels with the code that it guards. */
+  /** The export `authorize` of the machines' modules, for the HTTP interface. So each deploy brings its own hook. */
   readonly authorize: unknown;
   /** The modules that export the machines, as far as they are known. */
   readonly files: readonly string[];
@@ -96,14 +105,14 @@ export class ActorTypes {
     for (const { name, machine } of machines) checkXStateVersion(machine, name);
     for (const name of new Set(machines.map((one) => one.name))) {
       const versions = machines.flatMap((one) => (one.name === name ? [one.machine] : []));
-      const type = typeOf(name, versions);
+      const type = buildType(name, versions);
       this.#types.set(name, { ...type, ...environment.deploy(type) });
     }
     for (const { machine } of machines) {
-      for (const part of familyOf(machine)) {
+      for (const part of listMachines(machine)) {
         const { classes = {} } = (part.config.meta ?? {}) as DurableMeta;
         for (const [name, given] of Object.entries(classes)) this.codec.register(name, given);
-        checkSources(part, namedLogics(part));
+        checkSources(part, listNamedLogics(part));
         checkInitialStates(part);
       }
     }
@@ -122,41 +131,44 @@ export class ActorTypes {
   }
 
   /** The version and the migrations of a child machine, which may be a type, too. */
-  versionsOf(machine: AnyStateMachine): Pick<ActorType, 'version' | 'chain'> {
+  findVersions(machine: AnyStateMachine): Pick<ActorType, 'version' | 'chain'> {
     for (const type of this.#types.values()) if (type.machine === machine) return type;
-    return { version: machine.version ?? '', chain: chainOf([machine]) };
+    return { version: machine.version ?? '', chain: buildChain([machine]) };
   }
 
-  /** The name of the actor that `system.get` finds for `order/o-17`; null if no type begins the text. */
-  addressed(text: string): string | null {
+  /**
+   * Turns an argument of `system.get`, such as `order/o-17`, into the name of an actor; null if it begins with no known
+   * type.
+   */
+  resolveAddress(text: string): string | null {
     let found: string | null = null;
     for (const type of this.#types.keys()) {
       const fits = text.length > type.length + 1 && text.startsWith(`${type}/`);
       if (fits && type.length > (found?.length ?? -1)) found = type;
-      // The `self.id` of an actor has its type with escapes.
+      // The text may be the `self.id` of an actor, in which the type is escaped already.
       else if (!fits && text.startsWith(nameOf(type, '')) && text !== nameOf(type, '')) return text;
     }
     return found === null ? null : nameOf(found, text.slice(found.length + 1));
   }
 
   /** The logic of a stored child; undefined if the code no longer has it. */
-  logicOf(parent: AnyStateMachine, src: string): AnyActorLogic | undefined {
-    return invokedLogic(parent, src) ?? this.#inPlace(parent).get(src);
+  findLogic(parent: AnyStateMachine, src: string): AnyActorLogic | undefined {
+    return findInvokedLogic(parent, src) ?? this.#listInlineLogics(parent).get(src);
   }
 
-  /** The source of an invocation in a row. It has no options if the code no longer has it. */
-  sourceOf(actor: string, row: ActorRow, child: ChildRecord): Source {
+  /** Finds the source of an invocation in a row. If the code no longer has that source, the result has no options. */
+  findSource(actor: string, row: ActorRow, child: ChildRecord): Source {
     const kind = child.invocation?.kind;
-    const [type] = partsOf(actor);
+    const [type] = splitName(actor);
     const root = this.get(type)?.machine;
-    const records = child.parent === undefined ? [] : (detailsOf(row).children ?? []);
+    const records = child.parent === undefined ? [] : (parseDetails(row).children ?? []);
     const machineAbove = ({ parent }: ChildRecord): AnyStateMachine | undefined => {
       const record = records.find(({ key }) => key === parent);
       const above = record === undefined ? undefined : machineAbove(record);
-      return (record && above && machineOf(this.logicOf(above, record.src))) ?? above ?? root;
+      return (record && above && machineOf(this.findLogic(above, record.src))) ?? above ?? root;
     };
     const machine = machineAbove(child);
-    const name = child.src.startsWith(INVOKED_IN_PLACE) ? child.id : child.src;
+    const name = child.src.startsWith(INLINE_INVOKE) ? child.id : child.src;
     const known = this.#sources.get(machine) ?? new Map<string, Source>();
     const isPromise = kind === 'promise';
     const source = known.get(`${kind} ${name}`) ?? {
@@ -168,29 +180,37 @@ export class ActorTypes {
     return source;
   }
 
-  /** The `src` under which every process finds a logic that a machine has spawned in place; undefined if there is none. */
-  srcOf(parent: AnyStateMachine, logic: AnyActorLogic): string | undefined {
+  /**
+   * Finds a name for a logic that a machine has spawned inline, by which any process can find it again; undefined if
+   * none exists.
+   */
+  findSrc(parent: AnyStateMachine, logic: AnyActorLogic): string | undefined {
     const named = Object.entries(parent.implementations.actors);
-    return [...named, ...this.#inPlace(parent)].find(([, one]) => one === logic)?.[0];
+    return [...named, ...this.#listInlineLogics(parent)].find(([, one]) => one === logic)?.[0];
   }
 
-  /** The logics of `spawnChild` actions by their places, and all known machines by their ids, as far as these are unique. */
-  #inPlace(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
+  /**
+   * Names the logics that a machine can spawn inline: types by name, machines by unique id, and `spawnChild` actions by
+   * location.
+   */
+  #listInlineLogics(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
     const roots = this.all.map(({ machine }) => machine);
     const loaded = roots.flatMap(
       (root) => (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [],
     );
-    const known = [...new Set([...roots.flatMap((root) => familyOf(root)), ...loaded])];
+    const known = [...new Set([...roots.flatMap((root) => listMachines(root)), ...loaded])];
     const unique = known.filter((one) => !known.some((other) => other !== one && other.id === one.id));
     return new Map([
-      ...this.all.map(({ name, machine }) => [`${IN_PLACE}type ${name}`, machine] as const),
-      ...unique.map((machine) => [`${IN_PLACE}machine ${machine.id}`, machine] as const),
-      ...spawnedLogics(parent).map(([place, logic]) => [`${IN_PLACE}action ${place}`, logic] as const),
+      ...this.all.map(({ name, machine }) => [`${INLINE}type ${name}`, machine] as const),
+      ...unique.map((machine) => [`${INLINE}machine ${machine.id}`, machine] as const),
+      ...listSpawnedLogics(parent).map(
+        ([location, logic]) => [`${INLINE}action ${location}`, logic] as const,
+      ),
     ]);
   }
 }
 
-function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
+function buildType(name: string, machines: readonly AnyStateMachine[]): ActorType {
   if (name === '') throw new UsageError('a type of actors has an empty name', 'give the machine an id');
   const versions = machines.toSorted((a, b) => (isLater(a.version ?? '', b.version ?? '') ? 1 : -1));
   if (new Set(versions.map(({ version }) => version ?? '')).size < versions.length) {
@@ -218,16 +238,16 @@ function typeOf(name: string, machines: readonly AnyStateMachine[]): ActorType {
     machine,
     historySteps: history ?? null,
     retentionMs,
-    schemas: schemasOf(name, machine),
+    schemas: readSchemas(name, machine),
     version: machine.version ?? '',
-    chain: chainOf(versions),
+    chain: buildChain(versions),
     isExplicit: creation === 'explicit',
   };
 }
 
-/** XState looks for an initial state only when an actor enters its parent. */
+/** Rejects a missing initial state at start-up. XState would notice it only when an actor enters the parent state. */
 function checkInitialStates(machine: AnyStateMachine): void {
-  for (const { id, type, config, states } of statesOf(machine.root)) {
+  for (const { id, type, config, states } of listStates(machine.root)) {
     const initial = typeof config.initial === 'object' ? config.initial.target : config.initial;
     if (type === 'compound' && typeof initial === 'string' && states[initial] === undefined)
       throw new UsageError(
@@ -238,27 +258,27 @@ function checkInitialStates(machine: AnyStateMachine): void {
 }
 
 /** The logics of a machine, by the names that `meta.sources` uses. */
-function namedLogics(machine: AnyStateMachine): Parameters<typeof checkSources>[1] {
-  const invokes = statesOf(machine.root).flatMap(({ invoke }) => invoke);
+function listNamedLogics(machine: AnyStateMachine): Parameters<typeof checkSources>[1] {
+  const invokes = listStates(machine.root).flatMap(({ invoke }) => invoke);
   return [
     ...Object.keys(machine.implementations.actors).map((src) => ({ id: src, src })),
-    ...invokes.filter(({ src }) => String(src).startsWith(INVOKED_IN_PLACE)),
-  ].map(({ id, src }) => [id, invokedLogic(machine, String(src))]);
+    ...invokes.filter(({ src }) => String(src).startsWith(INLINE_INVOKE)),
+  ].map(({ id, src }) => [id, findInvokedLogic(machine, String(src))]);
 }
 
 /** A state and all states within it. */
-export function statesOf(node: AnyStateNode): readonly AnyStateNode[] {
-  return [node, ...Object.values(node.states).flatMap(statesOf)];
+export function listStates(node: AnyStateNode): readonly AnyStateNode[] {
+  return [node, ...Object.values(node.states).flatMap(listStates)];
 }
 
 /** A machine, and all machines that its config can invoke or spawn, at any depth. */
-export function familyOf(root: AnyStateMachine): readonly AnyStateMachine[] {
+export function listMachines(root: AnyStateMachine): readonly AnyStateMachine[] {
   const family = new Set([root]);
   for (const machine of family) {
-    const invoked = statesOf(machine.root).flatMap(({ invoke }) =>
-      invoke.map(({ src }) => invokedLogic(machine, String(src))),
+    const invoked = listStates(machine.root).flatMap(({ invoke }) =>
+      invoke.map(({ src }) => findInvokedLogic(machine, String(src))),
     );
-    const spawned = spawnedLogics(machine).map(([, logic]) => logic);
+    const spawned = listSpawnedLogics(machine).map(([, logic]) => logic);
     for (const logic of [...Object.values(machine.implementations.actors), ...invoked, ...spawned]) {
       const child = machineOf(logic);
       if (child !== null) family.add(child);
@@ -268,7 +288,7 @@ export function familyOf(root: AnyStateMachine): readonly AnyStateMachine[] {
 }
 
 /** The types of events that a machine takes in a state, although a guard may refuse some. */
-export function takenBy(machine: AnyStateMachine, value: Json): readonly string[] {
-  const types = (nodesOf(machine, value) ?? []).flatMap(({ ownEvents }) => ownEvents as string[]);
+export function listEventTypes(machine: AnyStateMachine, value: Json): readonly string[] {
+  const types = (resolveNodes(machine, value) ?? []).flatMap(({ ownEvents }) => ownEvents as string[]);
   return [...new Set(types)].filter((type) => !type.startsWith('xstate.'));
 }

@@ -10,23 +10,26 @@ type Watcher = {
 };
 
 /**
- * Lets the actor refs in the hands of running invocations follow the committed steps. Each step runs in its own copy of the
- * actor, so `getSnapshot`, `subscribe`, `on` and `system.get` would otherwise show one moment for ever. `waitFor` and
- * `toPromise` of XState use them.
+ * Keeps the actor refs that running invocations hold up to date with the committed steps. Each step runs in a new copy
+ * of the actor. Without this class, `getSnapshot`, `subscribe`, `on` and `system.get` would show the old copy for ever,
+ * and XState's `waitFor` and `toPromise` would never resolve.
  */
 export class CommittedRefs {
   readonly #watchers = new Set<Watcher>();
-  /** The copy in which the latest committed step has run; null before the first one. */
+  /** The copy of the actor in which the latest committed step ran; null before the first one. */
   #latest: LiveActor | null = null;
 
-  /** @param self the child whose work runs in this copy. It keeps its own snapshot */
+  /**
+   * Makes the refs in a copy of the actor read from the latest committed step.
+   * @param self the child whose work runs in this copy. It keeps its own snapshot
+   */
   connect(live: LiveActor, self?: xstate.Actor): void {
     xstate.redirectSystem(live.root, () => (this.#latest ?? live).root);
     for (const actor of [live.root, ...live.children.keys()]) {
       if (actor === self) continue;
       const key = live.keyOf(actor);
       const getSnapshot = (): xstate.Snapshot => {
-        const latest = (this.#latest ?? live).actorOf(key);
+        const latest = (this.#latest ?? live).findActor(key);
         const snapshot = xstate.snapshotOf(latest ?? actor);
         return latest === undefined && snapshot.status === 'active'
           ? { ...snapshot, status: 'stopped' }

@@ -1,16 +1,22 @@
-/** An entry of a store's index of timers: an actor, the time of its next timer, and the place of the entry. */
+/**
+ * An entry of a store's index of timers: an actor, the time of its next timer, and the position of the entry in the
+ * index.
+ */
 export type IndexedTimer<P> = { readonly name: string; readonly dueMs: number; readonly position: P };
 
-/** Reads the index of timers for one ownership. It reports an actor once, until its row is written again. */
+/**
+ * Reads the index of timers for one ownership. It reports a due actor only once, until that actor's row is written
+ * again.
+ */
 export class DueTimers<P> {
-  /** All timers up to this position of the index are reported, or in `#passed`. */
+  /** The cursor in the index. Each timer up to it has been reported, or is in `#passed`. */
   position: P | null = null;
-  /** The time of that position. */
+  /** The due time of the timer at `position`. */
   #positionMs = -1;
-  /** Actors that were written with a timer before the position, with its time. */
+  /** Timers that were committed behind the cursor, so that the scan would miss them: the due time for each actor. */
   readonly #passed = new Map<string, number>();
 
-  /** Takes the time of an actor's next timer, after a commit; null for none. */
+  /** Records when an actor's next timer is due, after a commit; null if it has no timer. */
   follow(name: string, dueMs: number | null): void {
     if (dueMs !== null && dueMs <= this.#positionMs) this.#passed.set(name, dueMs);
     else this.#passed.delete(name);

@@ -1,7 +1,7 @@
 import type { AnyStateMachine } from 'xstate';
 import type { Timers } from '../runtime/ports.ts';
 import type { Chain } from './migration.ts';
-import { type ChildRecord, partsOf } from './record.ts';
+import { type ChildRecord, splitName } from './record.ts';
 import { implicitInput, type Schemas } from './schemas.ts';
 import type { Work } from './xstate-internals.ts';
 
@@ -66,7 +66,7 @@ export const REAL_ENVIRONMENT: Environment = {
   maxRetries: Number.POSITIVE_INFINITY,
   deploy: (given) => given,
   scaleDelay: (ms) => ms,
-  defaultInput: (name, schemas) => implicitInput(schemas, partsOf(name)[1]),
+  defaultInput: (name, schemas) => implicitInput(schemas, splitName(name)[1]),
   refusesEvent: () => false,
   runStep: (_nowMs, _seed, run) => run(),
   onAttempt() {},

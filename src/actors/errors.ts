@@ -6,7 +6,7 @@ export class HttpError extends Error {
   readonly status: number;
   /** One of the codes of docs/protocol.md. */
   readonly code: number;
-  /** False: the request has not happened and never will. `unknown`: it may have happened, or may still happen. */
+  /** `false`: the request was not applied, and never will be. `unknown`: it may have been applied, or may still be. */
   readonly applied: false | 'unknown';
   readonly headers: { readonly [name: string]: string };
   /** Further fields of the body. */

@@ -14,10 +14,10 @@ import {
   type MonitoredAttempt,
   type OwnerHost,
 } from './ports.ts';
-import { type ChildRecord, type Invocation, invocationsOf, partsOf } from './record.ts';
-import { backoffMsOf, MAX_PROMISES, Slots, type Source } from './sources.ts';
-import { type Cause, type Edit, type StepResult, titleOf } from './step.ts';
-import { reasonOf } from './values.ts';
+import { type ChildRecord, type Invocation, listInvocations, splitName } from './record.ts';
+import { computeBackoffMs, MAX_PROMISES, Slots, type Source } from './sources.ts';
+import { type Cause, type Edit, formatName, type StepResult } from './step.ts';
+import { describeError } from './values.ts';
 import * as xstate from './xstate-internals.ts';
 
 type InvocationsHost = OwnerHost & {
@@ -28,12 +28,16 @@ type InvocationsHost = OwnerHost & {
 };
 
 /** An actor with open invocations, as last committed. */
-type Invoking = { readonly name: string; readonly open: Map<string, Open>; readonly refs: CommittedRefs };
-type Open = {
-  readonly actor: Invoking;
+type InvokingActor = {
+  readonly name: string;
+  readonly open: Map<string, OpenInvocation>;
+  readonly refs: CommittedRefs;
+};
+type OpenInvocation = {
+  readonly actor: InvokingActor;
   readonly child: ChildRecord;
   readonly source: Source;
-  /** Its record, which the store may not have yet. */
+  /** The latest record of this invocation. The store may not have it yet. */
   invocation: Invocation;
   /**
    * - `waiting`: for a slot, for probation, or for the end of its back-off.
@@ -45,65 +49,78 @@ type Open = {
   attempt: Attempt | null;
   /** Events for a callback that has not started yet. */
   readonly early: AnyEventObject[];
-  /** The part of `PROBATION` that it holds. */
+  /** Its share of `PROBATION.capacity` while it is on probation; otherwise 0. */
   weight: number;
 };
 /** One start of an invocation. */
 type Attempt = {
   work?: xstate.Work;
-  /** Set with its result. */
+  /** Set when the attempt has a result. */
   outcome?: AttemptOutcome;
   error?: unknown;
   readonly monitored: MonitoredAttempt | undefined;
 };
 /** A call of the user's code. */
 type Task = {
-  readonly open: Open;
+  readonly open: OpenInvocation;
   readonly attempt: Attempt | null;
   run(): void;
   isEnd?: true;
   stalls?: number;
 };
 
-/** An invocation is suspended when this many processes have ended soon after its start. */
+/** An actor is suspended when this many processes in a row have crashed soon after they started one of its invocations. */
 export const MAX_CRASHES = 5;
-/** A process that runs so long after the start of an invocation has survived it. */
+/** If the process still runs this long after it has started an invocation, the invocation's count of crashes is reset. */
 const SURVIVED_MS = 10_000;
 /**
- * A process ends for all its invocations at once, so the cause is not known. After the second crash, fewer and fewer of
- * them start together: 256, then 16, then one. So only the one that kills its process reaches the last attempt.
+ * A crash does not show which invocation has caused it. So an invocation that has been through two crashes is a
+ * suspect, and starts on probation: it holds a share of `capacity` for `ms`. That share is `weights[crashes]`, so 256
+ * suspects start together, then 16, then one. Only the invocation that kills its process reaches `MAX_CRASHES`.
  */
 const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as const;
-/** In each tick, a new owner reads so many actors of earlier owners, and starts so many of their invocations. */
+/**
+ * The pace of recovery. In each tick, a new owner loads this many unfinished actors, and restarts this many
+ * invocations.
+ */
 const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
 const MAX_ERROR_LENGTH = 500;
 
 /**
- * Runs the work of promises, callbacks and observables. The work starts after the commit of the step that has invoked it,
- * and again under each new owner until its end is committed. So it runs at least once, always under the same key.
+ * Runs the work of promises, callbacks and observables. The work starts after the commit of the step that has invoked
+ * it, and again under each new owner until its end is committed. So it runs at least once, always under the same key.
  *
- * Each attempt is committed before it starts. A step records the first attempt itself, so that the usual invocation needs
- * no commit of its own. If that finds no slot, the attempt is taken back.
+ * Each attempt is committed before it starts. A step records the first attempt itself, so that the usual invocation
+ * needs no commit of its own. If no slot is free for that attempt, a later commit uncounts it.
  */
 export class Invocations {
   readonly #host: InvocationsHost;
-  readonly #actors = new Map<string, Invoking>();
-  readonly #slots: Slots<Open>;
+  readonly #actors = new Map<string, InvokingActor>();
+  readonly #slots: Slots<OpenInvocation>;
   /** The invocations that wait for probation, those with the fewest crashes first. */
-  readonly #suspects = new DueQueue<Open>();
-  /** The records that the store must get, by actor and key. One edit takes all those of an actor. */
+  readonly #suspects = new DueQueue<OpenInvocation>();
+  /** The changed records that are not submitted yet, by actor and key. One edit saves all those of an actor. */
   readonly #unsaved = new Map<string, Map<string, Invocation>>();
-  /** The user's code ends attempts, and can be interrupted. So the consequences wait here for the next `work`. */
+  /**
+   * Bookkeeping for attempts that have ended. It runs in the next `work`, because the sandbox can interrupt the user's
+   * code.
+   */
   readonly #endings: (() => void)[] = [];
   #tasks: Task[] = [];
-  /** The actors of earlier owners that are not read yet, the next one last. */
+  /** The unfinished actors of earlier owners that are not loaded yet. The last one in the list is loaded next. */
   #unread: string[] = [];
-  /** How many of them are being read. Requests queue behind them, so they count against the next tick. */
+  /**
+   * How many unfinished actors are being loaded. They delay the requests of clients, so the next tick loads that many
+   * fewer.
+   */
   #reading = 0;
   /** How many more invocations of earlier owners may start in this tick. */
   #budget: number = RESUMING.starts;
-  /** Those of them whose attempt is not committed yet. They count against the next tick, so a slow store sets the pace. */
-  readonly #resuming = new Set<Open>();
+  /**
+   * Restarted invocations whose attempt is not committed yet. The next tick starts that many fewer, so a slow store
+   * slows recovery.
+   */
+  readonly #resuming = new Set<OpenInvocation>();
   #weight = 0;
   #isTicking = false;
   #isStopping = false;
@@ -134,33 +151,38 @@ export class Invocations {
     return counts;
   }
 
-  /** Takes the actors that earlier owners have left unfinished. They are read gradually, so that requests need not wait. */
+  /**
+   * Takes the actors that earlier owners have left unfinished. They are loaded gradually, so that requests need not
+   * wait.
+   */
   recover(names: readonly string[]): void {
     if (names.length === 0) return;
     this.#unread = names.toReversed().concat(this.#unread);
     this.#tick();
   }
 
-  /** The step for one of those actors has run. */
+  /** Called when the step has run that recovers one of the actors from `recover`. */
   onRecovered(): void {
     this.#reading -= 1;
   }
 
   /**
-   * Takes a committed row. It plans to stop the invocations that have ended, and to start the new ones.
-   * @param result of the step that has led to the row
+   * Compares a committed row with the running invocations. Queues calls that stop the ended ones, and start the new
+   * ones.
+   * @param result the result of the step that has written the row
    */
   follow(name: string, row: ActorRow | null, { forCallbacks: events = [], live }: StepResult): void {
     if (row?.needsRecovery !== true && !this.#actors.has(name)) return;
-    const wanted = new Map(invocationsOf(row).map((child) => [child.key, child]));
+    const wanted = new Map(listInvocations(row).map((child) => [child.key, child]));
     const actor =
       this.#actors.get(name) ??
       (wanted.size > 0 ? { name, open: new Map(), refs: new CommittedRefs() } : null);
     if (actor === null) return;
     const known = new Set(actor.open.keys());
-    if (live !== undefined) this.#advance(actor, live);
-    // An exit action may send a last event, and an invocation may need a resource that its predecessor holds.
-    for (const [key, event] of events) if (known.has(key)) this.#pass(actor.open.get(key), event);
+    if (live !== undefined) this.#notifySubscribers(actor, live);
+    // The order matters. Deliver events before stopping, because an exit action may send a last one. Stop before
+    // starting, because a new invocation may need a resource that its predecessor holds.
+    for (const [key, event] of events) if (known.has(key)) this.#forwardEvent(actor.open.get(key), event);
     for (const open of actor.open.values()) if (!wanted.has(open.child.key)) this.#stop(open);
     this.#dispatch();
     for (const child of wanted.values()) {
@@ -169,13 +191,13 @@ export class Invocations {
       else if (open.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
         this.#start(open, row as ActorRow);
     }
-    for (const [key, event] of events) if (!known.has(key)) this.#pass(actor.open.get(key), event);
+    for (const [key, event] of events) if (!known.has(key)) this.#forwardEvent(actor.open.get(key), event);
     if (wanted.size === 0) this.#actors.delete(name);
     else this.#actors.set(name, actor);
     this.#dispatch();
   }
 
-  /** Runs the planned calls under the deadline of a step. @returns false if one has passed it */
+  /** Runs the queued calls of the user's code under the deadline of a step. @returns false if a call has missed it */
   work(): boolean {
     if (!this.hasWork) return true;
     for (const ending of this.#endings.splice(0)) ending();
@@ -199,45 +221,48 @@ export class Invocations {
     else if (late !== undefined) {
       done += 1;
       const { actor, child } = late.open;
-      const reason = `${titleOf(actor.name)} fails in "${child.id}": it has not returned within its deadline of ${sandbox.deadlineMs} ms; let long work await something`;
+      const reason = `${formatName(actor.name)} fails in "${child.id}": it has not returned within its deadline of ${sandbox.deadlineMs} ms; let long work await something`;
       submit(actor.name, { type: 'suspend', reason });
     }
     this.#tasks = tasks.slice(done);
     return ended === 'in time';
   }
 
-  /** This process stops on purpose. So it starts no more invocations, and has survived those that it runs. */
+  /**
+   * Prepares a planned shutdown: starts no more invocations, and records that the running ones have not crashed this
+   * process.
+   */
   release(): void {
     this.#isStopping = true;
     for (const { open } of this.#actors.values())
-      for (const one of open.values()) if (one.phase !== 'waiting') this.#survive(one);
+      for (const one of open.values()) if (one.phase !== 'waiting') this.#markSurvived(one);
     this.#flush();
   }
 
-  /** The same for the actors that the owner no longer holds. */
+  /** Like `release`, but only for the actors that move to another owner. */
   drain(): void {
-    for (const one of this.#leaving()) {
-      if (one.phase !== 'waiting') this.#survive(one);
+    for (const one of this.#listMoving()) {
+      if (one.phase !== 'waiting') this.#markSurvived(one);
     }
     this.#flush();
   }
 
-  /** Plans to stop the invocations of those actors. */
+  /** Queues calls that stop the invocations of the actors that move to another owner. */
   drop(): void {
-    for (const one of this.#leaving()) {
+    for (const one of this.#listMoving()) {
       this.#stop(one);
       this.#actors.delete(one.actor.name);
     }
     this.#dispatch();
   }
 
-  #leaving(): readonly Open[] {
+  #listMoving(): readonly OpenInvocation[] {
     return [...this.#actors.values()].flatMap(({ name, open }) =>
       this.#host.holds(name) ? [] : [...open.values()],
     );
   }
 
-  /** Plans to stop all invocations, and to start no more. */
+  /** Queues calls that stop all invocations, and starts no more. */
   close(): void {
     this.#isStopping = true;
     this.#host.timers.clear('invocations');
@@ -247,11 +272,11 @@ export class Invocations {
     this.#unsaved.clear();
   }
 
-  #add(actor: Invoking, child: ChildRecord & { invocation: Invocation }, row: ActorRow): void {
+  #add(actor: InvokingActor, child: ChildRecord & { invocation: Invocation }, row: ActorRow): void {
     const { types, epochOf, holds, wallMs, submit } = this.#host;
     const { invocation } = child;
-    const source = types.sourceOf(actor.name, row, child);
-    const open: Open = {
+    const source = types.findSource(actor.name, row, child);
+    const open: OpenInvocation = {
       actor,
       child,
       source,
@@ -267,19 +292,19 @@ export class Invocations {
       if (!this.#isStopping && holds(actor.name) && this.#slots.take(source)) return this.#start(open, row);
       this.#save(open, { attempts: attempts - 1, isWaiting: true });
     } else if (retryMs !== undefined) {
-      // The clock of the earlier owner may have been ahead.
-      return this.#backOff(open, Math.min(retryMs - wallMs(), backoffMsOf(source, failures)));
-    } else if (crashesOf(invocation) >= MAX_CRASHES) {
-      const reason = `${titleOf(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners have ended soon after they started it, so it may kill its process`;
+      // Wait at most one full back-off, because the clock of the earlier owner may have been ahead.
+      return this.#backOff(open, Math.min(retryMs - wallMs(), computeBackoffMs(source, failures)));
+    } else if (countCrashes(invocation) >= MAX_CRASHES) {
+      const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners have ended soon after they started it, so it may kill its process`;
       return submit(actor.name, { type: 'suspend', reason });
-    } else if (weightOf(invocation) > 1) return this.#suspect(open);
+    } else if (probationWeight(invocation) > 1) return this.#addSuspect(open);
     this.#slots.enqueue(open, sinceMs);
   }
 
   /** Gives free slots to waiting invocations, and submits their attempts. */
   #dispatch(): void {
     const { epochOf, holds, wake } = this.#host;
-    const isInherited = ({ actor, invocation }: Open) => invocation.epoch !== epochOf(actor.name);
+    const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
     while (!this.#isStopping) {
       const open = this.#slots.next((one) => this.#budget > 0 || !isInherited(one));
       if (open === undefined) break;
@@ -288,9 +313,9 @@ export class Invocations {
         this.#slots.release(open.source);
         continue;
       }
-      if (this.#weight + weightOf(invocation) > PROBATION.capacity) {
+      if (this.#weight + probationWeight(invocation) > PROBATION.capacity) {
         this.#slots.release(open.source);
-        this.#suspect(open);
+        this.#addSuspect(open);
         continue;
       }
       if (isInherited(open)) {
@@ -299,9 +324,9 @@ export class Invocations {
         this.#tickSoon();
       }
       open.phase = 'starting';
-      open.weight = weightOf(invocation);
+      open.weight = probationWeight(invocation);
       this.#weight += open.weight;
-      const [attempts, crashes] = [invocation.attempts + 1, crashesOf(invocation) || undefined];
+      const [attempts, crashes] = [invocation.attempts + 1, countCrashes(invocation) || undefined];
       this.#save(open, {
         epoch: epochOf(actor.name),
         attempts,
@@ -321,13 +346,14 @@ export class Invocations {
   #tick(): void {
     this.#isTicking = false;
     if (this.#isStopping) return;
-    for (const name of this.#nextUnread()) this.#host.submit(name, { type: 'recover' });
-    // Suspects queue behind all others. So kills that have another cause do not meet the same invocations each time.
+    for (const name of this.#takeUnread()) this.#host.submit(name, { type: 'recover' });
+    // Suspects queue behind all other invocations. So crashes that have another cause do not hit the same suspects each
+    // time.
     for (let room = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
       const next = this.#suspects.first;
       if (next === undefined) break;
       if (next.phase === 'waiting') {
-        room -= weightOf(next.invocation);
+        room -= probationWeight(next.invocation);
         if (room < 0) break;
         this.#slots.enqueue(next, this.#host.wallMs());
       }
@@ -338,7 +364,7 @@ export class Invocations {
     this.#dispatch();
   }
 
-  #nextUnread(): readonly string[] {
+  #takeUnread(): readonly string[] {
     const names = this.#unread
       .splice(Math.max(0, this.#unread.length - (RESUMING.actors - this.#reading)))
       .filter((name) => this.#host.holds(name));
@@ -346,22 +372,22 @@ export class Invocations {
     return names.reverse();
   }
 
-  #suspect(open: Open): void {
-    this.#suspects.add(crashesOf(open.invocation), open);
+  #addSuspect(open: OpenInvocation): void {
+    this.#suspects.add(countCrashes(open.invocation), open);
     this.#tickSoon();
   }
 
-  #endProbation(open: Open): void {
+  #endProbation(open: OpenInvocation): void {
     this.#weight -= open.weight;
     open.weight = 0;
   }
 
-  #survive(open: Open): void {
+  #markSurvived(open: OpenInvocation): void {
     this.#endProbation(open);
     if (open.invocation.crashes !== undefined) this.#save(open, { crashes: undefined });
   }
 
-  #save(open: Open, change: Partial<Invocation>): void {
+  #save(open: OpenInvocation, change: Partial<Invocation>): void {
     const { name } = open.actor;
     open.invocation = { ...open.invocation, ...change };
     this.#unsaved.set(name, (this.#unsaved.get(name) ?? new Map()).set(open.child.key, open.invocation));
@@ -374,16 +400,16 @@ export class Invocations {
     this.#unsaved.clear();
   }
 
-  /** The attempt is committed, and has a slot. */
-  #start(open: Open, row: ActorRow): void {
+  /** Starts an attempt that is committed and has a slot. */
+  #start(open: OpenInvocation, row: ActorRow): void {
     const { timers, types, wallMs, monitor } = this.#host;
     const { actor, child, source, invocation } = open;
     const attempt: Attempt = { monitored: monitor?.attempt(actor.name, child.key, source, invocation) };
     Object.assign(open, { phase: 'running', attempt });
     this.#resuming.delete(open);
     types.environment.onAttempt(actor.name, child.key);
-    this.#plan(open, () => this.#startWork(open, attempt, row, wallMs()));
-    for (const event of open.early.splice(0)) this.#pass(open, event);
+    this.#queueCall(open, () => this.#startWork(open, attempt, row, wallMs()));
+    for (const event of open.early.splice(0)) this.#forwardEvent(open, event);
     if (source.timeoutMs !== undefined) {
       timers.set(`delay ${child.key}`, types.environment.scaleDelay(source.timeoutMs), () => {
         const error = new Error(`${source.name} has not ended within ${source.timeoutMs} ms`);
@@ -392,8 +418,9 @@ export class Invocations {
     }
     if (invocation.crashes === undefined) return;
     const timer = `probation ${child.key}`;
-    const survive = () => this.#survive(open);
-    // The last attempt stays alone until it counts as survived. Otherwise the next suspect could get it suspended.
+    const survive = () => this.#markSurvived(open);
+    // The last attempt runs alone until it has survived. Otherwise a crash caused by the next suspect would suspend
+    // this actor.
     if (invocation.crashes === MAX_CRASHES - 1) return timers.set(timer, SURVIVED_MS, survive);
     timers.set(timer, PROBATION.ms, () => {
       this.#endProbation(open);
@@ -401,8 +428,8 @@ export class Invocations {
     });
   }
 
-  /** The work runs in a copy of its actor. What it sends from there becomes the cause of a later step. */
-  #startWork(open: Open, attempt: Attempt, row: ActorRow, nowMs: number): void {
+  /** Starts the work of an invocation in its own copy of the actor. Each event that the work sends causes a later step. */
+  #startWork(open: OpenInvocation, attempt: Attempt, row: ActorRow, nowMs: number): void {
     const { actor, child, source } = open;
     const { types, timers } = this.#host;
     const context = this.#host.context(actor.name);
@@ -410,7 +437,7 @@ export class Invocations {
       const isOwn = source.isPromise && from === child.key && to[1] === child.key;
       if (isOwn && event.type === xstate.RESOLVED) this.#settle(open, attempt, { output: event.data });
       else if (isOwn && event.type === xstate.REJECTED) this.#settle(open, attempt, { error: event.data });
-      // A callback may send events for days. Each begins its own trace.
+      // A callback may send events for days, so each of its events begins a new trace.
       else
         context.sendLater(
           name,
@@ -420,18 +447,18 @@ export class Invocations {
           source.isPromise ? attempt.monitored?.traceparent : undefined,
         );
     };
-    const type = types.get(partsOf(actor.name)[0]) as ActorType;
+    const type = types.get(splitName(actor.name)[0]) as ActorType;
     const live = new LiveActor(types, type, actor.name, { ...context, sendLater });
     try {
       load(live, row);
     } catch (error) {
-      // Another attempt cannot help. The step that gets the error reports that the code cannot read the actor.
+      // A retry cannot help. The step that gets the error reports that the code cannot read the actor.
       return this.#settle(open, attempt, { error }, 'unreadable');
     }
     live.phase = 'ended';
-    const self = live.actorOf(child.key);
+    const self = live.findActor(child.key);
     const logic = self && live.children.get(self)?.logic;
-    if (self === undefined || logic === undefined) return this.#later(open, attempt, () => this.#end(open));
+    if (self === undefined || logic === undefined) return this.#defer(open, attempt, () => this.#end(open));
     attempt.work = types.environment.startWork({
       child,
       machine: type.machine,
@@ -446,8 +473,13 @@ export class Invocations {
     });
   }
 
-  /** Takes the result of an attempt. The machine gets it, unless it is an error that is retried. */
-  #settle(open: Open, attempt: Attempt, result: InvocationResult, why?: 'timeout' | 'unreadable'): void {
+  /** Ends an attempt. The machine gets the result, unless it is an error that will be retried. */
+  #settle(
+    open: OpenInvocation,
+    attempt: Attempt,
+    result: InvocationResult,
+    why?: 'timeout' | 'unreadable',
+  ): void {
     if (attempt.outcome !== undefined || open.attempt !== attempt) return;
     attempt.outcome = 'output' in result ? 'resolved' : why === 'timeout' ? why : 'rejected';
     if ('error' in result) attempt.error = result.error;
@@ -461,7 +493,7 @@ export class Invocations {
         endOfInvocation(last),
         attempt.monitored?.traceparent,
       );
-      this.#later(open, attempt, () => this.#end(open));
+      this.#defer(open, attempt, () => this.#end(open));
     };
     const retries = Math.min(source.retries ?? 0, this.#host.types.environment.maxRetries);
     if ('output' in result || why === 'unreadable' || (invocation.failures ?? 0) >= retries)
@@ -469,27 +501,29 @@ export class Invocations {
     const run = () => {
       try {
         if (source.retryIf !== undefined && !source.retryIf(result.error)) return finish(result);
-        const text = reasonOf(result.error).slice(0, MAX_ERROR_LENGTH);
-        this.#later(open, attempt, () => this.#retry(open, text));
+        const text = describeError(result.error).slice(0, MAX_ERROR_LENGTH);
+        this.#defer(open, attempt, () => this.#retry(open, text));
       } catch (error) {
         finish({ error });
       }
     };
-    this.#later(open, attempt, () => this.#tasks.push({ open, attempt: null, run }));
+    this.#defer(open, attempt, () => this.#tasks.push({ open, attempt: null, run }));
   }
 
-  /** Calls back outside of the user's code, if the attempt is still the present one. */
-  #later(open: Open, attempt: Attempt, run: () => void): void {
+  /** Runs a function later, outside the sandbox, unless the attempt has ended by then. */
+  #defer(open: OpenInvocation, attempt: Attempt, run: () => void): void {
     const { sandbox, wake } = this.#host;
     this.#endings.push(() => (open.attempt === attempt ? run() : undefined));
     sandbox.as(null, wake);
   }
 
-  #retry(open: Open, error: string): void {
+  #retry(open: OpenInvocation, error: string): void {
     const failures = (open.invocation.failures ?? 0) + 1;
-    // The jitter keeps invocations that have failed together from coming back together.
+    // Add jitter, so that invocations which have failed together do not retry together.
     const share = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
-    const ms = Math.ceil(this.#host.types.environment.scaleDelay(share * backoffMsOf(open.source, failures)));
+    const ms = Math.ceil(
+      this.#host.types.environment.scaleDelay(share * computeBackoffMs(open.source, failures)),
+    );
     const retryMs = this.#host.wallMs() + ms;
     this.#end(open);
     this.#host.monitor?.retry(open.source.name);
@@ -499,7 +533,7 @@ export class Invocations {
     this.#backOff(open, ms);
   }
 
-  #backOff(open: Open, ms: number): void {
+  #backOff(open: OpenInvocation, ms: number): void {
     const { timers, wallMs } = this.#host;
     open.phase = 'waiting';
     timers.set(`delay ${open.child.key}`, Math.max(0, ms), () => {
@@ -508,28 +542,28 @@ export class Invocations {
     });
   }
 
-  /** Subscribers are the user's code, so they run under the deadline, too. */
-  #advance({ name, open: all, refs }: Invoking, live: LiveActor): void {
+  /** Tells the subscribers about a committed step. They are the user's code, so they run under the deadline, too. */
+  #notifySubscribers({ name, open: all, refs }: InvokingActor, live: LiveActor): void {
     const [open] = all.values();
     const onError = (error: unknown) =>
       this.#host.notify({
         kind: 'failed actor',
         actor: name,
-        text: `${titleOf(name)} has a subscriber that fails: ${reasonOf(error)}`,
+        text: `${formatName(name)} has a subscriber that fails: ${describeError(error)}`,
       });
     if (open !== undefined)
       this.#tasks.push({ open, attempt: open.attempt, run: () => refs.advance(live, onError) });
   }
 
-  #pass(open: Open | undefined, event: AnyEventObject): void {
+  #forwardEvent(open: OpenInvocation | undefined, event: AnyEventObject): void {
     if (open === undefined || open.phase === 'ended') return;
     const { attempt } = open;
     if (attempt === null) open.early.push(event);
-    else this.#plan(open, () => attempt.work?.receive(event));
+    else this.#queueCall(open, () => attempt.work?.receive(event));
   }
 
-  /** As in XState, an error of the call is the error of the child. */
-  #plan(open: Open, call: () => void): void {
+  /** Queues a call of the user's code. If it throws, the invocation fails with that error, as in XState. */
+  #queueCall(open: OpenInvocation, call: () => void): void {
     const attempt = open.attempt as Attempt;
     const run = () => {
       try {
@@ -541,8 +575,8 @@ export class Invocations {
     this.#tasks.push({ open, attempt, run });
   }
 
-  /** Frees the slot, and plans to stop the work of the attempt. That aborts the signal of a promise that still runs. */
-  #end(open: Open): void {
+  /** Frees the slot, and queues a call that stops the attempt. If a promise still runs, that call aborts its signal. */
+  #end(open: OpenInvocation): void {
     const { actor, child, source, phase, attempt } = open;
     Object.assign(open, { phase: 'ended', attempt: null });
     this.#host.timers.clear(`delay ${child.key}`);
@@ -553,7 +587,7 @@ export class Invocations {
       try {
         attempt?.work?.stop();
       } catch (error) {
-        const text = `${titleOf(actor.name)} fails to stop "${child.id}": ${reasonOf(error)}`;
+        const text = `${formatName(actor.name)} fails to stop "${child.id}": ${describeError(error)}`;
         this.#host.notify({ kind: 'failed actor', actor: actor.name, text });
       }
       attempt?.monitored?.end(attempt.outcome ?? 'stopped', attempt.error);
@@ -561,7 +595,7 @@ export class Invocations {
     if (attempt !== null) this.#tasks.push({ open, attempt, run, isEnd: true });
   }
 
-  #stop(open: Open): void {
+  #stop(open: OpenInvocation): void {
     open.actor.open.delete(open.child.key);
     this.#unsaved.get(open.actor.name)?.delete(open.child.key);
     this.#host.timers.clear(`probation ${open.child.key}`);
@@ -574,13 +608,16 @@ function isSameAttempt(a: Invocation, b: Invocation): boolean {
   return a.epoch === b.epoch && a.attempts === b.attempts && a.isWaiting === b.isWaiting;
 }
 
-/** How many owners in a row have ended soon after they started an invocation that now waits. */
-function crashesOf({ crashes = 0, isWaiting }: Invocation): number {
+/**
+ * The number of crashes in a row soon after this invocation's start. An attempt that an earlier owner left running adds
+ * one.
+ */
+function countCrashes({ crashes = 0, isWaiting }: Invocation): number {
   return isWaiting ? crashes : crashes + 1;
 }
 
-function weightOf(invocation: Invocation): number {
-  return PROBATION.weights[crashesOf(invocation)] ?? 0;
+function probationWeight(invocation: Invocation): number {
+  return PROBATION.weights[countCrashes(invocation)] ?? 0;
 }
 
 /** The event that ends a child with this result. */

@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorType, ActorTypes } from './actor-types.ts';
-import { type Invocation, partsOf, type TimerRecord } from './record.ts';
+import { type Invocation, splitName, type TimerRecord } from './record.ts';
 import { plainText, type Refs, refusing } from './values.ts';
 import type { Actor } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
@@ -13,7 +13,7 @@ export type StepContext = {
   /** The wall clock of the owner, in milliseconds since 1970. */
   readonly nowMs: number;
   readonly epoch: string;
-  /** No other step has the same. */
+  /** Identifies the step. Keys of timers, children and messages are made from it. It is empty in `actorum check`. */
   readonly token: string;
   /** The span of the step. Its invocations and its events for other actors continue that trace. */
   readonly traceparent?: string;
@@ -44,15 +44,15 @@ const MAX_MICROSTEPS = 100_000;
 const ADDRESS = Symbol('address');
 
 /**
- * A real XState actor with its children, for the time of one step. Timers, the work of invocations and events for other
- * top-level actors do not happen here. They are collected as data, for the commit. `persistence.ts` loads and saves it.
+ * A real XState actor with its children, which lives for one step. It sets no timer, starts no invocation, and sends
+ * nothing to other top-level actors. It collects all these as data for the commit. `persistence.ts` loads and saves it.
  */
 export class LiveActor implements xstate.SystemHost, Refs {
   readonly types: ActorTypes;
   readonly type: ActorType;
   readonly name: string;
   readonly root: Actor;
-  /** In the order of their creation, at any depth. */
+  /** All children at any depth, in the order of their creation. */
   readonly children = new Map<Actor, LiveChild>();
   timers: LiveTimer[] = [];
   /** How many children without an id the actor has spawned. */
@@ -68,8 +68,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
     value?: unknown,
   ])[] = [];
   /**
-   * What becomes of events. `loading` and `discarded` drop them, `stepping` delivers them, and `ended` passes them to the
-   * owner as causes of later steps.
+   * Decides what happens to a sent event. `loading` and `discarded` drop it, `stepping` delivers it, and `ended` passes
+   * it to the owner, as the cause of a later step.
    */
   phase: 'loading' | 'stepping' | 'ended' | 'discarded' = 'stepping';
   readonly #context: StepContext;
@@ -114,7 +114,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   /** Removes a timer, and sends its event. @throws what the machine throws */
   fire(timer: LiveTimer): true {
     this.timers = this.timers.filter((one) => one !== timer);
-    // XState forgets how to cancel an id when any timer with that id fires.
+    // When a timer fires, XState can no longer cancel the other timers with the same id. Do the same here.
     for (const one of this.timers)
       if (one.id !== undefined && one.id === timer.id && one.from === timer.from) one.isShadowed = true;
     this.deliver((timer.to as Address) ?? this.#addressOfKey(timer.from), timer.event);
@@ -122,13 +122,13 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /** The child with this key, or the root for none; undefined if it does not exist. */
-  actorOf(key: string | undefined): Actor | undefined {
+  findActor(key: string | undefined): Actor | undefined {
     if (key === undefined) return this.root;
     for (const child of this.children.keys()) if (child.sessionId === key) return child;
     return undefined;
   }
 
-  /** Undefined for the root. */
+  /** The key of a child; undefined for the root. */
   keyOf(actor: Actor | undefined): string | undefined {
     return actor === this.root ? undefined : actor?.sessionId;
   }
@@ -139,9 +139,12 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return xstate.machineOf(parent.logic) ?? this.machineAbove(parent);
   }
 
-  /** Makes a child one of this logic. Its work, if it has any, does not start within a step. */
+  /**
+   * Registers a child with its logic. If the logic is an invocation, the child gets a version of it that starts no
+   * work.
+   */
   adopt(child: Actor, logic: AnyActorLogic, stored?: Invocation): void {
-    const kind = xstate.invocationKindOf(logic);
+    const kind = xstate.detectInvocationKind(logic);
     const { nowMs, epoch, traceparent } = this.#context;
     const invocation =
       kind === null
@@ -157,7 +160,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.#observe(child);
     if (this.phase !== 'stepping') return;
     const id = xstate.lacksId(child) ? `x:${++this.spawned}` : child.id;
-    const key = this.#unusedKey(`${this.name}/${id}/`, (one) => this.actorOf(one) !== undefined);
+    const key = this.#createKey(`${this.name}/${id}/`, (one) => this.findActor(one) !== undefined);
     xstate.identify(child, id, key);
     this.adopt(child, child.logic);
   }
@@ -172,16 +175,19 @@ export class LiveActor implements xstate.SystemHost, Refs {
     throw this.#fault;
   }
 
-  /** XState sends an event for an undefined target to the sender, so the event for a type that is missing would be lost. */
+  /**
+   * Fails the step if it sends to an actor of an unknown type. XState would silently deliver that event to the sender
+   * itself.
+   */
   onSendTo(actor: Actor, to: unknown): void {
     if (to !== actor || this.#unknown === null) return;
-    const [type] = partsOf(this.#unknown);
+    const [type] = splitName(this.#unknown);
     this.#fault ??= new Error(`it sends an event to ${this.#unknown}, and there is no actor type "${type}"`);
   }
 
   find(systemId: string): unknown {
     if (typeof systemId !== 'string' || !systemId.includes('/')) return undefined;
-    const name = this.types.addressed(systemId);
+    const name = this.types.resolveAddress(systemId);
     this.#unknown = name === null ? systemId : null;
     return name === null ? undefined : this.refOf([name]);
   }
@@ -189,11 +195,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
   relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void {
     if (this.phase === 'loading' || this.phase === 'discarded') return;
     const to = this.addressOf(target);
-    // An actor that the user's module has created for itself.
+    // The target is no durable actor: the user's module has created it with `createActor`. Deliver the event directly.
     if (to === undefined) return xstate.post(target, event);
     if (this.phase === 'stepping') return this.#route(to, event);
     const from = source !== undefined && this.children.get(source)?.invocation ? source.sessionId : null;
-    // XState handles an event at once, so its sender may change the object for the next one.
+    // Copy the event. XState would handle it at once, so the sender may reuse the object for its next event.
     this.#context.sendLater(this.name, from, to, event?.constructor === Object ? { ...event } : event);
   }
 
@@ -204,7 +210,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const from = this.keyOf(source);
     const ms = Math.max(0, delayMs) || 0;
     const timer: LiveTimer = {
-      key: this.#unusedKey('', (key) => this.timers.some((one) => one.key === key)),
+      key: this.#createKey('', (key) => this.timers.some((one) => one.key === key)),
       dueMs: this.#context.nowMs + this.types.environment.scaleDelay(ms),
       event,
     };
@@ -240,10 +246,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return host instanceof LiveActor ? (host.#addressOfKey(host.keyOf(value as Actor)) as never) : undefined;
   }
 
-  /** The ref of an actor of this system, or one that only takes events. */
+  /** The ref for an address. A ref to another top-level actor can only send events. */
   refOf(address: readonly string[]): object {
     const [name = '', key] = address;
-    const own = name === this.name ? this.actorOf(key) : undefined;
+    const own = name === this.name ? this.findActor(key) : undefined;
     if (own !== undefined) return own;
     this.#remote ??= new Map();
     const sessionId = key ?? name;
@@ -262,7 +268,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return ref;
   }
 
-  /** Without an observer, XState would also throw the error of the root from a timer. */
+  /** Records what an actor notifies and emits. The error observer also keeps XState from rethrowing errors from a timer. */
   #observe(actor: Actor): void {
     const note = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
       if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
@@ -284,12 +290,15 @@ export class LiveActor implements xstate.SystemHost, Refs {
 
   #route(to: Address, event: AnyEventObject): void {
     if (to[0] !== this.name) return void this.outgoing.push([to, event]);
-    const actor = this.actorOf(to[1]);
+    const actor = this.findActor(to[1]);
     if (actor !== undefined) xstate.post(actor, event);
   }
 
-  /** In `actorum check` all steps have the same token, so that equal states are equal data. */
-  #unusedKey(prefix: string, isUsed: (key: string) => boolean): string {
+  /**
+   * Creates a key for a timer or a child. With the empty token of `actorum check` it takes the lowest free number, so
+   * that equal states have equal rows.
+   */
+  #createKey(prefix: string, isUsed: (key: string) => boolean): string {
     const { token } = this.#context;
     let number = token === '' ? 0 : this.#keys++;
     while (token === '' && isUsed(`${prefix}.${number}`)) number += 1;

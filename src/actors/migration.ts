@@ -3,7 +3,7 @@ import type { Json } from '../../machines/json.ts';
 import { UsageError } from '../util/usage.ts';
 import type { ChildRecord, TimerRecord } from './record.ts';
 
-/** How an actor that earlier code has stored is fitted to the present code. */
+/** Adapts an actor that an earlier version of the code has stored to the present version. */
 
 type Migrated = { readonly value: unknown; readonly context: unknown };
 /** Turns a snapshot of one version into one of the next. */
@@ -25,7 +25,7 @@ const UNCHANGED: Migrate = (old) => old;
  * @param versions oldest first
  * @throws UsageError when `meta.migrate` is neither, is misspelled, or skips a version
  */
-export function chainOf(versions: readonly AnyStateMachine[]): Chain {
+export function buildChain(versions: readonly AnyStateMachine[]): Chain {
   return versions.flatMap(({ id, version = '', config }, position): Chain => {
     const typo = ['migration', 'migrations'].find((name) => config.meta?.[name] !== undefined);
     if (typo !== undefined && version !== '' && config.meta.migrate === undefined)
@@ -33,7 +33,7 @@ export function chainOf(versions: readonly AnyStateMachine[]): Chain {
     const { migrate = UNCHANGED } = (config.meta ?? {}) as { readonly migrate?: Migrate | object };
     if (typeof migrate === 'function') {
       const before = position === 0 ? null : (versions[position - 1]?.version ?? '');
-      // Whole numbers show a gap, also between two versions that the module exports.
+      // If both versions are whole numbers, leave `from` open. A version that is missing between them is then detected.
       const isCounted = /^\d+$/.test(version) && /^\d+$/.test(before ?? '');
       return [{ from: isCounted ? null : before, to: version, migrate: migrate as Migrate }];
     }
@@ -44,11 +44,11 @@ export function chainOf(versions: readonly AnyStateMachine[]): Chain {
     ) {
       const allowed =
         'it takes a function, or functions by the earlier versions that they read: { 1: …, 2: … }';
-      throw new UsageError(`meta.migrate of ${id} does not fit its ${titleOf(version)}`, allowed);
+      throw new UsageError(`meta.migrate of ${id} does not fit its ${formatVersion(version)}`, allowed);
     }
     return steps.map(([from, one], at) => {
       const to = steps[at + 1]?.[0] ?? version;
-      // Small whole numbers count the versions. Larger ones may be dates.
+      // Small whole numbers must follow each other without a gap. Larger ones may be dates.
       if (/^\d{0,3}$/.test(from) && /^\d{1,3}$/.test(to) && !followsDirectly(to, from)) {
         const missing = Number(to) - 1;
         const advice = `add it; if the data did not change, write ${missing}: (old) => old`;
@@ -63,10 +63,10 @@ export function chainOf(versions: readonly AnyStateMachine[]): Chain {
  * Runs all migrations from the stored version to the present one, in order.
  * @throws Error when the stored version is later or a migration is missing, and what a migration throws
  */
-export function migrated(chain: Chain, snapshot: Migrated, stored: string, present: string): Migrated {
+export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, present: string): Migrated {
   if (isLater(stored, present))
     throw new Error(
-      `it has ${titleOf(stored)}, and this code has ${titleOf(present)}: deploy the later code`,
+      `it has ${formatVersion(stored)}, and this code has ${formatVersion(present)}: deploy the later code`,
     );
   let { value, context } = snapshot;
   for (let version = stored; version !== present; ) {
@@ -75,30 +75,30 @@ export function migrated(chain: Chain, snapshot: Migrated, stored: string, prese
       chain.find(({ from, to }) => from === null && followsDirectly(to, version));
     if (step === undefined) {
       throw new Error(
-        `it has ${titleOf(version)}, and the migration from there to ${titleOf(present)} is missing: ` +
+        `it has ${formatVersion(version)}, and the migration from there to ${formatVersion(present)} is missing: ` +
           `export every version since then, or write meta: { migrate: { ${JSON.stringify(version)}: … } }`,
       );
     }
     const next = step.migrate({ value, context, version } as Parameters<Migrate>[0]);
     if (next?.value == null || typeof next.context !== 'object' || next.context === null)
-      throw new Error(`the migration to ${titleOf(step.to)} must return { value, context }`);
+      throw new Error(`the migration to ${formatVersion(step.to)} must return { value, context }`);
     ({ value, context } = next);
     version = step.to;
   }
   return { value, context };
 }
 
-function titleOf(version: string): string {
+function formatVersion(version: string): string {
   return version === '' ? 'no version' : `version ${version}`;
 }
 
-function numbersOf(version: string): readonly string[] {
+function splitVersion(version: string): readonly string[] {
   return version.replace(/^v(?=\d)/i, '').split(/[^\da-z]+/i);
 }
 
 /** Whether a version is later than another one: `10` is later than `9`, and any version later than none. */
 export function isLater(one: string, other: string): boolean {
-  const [a, b] = [numbersOf(one), numbersOf(other)];
+  const [a, b] = [splitVersion(one), splitVersion(other)];
   for (let i = 0; i < Math.max(a.length, b.length); i += 1) {
     const [x = '', y = ''] = [a[i], b[i]];
     if (x === y) continue;
@@ -108,10 +108,13 @@ export function isLater(one: string, other: string): boolean {
   return false;
 }
 
-/** Whether a version counts one step on from another: 2 from 1, 1.3.0 from 1.2.7. No version counts as 0 or 1. */
+/**
+ * Whether `next` is the direct successor of `version`: 2 after 1, or 1.3.0 after 1.2.7. A missing version counts as 0
+ * or 1.
+ */
 function followsDirectly(next: string, version: string): boolean {
   if (version === '') return next !== '' && !isLater(next, '2.0.0');
-  const [a, b] = [numbersOf(version).map(Number), numbersOf(next).map(Number)];
+  const [a, b] = [splitVersion(version).map(Number), splitVersion(next).map(Number)];
   const position = b.findIndex((number, at) => number !== (a[at] ?? 0));
   return b[position] === (a[position] ?? 0) + 1 && b.slice(position + 1).every((number) => number === 0);
 }
@@ -119,14 +122,14 @@ function followsDirectly(next: string, version: string): boolean {
 const AFTER = 'xstate.after.';
 
 /**
- * XState names the timer of an `after` by its delay and its state. If a deploy has changed one of them, the timer goes to
- * the `after` that has taken its place, and keeps its time.
+ * XState names the timer of an `after` by its delay and its state. If a deploy has changed one of them, the timer moves
+ * to the `after` that has replaced the old one, and keeps its due time.
  *
  * @param nodes the active states under the present code
  * @param entered those of them that were not active in the stored state
- * @returns the new id of each such timer; null if nothing has taken its place
+ * @returns the new id of each such timer; null if no `after` has replaced its old one
  */
-export function reboundTimers(
+export function rebindTimers(
   nodes: readonly AnyStateNode[],
   entered: readonly AnyStateNode[],
   timers: readonly Pick<TimerRecord, 'id'>[],
@@ -150,31 +153,33 @@ export function reboundTimers(
 type Invoke = AnyStateNode['invoke'][number];
 
 /**
- * The `invoke` of the present code for each invoked child: the one with its id, or else with its `src`. The child keeps its
- * key, because the called service knows it by that.
+ * Matches each invoked child with an `invoke` of the present code: by its id, or else by its `src`. The child keeps its
+ * key, because the called service uses that as an idempotency key.
  *
  * @param mayEnd whether a migration has changed the state, which ends the children of the states that it has left
  * @returns null for a child that ends
  * @throws Error for a running child that has lost its `invoke`
  */
-export function reboundInvokes(
+export function rebindInvokes(
   nodes: readonly AnyStateNode[],
   children: readonly ChildRecord[],
   mayEnd: boolean,
 ): ReadonlyMap<ChildRecord, Invoke | null> {
   const invokes = nodes.flatMap(({ invoke }) => invoke);
-  const isInPlace = (src: unknown) => String(src).startsWith('xstate.invoke.');
-  // XState numbers the invokes without an id, so their order may have changed.
+  const isInline = (src: unknown) => String(src).startsWith('xstate.invoke.');
+  // XState gives an invoke without an id a numbered one. A deploy may have reordered such invokes, so compare their
+  // `src`, too.
   const fits = (invoke: Invoke, { id, src }: ChildRecord) =>
-    invoke.id === id && (invoke.src === src || !/^\d+\./.test(id) || isInPlace(src) || isInPlace(invoke.src));
+    invoke.id === id && (invoke.src === src || !/^\d+\./.test(id) || isInline(src) || isInline(invoke.src));
   let free = invokes.filter((invoke) => !children.some((child) => fits(invoke, child)));
   return new Map(
     children.map((child) => {
       const found =
         invokes.find((invoke) => fits(invoke, child)) ?? free.find(({ src }) => src === child.src);
       free = free.filter((one) => one !== found);
-      // An invoke without a name may be the same call in a renamed state. It must not begin again under a new key.
-      const isAmbiguous = isInPlace(child.src) && free.some(({ src }) => isInPlace(src));
+      // An inline invoke may be the same call in a renamed state. Refuse to guess, or that call could run again under a
+      // new key.
+      const isAmbiguous = isInline(child.src) && free.some(({ src }) => isInline(src));
       if (found !== undefined || child.hasEnded || (mayEnd && !isAmbiguous)) return [child, found ?? null];
       throw new Error(`it waits for "${child.id}", and its state has no invoke with that id`);
     }),

@@ -1,19 +1,19 @@
 import type { OutboxMessage } from '../../machines/durable/changes.ts';
-import { titleOf } from './step.ts';
+import { formatName } from './step.ts';
 
-/** A sender fails while so many messages wait for its receiver. */
+/** A step that sends a message fails if this many messages already wait for the receiver. */
 const MAX_WAITING = 100_000;
-/** The most messages for one receiver that are passed on together. */
+/** The most messages that are delivered to one receiver as a group. */
 const MAX_GROUP = 256;
 
 type Mailbox = {
   waiting: OutboxMessage[];
-  /** The messages that were passed on and are not settled yet. */
+  /** The number of messages in the present group whose steps have not run yet. */
   open: number;
-  /** Those of them that the receiver could not take. */
+  /** The messages of the present group that the receiver could not take. */
   held: OutboxMessage[];
   isBlocked: boolean;
-  /** The reason for which they were held may have ended before the rest of their group. */
+  /** `resumeAll` was called before the group had ended. Retry the held messages at its end, and do not block. */
   isRetryDue?: boolean;
 };
 
@@ -33,7 +33,7 @@ export class Outbox {
     this.#isFullElsewhere = isFullElsewhere;
   }
 
-  /** The receivers whose senders fail. */
+  /** The receivers whose mailboxes are full. */
   get full(): readonly string[] {
     return [...this.#mailboxes.keys()].filter((name) => this.#isFull(name));
   }
@@ -56,10 +56,10 @@ export class Outbox {
     for (const { to } of messages) this.#advance(to);
   }
 
-  /** Why a step cannot send these messages; null if it can. */
-  faultOf(messages: readonly OutboxMessage[]): string | null {
+  /** Returns the error text if the mailbox of one of these messages is full; otherwise null. */
+  checkCapacity(messages: readonly OutboxMessage[]): string | null {
     const full = messages.find(({ to }) => this.#isFull(to) || this.#isFullElsewhere(to));
-    return full === undefined ? null : `${MAX_WAITING} events already wait for ${titleOf(full.to)}`;
+    return full === undefined ? null : `${MAX_WAITING} events already wait for ${formatName(full.to)}`;
   }
 
   /** Whether the receiver could not take an earlier message of the group that is under way. */
@@ -67,7 +67,10 @@ export class Outbox {
     return (this.#mailboxes.get(name)?.held.length ?? 0) > 0;
   }
 
-  /** Takes the end of a delivery. @returns the message, if it leaves the store */
+  /**
+   * Records that the step for a message has run. @returns the messages to delete from the store: this one, unless it is
+   * held
+   */
   settle(message: OutboxMessage, isHeld: boolean): readonly OutboxMessage[] {
     const mailbox = this.#mailboxes.get(message.to) as Mailbox;
     mailbox.open -= 1;
@@ -85,7 +88,7 @@ export class Outbox {
     return isHeld ? [] : [message];
   }
 
-  /** Tries the messages for an actor again, because it has changed. */
+  /** Retries the held messages of an actor. Call it when the actor has changed. */
   resume(name: string): void {
     const mailbox = this.#mailboxes.get(name);
     if (mailbox === undefined) return;
@@ -93,7 +96,7 @@ export class Outbox {
     this.#advance(name);
   }
 
-  /** Tries all messages again that their receivers could not take. */
+  /** Retries the held messages of all actors. */
   resumeAll(): void {
     for (const [name, mailbox] of this.#mailboxes) {
       mailbox.isRetryDue = mailbox.held.length > 0;
@@ -101,7 +104,7 @@ export class Outbox {
     }
   }
 
-  /** Removes the messages that an actor could not take, because it is deleted. @returns them */
+  /** Removes the held messages of an actor that is being deleted. @returns the messages to delete from the store */
   drop(name: string): readonly OutboxMessage[] {
     const mailbox = this.#mailboxes.get(name);
     if (mailbox?.isBlocked !== true) return [];
@@ -109,7 +112,7 @@ export class Outbox {
     return mailbox.waiting;
   }
 
-  /** Forgets the messages of all other receivers. They stay in the store. */
+  /** Forgets the messages of each receiver for which `isKept` returns false. They stay in the store. */
   retain(isKept: (name: string) => boolean): void {
     for (const name of this.#mailboxes.keys()) if (!isKept(name)) this.#mailboxes.delete(name);
   }

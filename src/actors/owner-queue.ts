@@ -2,8 +2,8 @@ import type { ActorRow } from '../../machines/durable/changes.ts';
 import { TransientMap } from '../util/transient-map.ts';
 import type { Request } from './owner-idempotency.ts';
 import type { OwnerHost } from './ports.ts';
-import { detailsOf } from './record.ts';
-import { type Cause, type Edit, type StepResult, titleOf } from './step.ts';
+import { parseDetails } from './record.ts';
+import { type Cause, type Edit, formatName, type StepResult } from './step.ts';
 import type { ActorStore } from './store.ts';
 
 /** A step or an edit that the owner has to run. */
@@ -104,7 +104,7 @@ export class JobQueue {
       if (cause.type === 'due') actor.dueJobs += 1;
       this.#jobs.push({ actor, cause, request });
       if (actor.jobs === MAX_JOBS + 1) {
-        const reason = `${titleOf(name)} has more than ${MAX_JOBS} events that wait; its invocations must send fewer`;
+        const reason = `${formatName(name)} has more than ${MAX_JOBS} events that wait; its invocations must send fewer`;
         this.submit(name, { type: 'suspend', reason });
       }
       this.#host.wake();
@@ -133,7 +133,7 @@ export class JobQueue {
   #queueDueTimers(actor: LoadedActor, untilMs: number): void {
     const { row } = actor;
     if (actor.dueJobs > 0 || row == null || row.dueMs === null || row.dueMs > untilMs) return;
-    for (const { dueMs } of detailsOf(row).timers ?? []) {
+    for (const { dueMs } of parseDetails(row).timers ?? []) {
       if (dueMs > untilMs) break;
       actor.jobs += 1;
       actor.dueJobs += 1;

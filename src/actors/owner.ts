@@ -10,7 +10,7 @@ import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '.
 import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { innerFrames } from '../util/format.ts';
-import { historyOf } from './history.ts';
+import { buildHistoryStep } from './history.ts';
 import { Invocations } from './invocations.ts';
 import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
@@ -19,10 +19,10 @@ import { answerRetry, Deduplicator, type Reply } from './owner-idempotency.ts';
 import { type Job, JobQueue, type LoadedActor, MAX_BATCH } from './owner-queue.ts';
 import { TimerPoller } from './owner-timers.ts';
 import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
-import { duringDeploy, unknownEvent } from './reads.ts';
-import { detailsOf, partsOf, viewOf } from './record.ts';
-import { type Cause, type Edit, edited, type StepResult, step, titleOf } from './step.ts';
-import { recordedCause } from './step-log.ts';
+import { buildDeployError, buildUnknownEventError } from './reads.ts';
+import { parseDetails, parseView, splitName } from './record.ts';
+import { applyEdit, type Cause, type Edit, formatName, type StepResult, step } from './step.ts';
+import { encodeCause } from './step-log.ts';
 import type { ActorStore } from './store.ts';
 
 /** A job that has run, and is not committed yet. */
@@ -117,7 +117,7 @@ export class Owner {
     return this.#queue.length;
   }
 
-  /** The actors for which so many messages wait that sending another one fails. */
+  /** The actors whose mailboxes are full. A step that sends to one of them fails. */
   get fullMailboxes(): readonly string[] {
     return this.#outbox.full;
   }
@@ -211,7 +211,7 @@ export class Owner {
   readonly #notifyLater = (notice: Notice): void => void this.#notices.push(notice);
 
   readonly #log: StepContext['log'] = (name, text) =>
-    this.#notifyLater({ kind: 'actor log', text: `${titleOf(name)}: ${text}` });
+    this.#notifyLater({ kind: 'actor log', text: `${formatName(name)}: ${text}` });
 
   /** The user's code calls this, and the sandbox may interrupt that code anywhere. So this only records the event. */
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
@@ -280,18 +280,21 @@ export class Owner {
     let { cause } = job;
     const complete = (result: StepResult): CompletedJob => {
       const history =
-        result.emitted === undefined ? undefined : historyOf(types, name, cause, row, result, context.nowMs);
+        result.emitted === undefined
+          ? undefined
+          : buildHistoryStep(types, name, cause, row, result, context.nowMs);
       return { job, cause, context, before: row, result, history };
     };
     if (request !== undefined && request.storedResult !== null) return complete({});
     if (request?.ifIndex !== undefined && request.ifIndex !== index) {
-      const text = `${titleOf(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
+      const text = `${formatName(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
       return complete({ refusal: { type: 'error', code: ERROR.preconditionFailed, text } });
     }
     if (cause.type === 'message' && (isHolding || this.#outbox.isHolding(name)))
       return complete({ isHeld: true });
     if (cause.type === 'due') {
-      const timer = row?.dueMs != null && row.dueMs <= cause.untilMs ? detailsOf(row).timers?.[0] : undefined;
+      const timer =
+        row?.dueMs != null && row.dueMs <= cause.untilMs ? parseDetails(row).timers?.[0] : undefined;
       if (timer === undefined) return complete({});
       if (fault === null) monitor?.timer(name, context.nowMs - timer.dueMs);
       cause = { type: 'timer', key: timer.key };
@@ -301,13 +304,13 @@ export class Owner {
       cause = { type: 'remove' };
     }
     if (cause.type === 'attempt' || cause.type === 'suspend')
-      return complete(row === null ? {} : edited(row, cause));
+      return complete(row === null ? {} : applyEdit(row, cause));
     const given = cause;
     const run = (traceparent?: string) => {
       const own = traceparent === undefined ? context : { ...context, traceparent };
       const result = sandbox.as(name, () => step(types, name, row, given, own, fault));
       // If a receiver's mailbox is full, the step is repeated with that fault, which makes it fail.
-      const full = this.#outbox.faultOf(result.sent ?? []);
+      const full = this.#outbox.checkCapacity(result.sent ?? []);
       return full === null ? result : step(types, name, row, given, own, full);
     };
     const result = monitor === undefined ? run() : monitor.step(name, given, run);
@@ -327,9 +330,9 @@ export class Owner {
       const isHeld = deploy.holdsMessage(cause.message, event.type, receiver, this.#notifyLater);
       return isHeld ? { isHeld } : result;
     }
-    const [type] = partsOf(name);
+    const [type] = splitName(name);
     const isAwaited = cause.type === 'send' && deploy.awaitsEvent(type, event.type, receiver);
-    return isAwaited ? { event, refusal: unknownEvent(type, event.type) } : result;
+    return isAwaited ? { event, refusal: buildUnknownEventError(type, event.type) } : result;
   }
 
   /** Applies the results of a batch to the loaded actors, and passes the changes to the store. */
@@ -351,7 +354,7 @@ export class Owner {
       if (result.failure?.isUnreadable) {
         this.reportUnreadable(actor.name, result.failure.text);
         if (result.refusal !== undefined && this.#host.deploy?.awaitsCode(actor.name))
-          result.refusal = duringDeploy(result.failure.text);
+          result.refusal = buildDeployError(result.failure.text);
       }
       const change = this.#buildChange(done);
       if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
@@ -405,7 +408,7 @@ export class Owner {
       const outcome = outcomeWithoutStep(cause, result);
       change.request = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     }
-    if (this.#host.types.environment.recordsCauses) change.cause = recordedCause(cause, before, result);
+    if (this.#host.types.environment.recordsCauses) change.cause = encodeCause(cause, before, result);
     return change;
   }
 
@@ -451,10 +454,16 @@ export class Owner {
   /** Describes a committed step for traces and the live view. */
   #describeStep({ job, cause, result }: CompletedJob, row: ActorRow, emitted: string): ActorStep {
     const { name } = job.actor;
-    const [type] = partsOf(name);
+    const [type] = splitName(name);
     const { machine } = this.#host.types.get(type) ?? {};
     const event = result.event ?? { type: cause.type === 'create' ? 'xstate.init' : cause.type };
-    const step = { actor: titleOf(name), chart: `${type} actor`, event, before: null, snapshot: viewOf(row) };
+    const step = {
+      actor: formatName(name),
+      chart: `${type} actor`,
+      event,
+      before: null,
+      snapshot: parseView(row),
+    };
     return { ...step, ...(machine && { machine }), effects: JSON.parse(withoutTypes(emitted)) };
   }
 }

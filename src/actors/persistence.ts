@@ -3,15 +3,15 @@ import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import { richText } from '../client/values.ts';
 import type { LiveActor, LiveTimer } from './live-actor.ts';
-import { isActiveIn, migrated, reboundInvokes, reboundTimers } from './migration.ts';
+import { isActiveIn, rebindInvokes, rebindTimers, runMigrations } from './migration.ts';
 import {
+  buildRow,
   type ChildRecord,
   type Data,
   type Details,
-  detailsOf,
   type MachineRecord,
-  rowOf,
-  viewOf,
+  parseDetails,
+  parseView,
   viewText,
 } from './record.ts';
 import { isJson, type Refs, refusing, Unstorable } from './values.ts';
@@ -23,9 +23,9 @@ import * as xstate from './xstate-internals.ts';
  * refs other than those of direct children, and drops a child whose logic is missing.
  */
 
-/** A row must fit into one message between nodes, also with escapes. */
+/** The most characters of a row. It must fit into one message between nodes, even after JSON escaping. */
 export const MAX_ROW_LENGTH = 4_000_000;
-/** Each step copies the timers and the children of its actor. If they multiply, they soon keep the owner busy. */
+/** The most timers and children of one actor. Each step copies all of them, so more would keep the owner busy. */
 const MAX_PARTS = 10_000;
 
 type Fields = { [name: string]: unknown };
@@ -39,7 +39,7 @@ export function save(live: LiveActor): ActorRow {
     status === 'active' && actor !== undefined && xstate.isRunning(actor);
   const timers = live.timers.filter(({ to, from }) =>
     to === undefined || to[0] === live.name
-      ? runs(live.actorOf(to === undefined ? from : to[1]))
+      ? runs(live.findActor(to === undefined ? from : to[1]))
       : runs(root),
   );
   const kept = new Set<Actor>();
@@ -62,7 +62,7 @@ export function save(live: LiveActor): ActorRow {
     refOf: () => undefined,
     addressOf(one) {
       const address = live.addressOf(one);
-      if (address?.[0] === live.name) keep(live.actorOf(address[1]));
+      if (address?.[0] === live.name) keep(live.findActor(address[1]));
       return address;
     },
   };
@@ -73,19 +73,20 @@ export function save(live: LiveActor): ActorRow {
     children = [...kept];
     const data: Data = {};
     if (output !== undefined) data.output = output;
-    if (children.length > 0) data.children = children.map((child) => dataOf(live, child, runs(child)));
+    if (children.length > 0) data.children = children.map((child) => saveChildData(live, child, runs(child)));
     if (timers.length > 0) data.events = timers.map(({ event }) => event);
     const seen = new Set<object>();
     isPlain = isJson(context, seen) && isJson(data, seen);
-    const pathOf = (path: string) => placeOf(path, children, timers);
+    const pathOf = (path: string) => describePath(path, children, timers);
     if (!isPlain) text = types.codec.encode({ context, ...data }, pathOf, refs);
     else text = Object.keys(data).length === 0 ? undefined : JSON.stringify(data);
   } while (kept.size > children.length);
 
   const details = {
     version: type.version || undefined,
-    history: xstate.historyOf(snapshot),
-    children: children.length === 0 ? undefined : children.map((child) => recordOf(live, child, runs)),
+    history: xstate.saveHistory(snapshot),
+    children:
+      children.length === 0 ? undefined : children.map((child) => buildChildRecord(live, child, runs)),
     timers: timers.length === 0 ? undefined : timers.map(({ event: _, ...timer }) => timer),
     spawned: live.spawned || undefined,
     data: text,
@@ -93,7 +94,7 @@ export function save(live: LiveActor): ActorRow {
   const view = isPlain
     ? viewText(value, status, JSON.stringify(context), JSON.stringify(output ?? null))
     : richText({ value, status, context: context ?? null, output: output ?? null });
-  const row = rowOf(view, details as Details);
+  const row = buildRow(view, details as Details);
   if (row.view.length + row.details.length <= MAX_ROW_LENGTH) return row;
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
 }
@@ -102,16 +103,16 @@ function childrenOf(actor: Actor): { [slot: string]: Actor | undefined } {
   return (xstate.snapshotOf(actor).children ?? {}) as never;
 }
 
-/** Turns a path within `Data` into words. */
-function placeOf(path: string, children: readonly Actor[], timers: readonly LiveTimer[]): string {
-  const [, list, place, rest = ''] = /^\.(children|events)\[(\d+)\]\.?(.*)$/s.exec(path) ?? [];
+/** Describes a path within `Data` for an error message. */
+function describePath(path: string, children: readonly Actor[], timers: readonly LiveTimer[]): string {
+  const [, list, position, rest = ''] = /^\.(children|events)\[(\d+)\]\.?(.*)$/s.exec(path) ?? [];
   if (list === undefined) return path.slice(1);
-  if (list === 'children') return `${rest} of its child "${children[Number(place)]?.id}"`;
-  return `${rest} of its delayed event ${timers[Number(place)]?.event.type}`;
+  if (list === 'children') return `${rest} of its child "${children[Number(position)]?.id}"`;
+  return `${rest} of its delayed event ${timers[Number(position)]?.event.type}`;
 }
 
 /** The fields of a child's snapshot that hold values of the user. */
-function dataOf(live: LiveActor, child: Actor, runs: boolean): Fields {
+function saveChildData(live: LiveActor, child: Actor, runs: boolean): Fields {
   const snapshot = xstate.snapshotOf(child);
   const { logic, invocation } = live.children.get(child) ?? {};
   const { status, context, output, error } = snapshot;
@@ -121,7 +122,8 @@ function dataOf(live: LiveActor, child: Actor, runs: boolean): Fields {
     Object.entries(all ?? {}).filter(([, field]) => field !== undefined),
   );
   const lost: Fields = { ...(snapshot.$lost as Fields | undefined) };
-  // The parent has had these values in an event. Most machines never ask the child for them again.
+  // The parent has received these values in an event, and most machines never read them from the child again. So a
+  // value that cannot be stored is dropped, and only a later read of it fails.
   for (const name of [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])]) {
     if (data[name] === undefined) continue;
     delete lost[name];
@@ -137,11 +139,11 @@ function dataOf(live: LiveActor, child: Actor, runs: boolean): Fields {
   return Object.keys(lost).length === 0 ? data : { ...data, $lost: lost };
 }
 
-function recordOf(live: LiveActor, child: Actor, runs: (actor: Actor) => boolean): ChildRecord {
+function buildChildRecord(live: LiveActor, child: Actor, runs: (actor: Actor) => boolean): ChildRecord {
   const parent = xstate.parentOf(child) as Actor;
   const snapshot = xstate.snapshotOf(child);
   const { logic, invocation } = live.children.get(child) as NonNullable<ReturnType<typeof live.children.get>>;
-  const src = typeof child.src === 'string' ? child.src : live.types.srcOf(live.machineAbove(child), logic);
+  const src = typeof child.src === 'string' ? child.src : live.types.findSrc(live.machineAbove(child), logic);
   if (src === undefined && runs(child)) {
     const advice = 'add its logic to setup({ actors }), so that another node can find it';
     throw new Unstorable(`its child "${child.id}" cannot be stored: ${advice}`);
@@ -163,28 +165,30 @@ function recordOf(live: LiveActor, child: Actor, runs: (actor: Actor) => boolean
     isSynced: isSynced || undefined,
     hasEnded: !runs(child) || undefined,
     value: snapshot.value,
-    version: (machine && live.types.versionsOf(machine).version) || undefined,
-    history: xstate.historyOf(snapshot),
+    version: (machine && live.types.findVersions(machine).version) || undefined,
+    history: xstate.saveHistory(snapshot),
     invocation: runs(child) ? invocation : undefined,
   } as ChildRecord;
 }
 
-/** The state that an operator gives an actor. What is left out stays as it is. */
+/** The state with which an operator replaces that of an actor. A field that is left out stays as it is. */
 export type Replacement = { readonly value?: unknown; readonly context?: unknown };
 
 /**
- * Loads a row into a new live actor, and fits it to the present code. A suspended actor gets its state before the failure.
- * @param replacement takes the place of the stored state. States that it leaves lose their timers and invocations, and
- * states that it enters start theirs. No action runs
+ * Loads a row into a new live actor, and adapts it to the present code. A suspended actor gets the state that it had
+ * before the failure.
+ * @param replacement replaces the stored state. States that it leaves lose their timers and invocations, and states
+ * that it enters start theirs. No action runs
  * @returns whether a migration has run
  * @throws Error when the code cannot read the row; the message says why
  */
 export function load(live: LiveActor, row: ActorRow, replacement?: Replacement): boolean {
   live.phase = 'loading';
-  const { value, context, status } = viewOf(row);
-  const details = detailsOf(row);
+  const { value, context, status } = parseView(row);
+  const details = parseDetails(row);
   const { children = [], timers = [] } = details;
-  // Values refer to actors, and a migration needs the values. So the actors exist first, and get their state last.
+  // Stored values can contain actor refs, and migrations need those values. So create blank actors first, then decode
+  // the values, and give the actors their state last.
   const actors = new Map<string | undefined, Actor>().set(undefined, live.root);
   for (const { key, id, parent } of children) {
     const child = xstate.createChild(actors.get(parent) as Actor);
@@ -199,13 +203,13 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
     event: data.events?.[position] as AnyEventObject,
   }));
 
-  const fitting = new Fitting(live, children);
+  const loader = new Loader(live, children);
   const own = {
     status: status === 'error' || status === 'paused' || replacement ? 'active' : status,
     context: data.context ?? context,
     output: replacement ? undefined : data.output,
   };
-  fitting.machine(
+  loader.machine(
     live.root,
     live.type.machine,
     { version: details.version, history: details.history, value } as ChildRecord,
@@ -214,15 +218,15 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
     status === 'done',
   );
   for (const [position, record] of children.entries())
-    fitting.child(actors.get(record.key) as Actor, record, data.children?.[position] as Snapshot);
-  for (const actor of actors.values()) if (!fitting.ended.has(actor)) actor.start();
+    loader.child(actors.get(record.key) as Actor, record, data.children?.[position] as Snapshot);
+  for (const actor of actors.values()) if (!loader.ended.has(actor)) actor.start();
   live.phase = 'stepping';
-  for (const [actor, node] of fitting.entered) enter(live, actor, node);
-  return fitting.hasMigrated;
+  for (const [actor, node] of loader.entered) enter(live, actor, node);
+  return loader.hasMigrated;
 }
 
 /** Gives the actors of a row their logic and their snapshots, parents first. */
-class Fitting {
+class Loader {
   hasMigrated = false;
   readonly ended = new Set<Actor>();
   /** States that are active only since a migration or a change of the code. */
@@ -236,7 +240,10 @@ class Fitting {
     this.#records = records;
   }
 
-  /** @param wasDone none of its states has timers or invocations */
+  /**
+   * Restores the root or a child machine. @param wasDone the stored actor was done, so no state has its timers or
+   * invocations yet
+   */
   machine(
     actor: Actor,
     logic: AnyActorLogic,
@@ -247,18 +254,18 @@ class Fitting {
   ): void {
     const live = this.#live;
     const machine = xstate.machineOf(logic) as AnyStateMachine;
-    const { version, chain } = actor === live.root ? live.type : live.types.versionsOf(machine);
+    const { version, chain } = actor === live.root ? live.type : live.types.findVersions(machine);
     const isOutdated = (record.version ?? '') !== version;
     let current = { value: record.value as unknown, context: data.context };
     if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
-      current = migrated(chain, current, record.version ?? '', version);
+      current = runMigrations(chain, current, record.version ?? '', version);
       this.hasMigrated = true;
     }
     if (replacement !== undefined) current = { ...current, ...replacement };
     const isMoved = replacement?.value !== undefined;
-    const resolved = resolve(machine, isMoved ? checkedValue(machine.root, current.value) : current.value);
+    const resolved = resolve(machine, isMoved ? checkValue(machine.root, current.value) : current.value);
     const status = data.status === 'active' ? resolved.status : data.status;
-    const historyValue = historyIn(machine, record, isOutdated || replacement !== undefined);
+    const historyValue = loadHistory(machine, record, isOutdated || replacement !== undefined);
     const { output, error } = data;
     const snapshot = {
       ...resolved,
@@ -269,7 +276,7 @@ class Fitting {
       children: {},
       historyValue,
     };
-    xstate.assume(actor, logic, snapshot);
+    xstate.setLogic(actor, logic, snapshot);
     if (status !== 'active') this.#end(actor);
     if (this.ended.has(actor)) return;
 
@@ -281,12 +288,13 @@ class Fitting {
     const invoked = this.#records.filter(({ parent, isInvoked }) => isInvoked && parent === key);
     if (invoked.length === 0) return;
     const invokes = nodes.flatMap(({ invoke }) => invoke);
-    // Another state may invoke another service under the same id. That call must not get this key.
+    // After an operator has replaced the state, the new state may invoke a different service under the same id. That
+    // call must not inherit the old child's idempotency key.
     const isKept = ({ id, src }: ChildRecord, invoke: AnyStateNode['invoke'][number]) =>
       invoke.id === id && (invoke.src === src || !entered.some((node) => node.invoke.includes(invoke)));
     const pairs = isMoved
       ? invoked.map((child) => [child, invokes.find((invoke) => isKept(child, invoke)) ?? null] as const)
-      : reboundInvokes(nodes, invoked, isOutdated && entered.length > 0);
+      : rebindInvokes(nodes, invoked, isOutdated && entered.length > 0);
     for (const [child, invoke] of pairs) this.#invokes.set(child, invoke);
   }
 
@@ -297,7 +305,7 @@ class Fitting {
     if (record.hasEnded || invoke === null || this.#isCutOff(parent)) this.#end(actor);
     const hasEnded = this.ended.has(actor);
     const src = String(invoke?.src ?? record.src);
-    const logic = live.types.logicOf(live.machineAbove(actor), src);
+    const logic = live.types.findLogic(live.machineAbove(actor), src);
     actor.src = src;
     if (invoke) xstate.identify(actor, invoke.id, record.key);
     if (!hasEnded)
@@ -309,13 +317,13 @@ class Fitting {
         throw new Error(`"${src}" has become another kind of actor`);
       live.adopt(actor, logic, record.invocation);
       if (record.value !== undefined) this.machine(actor, logic, record, data as Snapshot);
-      else xstate.assume(actor, actor.logic, xstate.restored(actor, logic, data as Snapshot));
+      else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
     } catch (error) {
       if (!hasEnded) throw new Error(`its child "${record.id}" does not fit: ${(error as Error).message}`);
-      // A child that has ended runs no code, so its data suffice.
+      // The child has ended and runs no code, so it needs no logic. Keep only its data.
       const remains = { getPersistedSnapshot: (snapshot: unknown) => snapshot } as AnyActorLogic;
       live.children.set(actor, { logic: remains });
-      xstate.assume(actor, remains, { ...data, value: record.value } as never);
+      xstate.setLogic(actor, remains, { ...data, value: record.value } as never);
     }
     const snapshot = xstate.snapshotOf(actor);
     if ($lost !== undefined) snapshot.$lost = $lost;
@@ -325,7 +333,10 @@ class Fitting {
     }
   }
 
-  /** Whether the present code has ended this actor. As in XState, the children of one that has failed go on. */
+  /**
+   * Whether a change of the code has ended this actor, and so its children. If it had failed by itself, they go on, as
+   * in XState.
+   */
   #isCutOff(actor: Actor): boolean {
     return (
       this.ended.has(actor) && !this.#records.some(({ key, hasEnded }) => hasEnded && key === actor.sessionId)
@@ -345,7 +356,7 @@ class Fitting {
   ): void {
     const live = this.#live;
     const own = live.timers.filter((timer) => timer.from === from);
-    const rebound = reboundTimers(nodes, entered, own);
+    const rebound = rebindTimers(nodes, entered, own);
     if (rebound.size === 0) return;
     live.timers = live.timers.flatMap((timer) => {
       const id = timer.from === from ? rebound.get(timer.id ?? '') : undefined;
@@ -358,7 +369,7 @@ class Fitting {
  * Checks a state value of an operator. XState accepts many wrong ones, such as two siblings or a history state.
  * @returns it with parallel regions in the order of the machine. XState 5.33 takes their priority from the order of the keys
  */
-function checkedValue(node: AnyStateNode, value: unknown): unknown {
+function checkValue(node: AnyStateNode, value: unknown): unknown {
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
   const parts =
     typeof value === 'string' ? [[value, undefined] as const] : isObject ? Object.entries(value) : null;
@@ -374,7 +385,7 @@ function checkedValue(node: AnyStateNode, value: unknown): unknown {
   return Object.fromEntries(
     regions.map((name) => {
       const inner = given.get(name);
-      return [name, inner === undefined ? {} : checkedValue(node.states[name] as AnyStateNode, inner)];
+      return [name, inner === undefined ? {} : checkValue(node.states[name] as AnyStateNode, inner)];
     }),
   );
 }
@@ -390,8 +401,12 @@ function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
   }
 }
 
-/** @param mayForget a migration has run. It cannot change the history, so states that are gone are forgotten */
-function historyIn(machine: AnyStateMachine, { history }: MachineRecord, mayForget: boolean): object {
+/**
+ * Restores the history states of a machine.
+ * @param mayForget a migration has run. Migrations cannot edit history states, so entries for removed states are
+ * dropped
+ */
+function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayForget: boolean): object {
   if (history === undefined) return {};
   const entries = Object.entries(history).flatMap(([id, states]) => {
     const nodes = states.map((state) => xstate.stateById(machine, state));
@@ -405,21 +420,21 @@ function historyIn(machine: AnyStateMachine, { history }: MachineRecord, mayForg
   return Object.fromEntries(entries);
 }
 
-/** Starts the timers and invocations of a state that became active without a transition, unless earlier ones stand for them. */
+/** Starts the timers and invocations of a state that became active without a transition, unless they exist already. */
 function enter(live: LiveActor, actor: Actor, node: AnyStateNode): void {
   const { machine } = node;
   const args = { context: xstate.snapshotOf(actor).context, event: { type: 'xstate.init' }, self: actor };
-  const resultOf = (given: unknown) =>
+  const evaluate = (given: unknown) =>
     typeof given === 'function' ? given({ ...args, system: actor.system }) : given;
   for (const { eventType, delay } of node.after) {
     if (live.timers.some(({ id, from }) => id === eventType && from === live.keyOf(actor))) continue;
-    const ms = resultOf(typeof delay === 'string' ? machine.implementations.delays[delay] : delay);
+    const ms = evaluate(typeof delay === 'string' ? machine.implementations.delays[delay] : delay);
     live.schedule(actor, actor, { type: eventType }, ms, eventType);
   }
   for (const { id, src, systemId, input, onSnapshot } of node.invoke) {
-    const logic = live.types.logicOf(machine, String(src));
+    const logic = live.types.findLogic(machine, String(src));
     if (logic === undefined || childrenOf(actor)[id] !== undefined) continue;
-    const options = { id, src, systemId, input: resultOf(input), syncSnapshot: !!onSnapshot };
+    const options = { id, src, systemId, input: evaluate(input), syncSnapshot: !!onSnapshot };
     const child = xstate.createChild(actor, logic, options);
     childrenOf(actor)[id] = child;
     child.start();

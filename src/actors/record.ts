@@ -13,7 +13,7 @@ import { decodePlain } from './values.ts';
 /** The kinds of children that do work outside of steps. */
 export type InvocationKind = 'promise' | 'observable' | 'callback' | 'custom';
 
-/** What the actor itself and its child machines have besides state value and context. */
+/** What is stored for the actor and for each child machine, besides state value and context. */
 export type MachineRecord = {
   /** The `version` of the machine; left out without one. */
   readonly version?: string;
@@ -30,26 +30,26 @@ export type ChildRecord = MachineRecord & {
   readonly parent?: string;
   /** Its name in the `children` of its parent; left out if the parent no longer lists it. */
   readonly slot?: string;
-  /** The name of its logic: see `ActorTypes.logicOf`. */
+  /** The name of its logic: see `ActorTypes.findLogic`. */
   readonly src: string;
   readonly systemId?: string;
-  /** It belongs to the `invoke` of a state. */
+  /** The child was started by the `invoke` of a state, and not spawned. */
   readonly isInvoked?: true;
-  /** Its parent gets its snapshots. */
+  /** The child sends each of its snapshots to its parent. */
   readonly isSynced?: true;
-  /** It has ended, and takes no events. */
+  /** The child has ended, and takes no events. */
   readonly hasEnded?: true;
   /** The state value of a machine. */
   readonly value?: Json;
   readonly invocation?: Invocation;
 };
 
-/** The work of a child that has not ended. */
+/** The progress of an open invocation: a promise, callback or observable that runs outside of steps. */
 export type Invocation = {
   readonly kind: InvocationKind;
-  /** When the step began it, in milliseconds since 1970. */
+  /** When the step ran that invoked it, in milliseconds since 1970. */
   readonly sinceMs: number;
-  /** The ownership that has begun it, or has started it last. */
+  /** The epoch of the owner that invoked it, or that started its latest attempt. */
   readonly epoch: string;
   /** How often it was started, by any owner. */
   readonly attempts: number;
@@ -57,13 +57,13 @@ export type Invocation = {
   readonly isWaiting?: true | undefined;
   /** How many attempts were rejected or have timed out, and were retried. */
   readonly failures?: number | undefined;
-  /** The message of the latest of them. */
+  /** The error message of the latest failed attempt. */
   readonly error?: string | undefined;
   /** When its back-off ends, in milliseconds since 1970. */
   readonly retryMs?: number | undefined;
-  /** How many owners in a row have ended soon after they started it, before the latest attempt. */
+  /** How many owners in a row have crashed soon after they started it. The latest attempt is not counted yet. */
   readonly crashes?: number | undefined;
-  /** The span of the step that has begun it. */
+  /** The span of the step that invoked it. */
   readonly traceparent?: string | undefined;
 };
 
@@ -79,7 +79,7 @@ export type TimerRecord = {
   readonly from?: string;
   /** The address of the receiver; left out for the sender itself. */
   readonly to?: readonly string[];
-  /** A later timer has got the same id. XState then lets both fire, and can cancel only the later one. */
+  /** A later timer has the same id. As in XState, both fire, but only the later one can be cancelled. */
   readonly isShadowed?: true;
 };
 
@@ -95,7 +95,7 @@ export type Details = MachineRecord & {
   /** The stack of the error that has suspended it. */
   readonly stack?: string;
   readonly isPaused?: true;
-  /** `Data`, encoded. It lacks the context if the view has that exactly. */
+  /** The encoded `Data`. It leaves out the context if that is plain JSON, because the view has it then. */
   readonly data?: string;
 };
 
@@ -103,22 +103,22 @@ export type Details = MachineRecord & {
 export type Data = {
   context?: unknown;
   output?: unknown;
-  /** The snapshot of each child, without what its record has. */
+  /** The snapshot of each child, without the fields that are in its `ChildRecord`. */
   children?: { [field: string]: unknown }[];
   /** The event of each timer. */
   events?: unknown[];
 };
 
-export function viewOf(row: ActorRow): ActorView {
+export function parseView(row: ActorRow): ActorView {
   return JSON.parse(withoutTypes(row.view)) as ActorView;
 }
 
-export function detailsOf(row: ActorRow): Details {
+export function parseDetails(row: ActorRow): Details {
   return row.details === '' ? {} : (JSON.parse(row.details) as Details);
 }
 
-/** @param view the view as JSON */
-export function rowOf(view: string, details: Details): ActorRow {
+/** Builds a row, and derives the fields that stores index. @param view the view as JSON */
+export function buildRow(view: string, details: Details): ActorRow {
   const text = JSON.stringify(details);
   if (text === '{}') return { view, details: '', dueMs: null, needsRecovery: false };
   const isSuspended = details.suspended !== undefined;
@@ -138,7 +138,8 @@ export const DELETED_VIEW = viewText(null, 'stopped', 'null');
 
 /** The body of an answer: the index, the fields of a view, and one more field with its value as JSON. */
 export function answerText(index: number, view: string, field: string, value: string): string {
-  // Streams keep many of these texts. A joined string is one object, and a concatenated one is a tree of them.
+  // Streams buffer many of these texts. In V8, `join` makes one flat string, while `+` makes a tree that takes more
+  // memory.
   return ['{"index":', index, ',', view.slice(1, -1), ',"', field, '":', value, '}'].join('');
 }
 
@@ -155,18 +156,25 @@ function withStatus(view: string, status: string, output: string | null): string
 
 /** The row with the status `paused`. */
 export function pausedRow(row: ActorRow): ActorRow {
-  return rowOf(withStatus(row.view, 'paused', null), { ...detailsOf(row), isPaused: true });
+  return buildRow(withStatus(row.view, 'paused', null), { ...parseDetails(row), isPaused: true });
 }
 
 /**
  * What an operator needs to see why an actor is in its state, as JSON fields: see docs/http.md.
- * @param sinceMs when it got its state value; 0 if that is not known
+ * @param sinceMs when the actor entered its state value; 0 if that is not known
  */
-export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): string {
-  const { version = null, timers = [], children = [], suspended, stack = null, data = '' } = detailsOf(row);
-  // Other encodings run the user's code when they are read.
+export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): string {
+  const {
+    version = null,
+    timers = [],
+    children = [],
+    suspended,
+    stack = null,
+    data = '',
+  } = parseDetails(row);
+  // Read the timers' events only from plain JSON, because decoding other data can run the user's code.
   const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
-  const contexts = children.some(({ value }) => value !== undefined) ? childContextsOf(data) : [];
+  const contexts = children.some(({ value }) => value !== undefined) ? decodeChildContexts(data) : [];
   const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
   const { status } = headOf(row.view);
   return JSON.stringify({
@@ -189,19 +197,20 @@ export function explanationOf(row: ActorRow, sinceMs: number, nowMs: number): st
         ? []
         : { id, src, value, context: contexts[position], parent: idOf(parent), ended: hasEnded },
     ),
-    error: status === 'error' ? { message: suspended ?? viewOf(row).output, stack } : null,
+    error: status === 'error' ? { message: suspended ?? parseView(row).output, stack } : null,
   }).slice(1, -1);
 }
 
-/** How many values and characters of its children's contexts a read shows. */
+/** A read shows the contexts of an actor's children up to this total of values and characters. */
 const MAX_SHOWN = 100_000;
 
-/** The contexts of the first children, as plain JSON. */
-function childContextsOf(data: string): readonly Json[] {
+/** The contexts of the children as plain JSON, as many as fit into `MAX_SHOWN`. */
+function decodeChildContexts(data: string): readonly Json[] {
   const contexts: Json[] = [];
   let size = 0;
   for (const { context = null } of (decodePlain(data) as Data | undefined)?.children ?? []) {
-    // JSON repeats an object wherever it occurs, so it can be far longer than the stored text.
+    // Measure the context before converting it. JSON repeats a shared object wherever it occurs, so it can be far
+    // longer than the stored text.
     const values: unknown[] = [context];
     for (const value of values) {
       const isList = value instanceof Map || value instanceof Set;
@@ -228,9 +237,9 @@ export function restingStateOf(row: ActorRow | null): Resting {
 }
 
 /** The children whose work should run. A suspended or paused actor has none. */
-export function invocationsOf(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
+export function listInvocations(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
   if (row === null || !row.needsRecovery) return [];
-  const { children = [], suspended } = detailsOf(row);
+  const { children = [], suspended } = parseDetails(row);
   return suspended === undefined
     ? (children.filter(({ invocation }) => invocation !== undefined) as never)
     : [];
@@ -241,7 +250,7 @@ export function nameOf(type: string, id: string): string {
   return `${type.includes('/') || type.includes('%') ? type.replace(/[%/]/g, encodeURIComponent) : type}/${id}`;
 }
 
-export function partsOf(name: string): readonly [type: string, id: string] {
+export function splitName(name: string): readonly [type: string, id: string] {
   const cut = name.indexOf('/');
   const type = name.slice(0, cut);
   return [type.includes('%') ? type.replace(/%25|%2F/g, decodeURIComponent) : type, name.slice(cut + 1)];

@@ -11,7 +11,10 @@ import { UsageError } from '../util/usage.ts';
  */
 export type Schemas = {
   readonly input?: StandardSchemaV1;
-  /** One schema for all events, or one for each type that clients may send. The latter need not mention `type`. */
+  /**
+   * One schema for all events, or one for each type that clients may send. A schema for one type need not mention the
+   * field `type`.
+   */
   readonly events?: StandardSchemaV1 | { readonly [type: string]: StandardSchemaV1 };
 };
 
@@ -27,10 +30,11 @@ export function isSchema(value: unknown): value is StandardSchemaV1 {
 }
 
 /**
- * Null for a machine without a Standard Schema. Stately's editor writes JSON Schemas into the same field.
+ * Reads the schemas of a machine; null if it has no Standard Schema. That includes machines from Stately's editor,
+ * which writes JSON Schemas into the same field.
  * @throws UsageError when only some are Standard Schemas, so that a part would go unchecked
  */
-export function schemasOf(name: string, machine: AnyStateMachine): Schemas | null {
+export function readSchemas(name: string, machine: AnyStateMachine): Schemas | null {
   const { input, events } = (machine.schemas ?? {}) as Schemas;
   const ofEvents = isSchema(events)
     ? [['events', events] as const]
@@ -45,12 +49,12 @@ export function schemasOf(name: string, machine: AnyStateMachine): Schemas | nul
   );
 }
 
-export async function validated(schema: StandardSchemaV1, value: unknown): Promise<Validated> {
+export async function validate(schema: StandardSchemaV1, value: unknown): Promise<Validated> {
   let result: StandardSchemaV1.Result<unknown>;
   try {
     result = await schema['~standard'].validate(value);
   } catch (error) {
-    // Its message may have secrets, and the hook has not decided on this client yet.
+    // Show only the error's name. Its message may contain secrets, and the client is not authorized yet.
     const name = error instanceof Error ? error.name : 'an error';
     return { issues: [{ path: [], message: `its schema throws ${name} for this value` }] };
   }
@@ -62,7 +66,10 @@ export async function validated(schema: StandardSchemaV1, value: unknown): Promi
   return { issues };
 }
 
-/** The input of an actor that an event creates: `{ id }`, as its schema returns it. A step cannot wait for an async schema. */
+/**
+ * The input of an actor that an event creates: `{ id }`, as its schema returns it. An async schema is skipped, because
+ * a step cannot wait.
+ */
 export function implicitInput(schemas: Schemas | null | undefined, id: string): unknown {
   const result = schemas?.input?.['~standard'].validate({ id });
   if (result instanceof Promise) result.catch(() => {});
@@ -70,20 +77,20 @@ export function implicitInput(schemas: Schemas | null | undefined, id: string): 
   return { id };
 }
 
-export async function validatedEvent(
+export async function validateEvent(
   events: NonNullable<Schemas['events']>,
   event: AnyEventObject,
 ): Promise<Validated> {
-  if (isSchema(events)) return validated(events, event);
+  if (isSchema(events)) return validate(events, event);
   const { type, ...fields } = event;
   const schema = Object.hasOwn(events, type) ? events[type] : undefined;
   if (schema === undefined) {
     const message = `it is ${JSON.stringify(type.slice(0, 100))}; clients may send ${Object.keys(events).join(', ')}`;
     return { issues: [{ path: ['type'], message }] };
   }
-  // A strict schema without `type` would refuse the field, and one with `type` needs it.
-  let result = await validated(schema, fields);
-  if (result.issues?.some(({ path }) => path[0] === 'type')) result = await validated(schema, event);
+  // Try without the field `type` first, because a strict schema would refuse it. Try again if the schema requires it.
+  let result = await validate(schema, fields);
+  if (result.issues?.some(({ path }) => path[0] === 'type')) result = await validate(schema, event);
   if (result.issues !== undefined) return result;
   return { value: { ...{ type }, ...(result.value as object), ...{ type } } };
 }

@@ -2,7 +2,7 @@ import type { AnyActorLogic, AnyStateMachine } from 'xstate';
 import { isFields } from '../protocol/values.ts';
 import { DueQueue } from '../util/due-queue.ts';
 import { inWords, UsageError } from '../util/usage.ts';
-import { invocationKindOf } from './xstate-internals.ts';
+import { detectInvocationKind } from './xstate-internals.ts';
 
 /**
  * An entry of `meta.sources`: how a cluster runs the promises of one logic. Stock XState ignores it.
@@ -36,7 +36,7 @@ export type Source = SourceOptions & {
 /** The most promises that an owner runs at once, unless its node has another limit. */
 export const MAX_PROMISES = 1024;
 
-/** Node fires a longer timer at once. */
+/** The longest delay of a timer. Node would fire a longer one at once. */
 const LONGEST_MS = 2 ** 31 - 1;
 const isWhole = (value: unknown, min: number) => Number.isInteger(value) && (value as number) >= min;
 const DURATION = [
@@ -69,7 +69,7 @@ export function checkSources(
   if (!isFields(sources)) throw wrong('', sources, 'options by name, such as { charge: { retries: 3 } }');
   for (const [name, options] of Object.entries(sources)) {
     const promises = logics.flatMap(([one, logic]) =>
-      logic && invocationKindOf(logic) === 'promise' ? one : [],
+      logic && detectInvocationKind(logic) === 'promise' ? one : [],
     );
     if (!promises.includes(name)) {
       const known =
@@ -92,8 +92,11 @@ export function checkSources(
   }
 }
 
-/** The longest delay after so many failed attempts: exponential back-off. */
-export function backoffMsOf({ backoffMs = 1000, maxBackoffMs }: SourceOptions, failures: number): number {
+/** The longest delay before the next retry, given the number of failed attempts: exponential back-off. */
+export function computeBackoffMs(
+  { backoffMs = 1000, maxBackoffMs }: SourceOptions,
+  failures: number,
+): number {
   return Math.min(maxBackoffMs ?? Math.max(60_000, backoffMs), backoffMs * 2 ** (failures - 1));
 }
 
@@ -102,7 +105,7 @@ type Lane<T> = {
   readonly source: Source;
   running: number;
   readonly waiting: Set<T>;
-  /** Also has items that have left `waiting`. */
+  /** The waiting items, oldest first. Items that were removed from `waiting` stay here until they are skipped. */
   readonly order: DueQueue<T>;
 };
 
@@ -128,19 +131,19 @@ export class Slots<T extends { readonly source: Source }> {
 
   /** Takes a slot, if the source has room and none of its promises waits. */
   take(source: Source): boolean {
-    const lane = this.#laneOf(source);
+    const lane = this.#getLane(source);
     if (source.isPromise && (lane.waiting.size > 0 || !this.#hasRoom(lane))) return false;
     this.#count(lane, 1);
     return true;
   }
 
   release(source: Source): void {
-    this.#count(this.#laneOf(source), -1);
+    this.#count(this.#getLane(source), -1);
   }
 
-  /** @param sinceMs items of a source leave in the order of these times */
+  /** Adds an item that waits for a slot. @param sinceMs the item of a source with the earliest time gets the next slot */
   enqueue(item: T, sinceMs: number): void {
-    const lane = this.#laneOf(item.source);
+    const lane = this.#getLane(item.source);
     lane.waiting.add(item);
     lane.order.add(sinceMs, item);
     this.#turns.add(lane);
@@ -148,15 +151,15 @@ export class Slots<T extends { readonly source: Source }> {
 
   /** Removes an item for good, if it waits. */
   remove(item: T): void {
-    const lane = this.#laneOf(item.source);
+    const lane = this.#getLane(item.source);
     if (!lane.waiting.delete(item)) return;
     if (lane.waiting.size === 0) this.#turns.delete(lane);
     if (lane.order.size > 2 * lane.waiting.size) lane.order.retain((one) => lane.waiting.has(one));
   }
 
   /**
-   * Takes a slot for the next waiting item; undefined if none can start. Sources take turns, and of those that compete for
-   * slots, the one with the fewest goes first.
+   * Takes a slot for the next waiting item; undefined if none can start. Sources take turns. Among sources of promises,
+   * the one that holds the fewest slots goes first.
    * @param isReady whether the first item of a source may start now
    */
   next(isReady: (item: T) => boolean): T | undefined {
@@ -185,7 +188,7 @@ export class Slots<T extends { readonly source: Source }> {
     if (lane.source.isPromise) this.#free -= change;
   }
 
-  #laneOf(source: Source): Lane<T> {
+  #getLane(source: Source): Lane<T> {
     const lane = this.#lanes.get(source) ?? { source, running: 0, waiting: new Set(), order: new DueQueue() };
     this.#lanes.set(source, lane);
     return lane;

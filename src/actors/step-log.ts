@@ -6,8 +6,8 @@ import type { Cause, Edit, StepResult } from './step.ts';
 import { plainText } from './values.ts';
 
 /**
- * In `actorum sim` and `actorum test`, the cluster keeps every change with its cause. Clients do not see when timers and
- * invocations end. The step log gives the checker that order, so it needs no search.
+ * In `actorum sim` and `actorum test`, the cluster keeps every change with its cause in a step log. Clients cannot see
+ * when timers fire and invocations end. The step log gives the checker the order of all steps, so it need not search.
  */
 
 /** A committed change, with its `RecordedCause` as JSON. */
@@ -43,8 +43,8 @@ export function decodeStepLogEntry(text: string): StepLogEntry {
   return { index, change: decodeChange(op) as StepLogEntry['change'] };
 }
 
-/** @param before the row on which the step ran */
-export function recordedCause(
+/** Encodes a `RecordedCause` as JSON. @param before the row on which the step ran */
+export function encodeCause(
   cause: Cause | Edit,
   before: ActorRow | null,
   { event, failure }: StepResult,
@@ -57,9 +57,9 @@ export function recordedCause(
         : 'message' in cause
           ? cause.message.id
           : undefined;
-  return plainText({ type: cause.type, key, event, before: hashOf(before), failure: failure?.text });
+  return plainText({ type: cause.type, key, event, before: hashRow(before), failure: failure?.text });
 }
 
-export function hashOf(row: ActorRow | null): number {
+export function hashRow(row: ActorRow | null): number {
   return row === null ? 0 : hash(hash(0, row.view), row.details);
 }

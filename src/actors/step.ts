@@ -13,30 +13,30 @@ import { richText } from '../client/values.ts';
 import { bytesOfJson } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { createStepper } from '../runtime/step.ts';
-import { type ActorType, type ActorTypes, takenBy } from './actor-types.ts';
+import { type ActorType, type ActorTypes, listEventTypes } from './actor-types.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { isLater } from './migration.ts';
 import { load, MAX_ROW_LENGTH, type Replacement, save } from './persistence.ts';
 import {
-  detailsOf,
+  buildRow,
   failedView,
   type Invocation,
-  invocationsOf,
-  partsOf,
+  listInvocations,
+  parseDetails,
+  parseView,
   pausedRow,
   restingStateOf,
-  rowOf,
-  viewOf,
+  splitName,
 } from './record.ts';
-import { reasonOf, Unstorable } from './values.ts';
-import { activeNodes, isRunning, nodesOf, REJECTED, RESOLVED, snapshotOf } from './xstate-internals.ts';
+import { describeError, Unstorable } from './values.ts';
+import { activeNodes, isRunning, REJECTED, RESOLVED, resolveNodes, snapshotOf } from './xstate-internals.ts';
 
 /**
  * One step of a durable actor: a stored row and a cause give a new row. The owner, `actorum check` and the checker of
  * histories share this function. It keeps nothing between calls, so no step can depend on an actor that stayed in memory.
  */
 
-/** Why an actor takes a step. Events and inputs in texts are encoded by `values.ts`. */
+/** Why an actor takes a step. Each event or input that is a string here was encoded by `values.ts`. */
 export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'create'; readonly input?: string | undefined }
   | { readonly type: 'send'; readonly event: string }
@@ -56,17 +56,17 @@ export type Cause = { readonly traceparent?: string | undefined } & (
     }
 );
 
-/** Changes of a row that run no code of the user. */
+/** Jobs that the owner handles itself, without running the user's code. */
 export type Edit =
-  /** Fires the first timer, if it is due at this time. It then becomes the cause `timer`. */
+  /** If the actor's first timer is due at `untilMs`, the owner turns this into the cause `timer`. */
   | { readonly type: 'due'; readonly untilMs: number }
-  /** Deletes a finished actor, unless it has had a step after `index`. It then becomes the cause `remove`. */
+  /** If the actor has had no step after `index`, the owner turns this into the cause `remove`. */
   | { readonly type: 'expire'; readonly index: number }
   /** Records the attempts of invocations, by their keys. */
   | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
   | { readonly type: 'suspend'; readonly reason: string };
 
-/** What a step has led to. It is empty for a cause that no longer concerns the actor. */
+/** The result of a step. It is empty if the cause is out of date, such as the result of an invocation that was stopped. */
 export type StepResult = {
   /** Null deletes the actor. Left out if it stays as it is. */
   row?: ActorRow | null;
@@ -75,23 +75,26 @@ export type StepResult = {
   sent?: readonly OutboxMessage[];
   /** The error for the client. */
   refusal?: Extract<Outcome, { type: 'error' }>;
-  /** The message stays in the outbox. */
+  /** The actor cannot take the message now, so the message stays in the outbox. */
   isHeld?: true;
   /** What has gone wrong, for the log. */
   failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
   /** Events for running callbacks, by their keys. */
   forCallbacks?: LiveActor['forCallbacks'];
-  /** The copy in which the step has run, if the actor had invocations before it. */
+  /**
+   * The copy of the actor in which the step ran. It is kept only if the actor had open invocations, which may observe
+   * it.
+   */
   live?: LiveActor | undefined;
   /** The event that the machine got. */
   event?: AnyEventObject | undefined;
-  /** The state value in which the actor has ignored that event. */
+  /** The state value in which the actor has ignored `event`. */
   ignoredIn?: Json;
-  /** The states in which a child has got that event. */
+  /** The active states of the child that received `event`, if the event was for a child. */
   childStates?: readonly AnyStateNode[] | undefined;
 };
 
-/** The end of the user's code, as an event of the chart. */
+/** The result of running the user's machine. `ended` is the event that reports it to the chart `durable-actor`. */
 type MachineRun = Pick<
   StepResult,
   'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'ignoredIn' | 'childStates'
@@ -120,9 +123,9 @@ export function step(
   context: StepContext,
   fault: string | null = null,
 ): StepResult {
-  const type = types.get(partsOf(name)[0]);
-  if (type === undefined) return withoutType(name, cause);
-  // The child has ended with its deleted actor. A late answer to it creates no new one.
+  const type = types.get(splitName(name)[0]);
+  if (type === undefined) return refuseUnknownType(name, cause);
+  // The message is for a child of a deleted actor. Drop it, or it would create the actor again.
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
   const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
@@ -130,7 +133,7 @@ export function step(
     isExplicit,
     step: null,
   });
-  const isOutdated = () => row !== null && isLater(type.version, detailsOf(row).version ?? '');
+  const isOutdated = () => row !== null && isLater(type.version, parseDetails(row).version ?? '');
   let { snapshot, effects } = stepper.step(
     before,
     cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
@@ -151,10 +154,10 @@ export function step(
     else if (effect.type === 'hold') result.isHeld = true;
     else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
     else if (effect.type === 'suspend')
-      Object.assign(result, suspended(row as ActorRow, ran?.failure?.text ?? '', ran?.failure?.stack));
+      Object.assign(result, suspend(row as ActorRow, ran?.failure?.text ?? '', ran?.failure?.stack));
     else if (effect.type === 'pause')
       Object.assign(result, { row: pausedRow(result.row ?? (row as ActorRow)), emitted: '[]' });
-    else if (effect.type === 'refuse') result.refusal = refusalOf(type, name, row, cause.type, ran);
+    else if (effect.type === 'refuse') result.refusal = buildRefusal(type, name, row, cause.type, ran);
   }
   return result;
 }
@@ -167,23 +170,23 @@ function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: M
   result.live = live;
 }
 
-/** The actor as it was, with the status `error`. */
-function suspended(row: ActorRow, reason: string, stack?: string): Pick<StepResult, 'row' | 'emitted'> {
+/** Keeps the state of the actor, and sets its status to `error`. */
+function suspend(row: ActorRow, reason: string, stack?: string): Pick<StepResult, 'row' | 'emitted'> {
   const details = {
-    ...detailsOf(row),
+    ...parseDetails(row),
     suspended: reason,
     ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }),
   };
-  return { row: rowOf(failedView(row.view, reason), details), emitted: '[]' };
+  return { row: buildRow(failedView(row.view, reason), details), emitted: '[]' };
 }
 
-/** An actor in messages: `order o-17`. */
-export function titleOf(name: string): string {
-  return partsOf(name).join(' ');
+/** The name of an actor as errors and logs show it: `order o-17`. */
+export function formatName(name: string): string {
+  return splitName(name).join(' ');
 }
 
-function withoutType(name: string, cause: Cause): StepResult {
-  const text = `${titleOf(name)} cannot be read: the process that runs it has no machine "${partsOf(name)[0]}"; start it with that machine`;
+function refuseUnknownType(name: string, cause: Cause): StepResult {
+  const text = `${formatName(name)} cannot be read: the process that runs it has no machine "${splitName(name)[0]}"; start it with that machine`;
   const failure = { text, isUnreadable: true };
   if (cause.type === 'message') return { failure, isHeld: true };
   return { failure, refusal: { type: 'error', code: ERROR.keyDoesNotExist, text } };
@@ -192,7 +195,10 @@ function withoutType(name: string, cause: Cause): StepResult {
 const IGNORED = { type: 'step.ignored' } as const;
 const MAX_REASON_LENGTH = 2000;
 const MAX_STACK_LENGTH = 8000;
-/** HTTP could neither read nor delete an actor with a longer id. */
+/**
+ * The longest id to which an actor can send. The HTTP interface could neither read nor delete an actor with a longer
+ * one.
+ */
 const MAX_ID_BYTES = 1024;
 /** A step must fit into one message between nodes, together with the event in its history. */
 const MAX_STEP_BYTES = 12_100_000;
@@ -217,9 +223,10 @@ function runMachine(
     if (fault !== null) throw new Error(fault);
     let row = stored;
     if (row === null) {
-      // The first event meets the stored state. Otherwise it could change a context that the machine gives to all actors.
+      // Save the new actor, and load it again for its first event. Otherwise that event could mutate the initial
+      // context object, which all actors of the machine share.
       const first = begin({ ...context, token: context.token && `${context.token}c` });
-      first.create(inputOf(first, cause));
+      first.create(resolveInput(first, cause));
       row = save(first);
     }
     if (cause.type !== 'create') {
@@ -228,13 +235,14 @@ function runMachine(
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
       isReading = replacement === undefined;
       const hasMigrated = load(live, row, replacement);
-      // The sender may have a class that this code lacks.
+      // A message that cannot be decoded is held, and does not fail the actor: its sender may run code that has a new
+      // class.
       isReading = cause.type === 'message';
-      const delivery = deliveryOf(live, cause);
+      const delivery = prepareDelivery(live, cause);
       isReading = false;
       event = delivery?.event;
       if (cause.type === 'message' && cause.message.child !== undefined) {
-        const child = live.actorOf(cause.message.child);
+        const child = live.findActor(cause.message.child);
         childStates = child && activeNodes(snapshotOf(child));
       }
       const isResumed = resting === 'suspended' || resting === 'paused';
@@ -257,7 +265,7 @@ function runMachine(
       event,
       childStates,
       emitted: emitted.length === 0 ? '[]' : `[${emitted.map(richText)}]`,
-      sent: messagesOf(instances, context),
+      sent: buildMessages(instances, context),
       forCallbacks: both((live) => live.forCallbacks),
       live: stored?.needsRecovery ? last : undefined,
     };
@@ -266,9 +274,9 @@ function runMachine(
     instances.length = 0;
     return ran;
   } catch (error) {
-    const on = hasType(event) && cause.type !== 'invocation' ? event.type : nameOfCause(stored, cause);
+    const on = hasType(event) && cause.type !== 'invocation' ? event.type : describeCause(stored, cause);
     const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
-    const text = `${titleOf(name)} ${what}: ${reasonOf(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
+    const text = `${formatName(name)} ${what}: ${describeError(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
     const isOwn = isReading || fault !== null || error instanceof Unstorable;
     const stack =
       !isOwn && error instanceof Error && typeof error.stack === 'string' ? error.stack : undefined;
@@ -279,13 +287,13 @@ function runMachine(
   }
 }
 
-function inputOf({ types, type, name }: LiveActor, cause: Cause): unknown {
+function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
   if (cause.type === 'create' && cause.input !== undefined) return types.codec.decode(cause.input);
   return types.environment.defaultInput(name, type.schemas);
 }
 
-/** The event of a cause. `run` gives it to the actor, and returns whether the result counts. Null for a cause without one. */
-function deliveryOf(
+/** Finds the event for a cause; null if there is none. `run` delivers it, and returns whether the step must be saved. */
+function prepareDelivery(
   live: LiveActor,
   cause: Cause,
 ): { readonly event: AnyEventObject; run(): boolean } | null {
@@ -302,7 +310,7 @@ function deliveryOf(
   }
   if (cause.type === 'invocation') {
     const { from, to, event } = cause;
-    const source = live.actorOf(from ?? undefined);
+    const source = live.findActor(from ?? undefined);
     if (source === undefined || !isRunning(source)) return null;
     return {
       event,
@@ -317,14 +325,19 @@ function deliveryOf(
   return { event, run: () => live.deliver(to, event) };
 }
 
-/** After a suspension or a pause, the invocations start again under their keys. @param starts 0 if they go on waiting */
+/**
+ * Restarts the invocations of a suspended or paused actor, under their old keys.
+ * @param starts how many attempts to add: 0 if the actor stays paused
+ */
 function restartInvocations(
   live: LiveActor,
   row: ActorRow,
   { epoch, traceparent }: StepContext,
   starts: 0 | 1,
 ): void {
-  const earlier = new Map(detailsOf(row).children?.map(({ key, invocation }) => [key, invocation?.attempts]));
+  const earlier = new Map(
+    parseDetails(row).children?.map(({ key, invocation }) => [key, invocation?.attempts]),
+  );
   for (const [{ sessionId }, child] of live.children) {
     if (child.invocation === undefined) continue;
     const { kind, sinceMs } = child.invocation;
@@ -338,7 +351,7 @@ function restartInvocations(
   }
 }
 
-function messagesOf(
+function buildMessages(
   instances: readonly LiveActor[],
   { token, traceparent }: StepContext,
 ): readonly OutboxMessage[] {
@@ -346,9 +359,9 @@ function messagesOf(
   return instances
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
     .map(([live, [to, child], event], position) => {
-      // The receiver would fail on it at each retry.
+      // Fail the sender now. Otherwise the receiver would fail on this event at each retry.
       if (!hasType(event)) throw new Unstorable(`its event for ${to} has no type`);
-      if (new TextEncoder().encode(partsOf(to)[1]).length > MAX_ID_BYTES)
+      if (new TextEncoder().encode(splitName(to)[1]).length > MAX_ID_BYTES)
         throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
       return {
         id: `${token}.${position}`,
@@ -361,16 +374,16 @@ function messagesOf(
     });
 }
 
-/** The user's code can send any value as an event. */
+/** Whether a value is an event. The user's code can send any value. */
 function hasType(event: unknown): event is AnyEventObject {
   return typeof (event as Partial<AnyEventObject> | null | undefined)?.type === 'string';
 }
 
-function nameOfCause(row: ActorRow | null, cause: Cause): string {
+function describeCause(row: ActorRow | null, cause: Cause): string {
   if (cause.type === 'invocation') {
     if (!hasType(cause.event)) return 'an event without a type';
     const { type } = cause.event;
-    const promise = invocationsOf(row).find(({ key }) => key === cause.from);
+    const promise = listInvocations(row).find(({ key }) => key === cause.from);
     if (promise === undefined || (type !== RESOLVED && type !== REJECTED)) return type;
     // XState numbers an `invoke` without an id, as in `0.order.charging`.
     const name = /^\d+\./.test(promise.id) && !promise.src.startsWith('xstate.') ? promise.src : promise.id;
@@ -383,21 +396,21 @@ function nameOfCause(row: ActorRow | null, cause: Cause): string {
   );
 }
 
-function refusalOf(
+function buildRefusal(
   type: ActorType,
   name: string,
   row: ActorRow | null,
   cause: CauseType,
   ran: MachineRun | null,
 ): Extract<Outcome, { type: 'error' }> {
-  const title = titleOf(name);
+  const title = formatName(name);
   const shown = row ?? ran?.row;
   if (shown == null && ran === null) {
     const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
     return { type: 'error', code: ERROR.keyDoesNotExist, text: `${title} does not exist${advice}` };
   }
   const { value = null, status = 'error' } = shown == null ? {} : headOf(shown.view);
-  const takes = status === 'active' && !ran?.failure?.isUnreadable ? takenBy(type.machine, value) : [];
+  const takes = status === 'active' && !ran?.failure?.isUnreadable ? listEventTypes(type.machine, value) : [];
   const refused = (text: string) =>
     ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
   if (ran?.failure !== undefined) return refused(ran.failure.text);
@@ -408,7 +421,7 @@ function refusalOf(
     return refused(`${title} is done, so there is nothing to ${cause}`);
   if (status === 'error')
     return refused(
-      `${viewOf(shown as ActorRow).output}. It is suspended until it is retried, replaced or deleted`,
+      `${parseView(shown as ActorRow).output}. It is suspended until it is retried, replaced or deleted`,
     );
   if (cause === 'fire') return refused(`${title} has no such timer; it may have fired or been cancelled`);
   const event = String(ran?.event?.type);
@@ -425,22 +438,22 @@ function refusalOf(
 export type Shown = {
   readonly row: ActorRow;
   readonly takes: readonly string[];
-  /** Why the code cannot read it. */
+  /** Why this code cannot read the actor; left out if it can. */
   readonly fault?: string;
 };
 
 /** Shows an actor without running the user's code; null if the row has another version, or an unknown state. */
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
-  const type = types.get(partsOf(name)[0]);
+  const type = types.get(splitName(name)[0]);
   const { value, status } = headOf(row.view);
-  if (type === undefined || (detailsOf(row).version ?? '') !== type.version) return null;
-  if (nodesOf(type.machine, value) === null) return null;
-  return { row, takes: status === 'active' ? takenBy(type.machine, value) : [] };
+  if (type === undefined || (parseDetails(row).version ?? '') !== type.version) return null;
+  if (resolveNodes(type.machine, value) === null) return null;
+  return { row, takes: status === 'active' ? listEventTypes(type.machine, value) : [] };
 }
 
 /** Shows an actor after its migrations. If the code cannot read it, it has the status `error` and the reason. Nothing is stored. */
 export function show(types: ActorTypes, name: string, row: ActorRow, context: StepContext): Shown {
-  const type = types.get(partsOf(name)[0]);
+  const type = types.get(splitName(name)[0]);
   if (type === undefined) return { row, takes: [] };
   const live = new LiveActor(types, type, name, context);
   try {
@@ -448,26 +461,26 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
     const migrated = load(live, row) ? save(live) : row;
     const shown = isHalted ? row : migrated;
     const { value, status } = headOf(shown.view);
-    return { row: shown, takes: status === 'active' ? takenBy(type.machine, value) : [] };
+    return { row: shown, takes: status === 'active' ? listEventTypes(type.machine, value) : [] };
   } catch (error) {
-    return unreadable(row, `${titleOf(name)} cannot be read by this code: ${reasonOf(error)}`);
+    return showUnreadable(row, `${formatName(name)} cannot be read by this code: ${describeError(error)}`);
   } finally {
     live.phase = 'discarded';
   }
 }
 
 /** Shows an actor that the code cannot read. */
-export function unreadable(row: ActorRow, reason: string): Shown {
+export function showUnreadable(row: ActorRow, reason: string): Shown {
   return { row: { ...row, view: failedView(row.view, reason) }, takes: [], fault: reason };
 }
 
-/** Carries out an edit. A suspended or paused actor stays as it is. */
-export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
-  const details = detailsOf(row);
+/** Applies an `Edit` to a row. A suspended or paused actor stays as it is. */
+export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
+  const details = parseDetails(row);
   if (details.suspended !== undefined || details.isPaused) return {};
   if (edit.type === 'suspend') {
     const failure = { text: edit.reason, isUnreadable: false };
-    return row.needsRecovery ? { ...suspended(row, edit.reason), failure } : {};
+    return row.needsRecovery ? { ...suspend(row, edit.reason), failure } : {};
   }
   const { children = [] } = details;
   const counted = children.map((child) => {
@@ -475,16 +488,17 @@ export function edited(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expir
     return invocation === undefined ? child : { ...child, invocation };
   });
   if (counted.every((child, position) => child === children[position])) return {};
-  return { row: rowOf(row.view, { ...details, children: counted }) };
+  return { row: buildRow(row.view, { ...details, children: counted }) };
 }
 
-/** @throws Unstorable if no follower could receive the step */
+/** @throws Unstorable if the step is too large for a message between nodes */
 function checkSize(row: ActorRow, { emitted = '', sent = [] }: MachineRun): void {
   let length = emitted.length;
   for (const { from, to, event } of sent) length += 200 + from.length + to.length + event.length;
   if (length > MAX_ROW_LENGTH)
     throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
-  // A character takes at most three bytes, also with its escape.
+  // Skip the exact count for small steps. A character of these texts takes at most three bytes, even when it is
+  // escaped.
   if (3 * (length + row.view.length + row.details.length) <= MAX_STEP_BYTES) return;
   if (bytesOfJson([encodeRow(row), emitted, sent]) > MAX_STEP_BYTES)
     throw new Unstorable('its state and the events that it sends and emits have more than 12 MB together');

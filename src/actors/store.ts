@@ -3,24 +3,28 @@ import type { IdempotencyKey } from '../../machines/operations.ts';
 import type { StoredResult } from '../protocol/idempotency.ts';
 
 /**
- * Where an owner keeps its actors. One object serves one ownership: a term of a Raft leader, or a session of a worker on
- * PostgreSQL. It shows everything that earlier owners have committed. When the ownership ends, it calls back no more.
+ * Where an owner keeps its actors. One object serves one ownership: a term of a Raft leader, or a session of a worker
+ * on PostgreSQL. Its reads include everything that earlier owners have committed. It stops calling back when the
+ * ownership ends.
  *
- * The callbacks of each method keep the order of the calls. Those of reads may come before the method returns.
+ * Each method calls back in the order in which it was called. A read may call back before the method returns.
  */
 export type ActorStore = {
-  /** Differs from that of every other ownership of this actor, also in other clusters. */
+  /** The epoch under which this actor is owned. No other ownership of the actor has the same, even in another cluster. */
   epochOf(name: string): string;
-  /** Left out if the owner has all actors. Otherwise all messages reach it through `scan`, also those that it has sent. */
+  /** Present if this owner has only a share of the actors. It then receives all messages through `scan`, even its own. */
   readonly share?: {
     /** Whether the owner may begin work for this actor. */
     holds(name: string): boolean;
-    /** The owner has no job and no uncommitted change of this actor any more. */
+    /** Tells the store that the owner has finished all jobs of this actor. */
     forget(name: string): void;
     /** Whether too many messages wait for an actor of another owner. */
     isFull(name: string): boolean;
   };
-  /** Reads an actor, and the idempotency record of a request for it. The owner uses the row only if it has none itself. */
+  /**
+   * Reads an actor, and the idempotency record of a request for it. The owner ignores the row if it has a newer,
+   * uncommitted one.
+   */
   load(name: string, idempotencyKey: IdempotencyKey | null, done: (loaded: Loaded) => void): void;
   /**
    * Commits changes in order. The commit is fenced: a change counts only if this ownership still holds, and only if all
@@ -34,7 +38,8 @@ export type ActorStore = {
    */
   scan(done: (names: readonly string[], outbox: readonly OutboxMessage[]) => void): void;
   /**
-   * Finds at most `limit` actors with a timer that is due at `nowMs`. It names an actor once, until its row is written again.
+   * Finds at most `limit` actors with a timer that is due at `nowMs`. It reports an actor only once, until that actor's
+   * row is written again.
    * @param done also gets the time of the next timer; null without one
    */
   dueTimers(
@@ -54,8 +59,11 @@ export type ActorStore = {
 export type Loaded = {
   /** Null if the actor does not exist. */
   readonly row: ActorRow | null;
-  /** The index of its latest step; 0 if it does not exist. */
+  /** The index of the actor's latest step; 0 if it does not exist. */
   readonly index: number;
-  /** The first result of the request. `expired`: its client has declared it answered. Null for a new request. */
+  /**
+   * The stored result, if the request is a retry; `expired` if its client has acknowledged the answer; null if it is
+   * new.
+   */
   readonly storedResult: StoredResult | 'expired' | null;
 };

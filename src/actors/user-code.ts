@@ -7,23 +7,26 @@ import { runInThisContext } from 'node:vm';
 import { monotonicMs } from '../host/clock.ts';
 import type { Sandbox } from './ports.ts';
 
-/** A batch begins no step after this time, so that the node can send heartbeats and serve keys in between. */
+/** A batch starts no further step after this time, so that the node can send heartbeats and serve keys between batches. */
 const BATCH_MS = 10;
 /** The folder with the code of this package: `dist/` or `src/`. */
 const OWN_CODE = dirname(fileURLToPath(import.meta.url)).replace(/(?<=[/\\]src)[/\\]actors$/, '');
 
-/** The actor whose code has begun the present call or promise, and the log of its node. */
+/** The actor whose code has started the present call or promise, and the function that logs its uncaught errors. */
 type Blamed = { readonly actor: string; readonly warn: (actor: string | null, text: string) => void };
 
 const blame = new AsyncLocalStorage<Blamed | undefined>();
-/** The open sandboxes. The value is the log of one that also takes errors without an actor. */
+/** The open sandboxes. One that owns the process has a function that logs uncaught errors of no known actor. */
 const open = new Map<object, Blamed['warn'] | null>();
 
 export type SandboxOptions = {
   readonly deadlineMs: number;
   /** Takes an exception or a rejection that no code has handled. The actor is null if it is not known. */
   readonly warn: Blamed['warn'];
-  /** The process runs nothing but this node and the user's modules. Otherwise errors without an actor are the program's. */
+  /**
+   * The process runs nothing but this node and the user's modules. If false, uncaught errors of no known actor are left
+   * to the application.
+   */
   readonly ownsProcess: boolean;
 };
 
@@ -71,7 +74,8 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
       entry.run = null;
       if (ended?.errors.length) throw ended.errors[0];
       if (ended !== null) return 'in time';
-      // The interrupted call could not give the blame back.
+      // The interruption has skipped the end of `blame.run`. Reset the context, or later errors would be logged for
+      // that actor.
       blame.enterWith(undefined);
       const { user, system } = process.cpuUsage(cpu.usage);
       return (user + system) / 1000 < deadlineMs / 2 ? 'stalled' : 'overdue';
@@ -99,12 +103,15 @@ function onUncaught(error: unknown, origin: string): void {
     if (warn && !isOwn(String(stack))) return warn(null, text);
     if (!warn && process.listenerCount('uncaughtException') > 1) return;
   }
-  // As Node does without a listener.
+  // Print the error and exit, as Node does without a listener.
   process.stderr.write(`${inspect(error)}\n`);
   process.exit(1);
 }
 
-/** Whether this package has thrown an error, or has called the library that threw it. Frames below the user's do not count. */
+/**
+ * Whether this package has thrown an error, or has called the library that threw it. The topmost frame outside Node and
+ * libraries decides.
+ */
 function isOwn(stack: string): boolean {
   const frames = stack.match(/^ +at .*[/\\].*/gm) ?? [];
   const first = frames.find((frame) => frame.includes(OWN_CODE) || !/[( ]node:|node_modules/.test(frame));

@@ -11,7 +11,8 @@ type Class = abstract new (...args: never[]) => object;
 type Fields = { [name: string]: unknown };
 
 /**
- * An entry of `meta.classes`. A class alone is stored by its own fields. One with other state needs `encode` and `decode`.
+ * An entry of `meta.classes`. With only a class, an instance is stored as its own fields. A class with other state,
+ * such as private fields, needs `encode` and `decode`.
  *
  * @example
  * meta: { classes: { Point, Money: { class: Money, encode: (m) => m.cents, decode: (cents) => new Money(cents) } } }
@@ -30,7 +31,10 @@ export type Refs = {
 /** A value cannot be stored. The message names its path. */
 export class Unstorable extends Error {}
 
-/** A function for the user's code that throws. The stack begins at its caller, so a stray error does not count as the node's. */
+/**
+ * Creates a function that always throws, for the user's code to call. The stack begins at the caller, so an uncaught
+ * error is attributed to the user's code and does not end the node.
+ */
 export function refusing(create: () => Error): () => never {
   return function refuse() {
     const error = create();
@@ -39,7 +43,7 @@ export function refusing(create: () => Error): () => never {
   };
 }
 
-/** Begins each text that is no JSON. */
+/** The prefix of a text that is encoded with devalue, and not as JSON. */
 const RICH = '#';
 const ERRORS = {
   Error,
@@ -51,10 +55,13 @@ const ERRORS = {
   TypeError,
   URIError,
 };
-/** devalue stores these by their content. It would drop a subclass, and fields that were added. */
+/** devalue stores only the content of these classes. It would silently drop a subclass, and any added field. */
 const CONTAINERS: readonly Class[] = [Array, Map, Set, Date, RegExp, URL];
 
-/** Stands for a value that devalue would change. devalue refuses it, and reports the path. */
+/**
+ * Replaces a value that devalue would not keep exactly. devalue cannot encode this class, so it throws with the value's
+ * path.
+ */
 class Refused {
   readonly what: string;
 
@@ -89,7 +96,7 @@ export class Codec {
   }
 
   /**
-   * @param pathOf names a place in the value for an error, given its path such as `.items[2]`
+   * @param pathOf turns a path such as `.items[2]` into the words for an error message
    * @throws Unstorable for a function, a symbol, a promise, or an instance of a class that is not registered
    */
   encode(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
@@ -102,26 +109,26 @@ export class Codec {
         Instance: objects((one) => this.#reduce(one)),
         Buffer: objects((one) => isBuffer(one) && [one.toString('base64')]),
         Entries: objects((one) => isPlain(one) && Object.hasOwn(one, '__proto__') && Object.entries(one)),
-        Refused: objects(refusalOf),
+        Refused: objects(checkContainer),
       });
       return RICH + text;
     } catch (error) {
       if (!(error instanceof DevalueError)) throw error;
-      throw new Unstorable(`${pathOf(error.path)} cannot be stored: ${adviceFor(error.value)}`);
+      throw new Unstorable(`${pathOf(error.path)} cannot be stored: ${explainRefusal(error.value)}`);
     }
   }
 
   /** @throws Error when the text has an instance of a class that is not registered */
   decode(text: string, refs?: Refs): unknown {
     if (!text.startsWith(RICH)) return JSON.parse(text);
-    // An object may be part of its own fields, which are then incomplete. So it gets them again at the end.
+    // In a cycle, an object is revived before its fields are complete. So each object is filled again at the end.
     const revived = new Map<object, { readonly object: object; fill(): void }>();
     const reviving =
       <Data extends object>(create: (data: Data) => object, fill: (object: object, data: Data) => void) =>
       (data: Data) => {
         const object = revived.get(data)?.object ?? create(data);
         revived.set(data, { object, fill: () => fill(object, data) });
-        // The `decode` of a class around it reads the fields at once.
+        // Fill it now, too, because the `decode` of an enclosing class reads the fields at once.
         fill(object, data);
         return object;
       };
@@ -153,7 +160,7 @@ export class Codec {
     const inherited = isError ? ['name', 'message', 'code'].filter((name) => name in value) : [];
     const names = [...new Set([...Object.getOwnPropertyNames(value), ...inherited])];
     const $hidden = names.filter((name) => !Object.prototype.propertyIsEnumerable.call(value, name));
-    // A second `$` keeps the fields of the user apart from ours.
+    // Escape the user's fields that begin with `$`, so that they cannot collide with `$class` and `$hidden`.
     const fields = names.map((name) => [name.startsWith('$') ? `$${name}` : name, (value as Fields)[name]]);
     return { $class, $hidden, ...Object.fromEntries(fields) };
   }
@@ -169,7 +176,7 @@ export class Codec {
 
 /**
  * Decodes a text for display, and runs no code of the user. An instance becomes its fields, and a ref its address.
- * @returns undefined if the text cannot be read so
+ * @returns undefined if the text cannot be decoded that way
  */
 export function decodePlain(text: string): unknown {
   if (!text.startsWith(RICH)) return JSON.parse(text);
@@ -208,17 +215,17 @@ function hasOnlyPublicFields(given: Class): boolean {
   return true;
 }
 
-function refusalOf(value: object): Refused | null {
+function checkContainer(value: object): Refused | null {
   const container = CONTAINERS.find((one) => value instanceof one);
   if (container === undefined) return null;
-  if (Object.getPrototypeOf(value) !== container.prototype) return new Refused(adviceFor(value));
+  if (Object.getPrototypeOf(value) !== container.prototype) return new Refused(explainRefusal(value));
   const added = Object.keys(value).find((name) => container !== Array || !/^\d+$/.test(name));
   return added === undefined
     ? null
     : new Refused(`this ${container.name} has the field "${added}"; keep that beside it`);
 }
 
-function adviceFor(value: unknown): string {
+function explainRefusal(value: unknown): string {
   if (value instanceof Refused) return value.what;
   if (typeof value !== 'object' || value === null) return `it is a ${typeof value}; keep data in its place`;
   if (typeof (value as Fields).then === 'function') return 'it is a promise; invoke it, and keep its output';
@@ -255,7 +262,7 @@ export function isJson(value: unknown, seen: Set<object> = new Set()): value is 
 }
 
 /** The message of whatever was thrown. */
-export function reasonOf(error: unknown): string {
+export function describeError(error: unknown): string {
   try {
     const { message } = (error ?? {}) as { readonly message?: unknown };
     if (typeof message === 'string') return message;

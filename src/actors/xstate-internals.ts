@@ -11,9 +11,9 @@ import type { Json } from '../../machines/json.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';
 
 /**
- * Every use of XState's internals by durable actors. XState does the semantics; these functions replace its timers, the
- * start of its promises, and its persistence. `test/actors/` runs them with the oldest and the newest supported version.
- * Machines bring their own copy of XState, so nothing here uses `instanceof`.
+ * Every use of XState's internals by durable actors. XState runs the machines; these functions replace its timers, the
+ * start of its promises, and its persistence. `test/actors/` runs them with the oldest and the newest supported
+ * version. Machines bring their own copy of XState, so nothing here uses `instanceof`.
  */
 
 /** The snapshot of any logic. */
@@ -49,7 +49,7 @@ type Inspected = {
   readonly _transitions?: readonly { readonly target?: unknown; readonly actions: readonly unknown[] }[];
 };
 
-/** What replaces the parts of an XState system that leave the process. */
+/** The hooks through which a step takes over the timers, messages and logs of an XState system. */
 export type SystemHost = {
   /** An actor was created. It has not computed its first snapshot yet. */
   onActor(actor: Actor): void;
@@ -61,7 +61,7 @@ export type SystemHost = {
   schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void;
   /** @param id undefined cancels all timers of the actor */
   cancel(source: Actor, id?: string): void;
-  /** Finds an actor that has no `systemId` in this system. */
+  /** The fallback of `system.get`, for an id that is not registered in this system. */
   find(systemId: string): unknown;
   log(...parts: unknown[]): void;
 };
@@ -79,7 +79,7 @@ type System = {
 const RUNNING = 1;
 const STOPPED = 2;
 const WAITING: Snapshot = { status: 'active' };
-/** The logic of an actor that gets its real one later. */
+/** A placeholder logic, for an actor whose real logic is set later. */
 const BLANK = { getInitialSnapshot: () => WAITING } as unknown as AnyActorLogic;
 
 /** Creates the root of a new system. It has no logic yet. */
@@ -88,7 +88,8 @@ export function createRoot(name: string, host: SystemHost): Actor {
   identify(root, name, name);
   const { system } = root;
   const { get } = system;
-  // Functions that are assigned one by one would keep each step alive, as in `openSandbox`.
+  // Assign all functions at once. V8 puts a function literal that is assigned to a property into the old generation,
+  // which would keep the whole step in memory until a major collection (see `openSandbox`).
   const replaced: Partial<System> = {
     host,
     get: (systemId) => get(systemId) ?? host.find(systemId),
@@ -168,22 +169,23 @@ export function markEnded(actor: Actor): void {
 
 /** Puts an event into the mailbox of an actor, which handles it at once unless it is busy. */
 export function post(actor: Actor, event: AnyEventObject): void {
-  // The development build would warn on the console, and some versions fail on events that are no JSON.
+  // Skip a stopped actor. XState's development build would log a warning, and some versions throw if the event is not
+  // JSON.
   if (actor._processingStatus !== STOPPED) actor._send(event);
 }
 
-/** The snapshot itself, also if `getSnapshot` was replaced. */
+/** The actor's own snapshot, even if `CommittedRefs` has replaced `getSnapshot`. */
 export function snapshotOf(actor: Actor): Snapshot {
   return actor._snapshot;
 }
 
 /** Gives a blank actor its logic and its snapshot. */
-export function assume(actor: Actor, logic: AnyActorLogic, snapshot: Snapshot): void {
+export function setLogic(actor: Actor, logic: AnyActorLogic, snapshot: Snapshot): void {
   actor.logic = logic;
   actor._snapshot = snapshot;
 }
 
-/** Gives a blank actor its logic and the first snapshot of that. */
+/** Gives a blank actor its logic, and computes its initial snapshot. */
 export function initialize(actor: Actor, logic: AnyActorLogic, input: unknown): void {
   actor.options.input = input;
   Object.assign(actor, { logic, _snapshot: undefined });
@@ -191,11 +193,11 @@ export function initialize(actor: Actor, logic: AnyActorLogic, input: unknown): 
 }
 
 /** The snapshot of a logic that is no machine, from its persisted form. */
-export function restored(actor: Actor, logic: AnyActorLogic, persisted: Snapshot): Snapshot {
+export function restoreSnapshot(actor: Actor, logic: AnyActorLogic, persisted: Snapshot): Snapshot {
   return logic.restoreSnapshot?.(persisted as never, actor._actorScope as never) ?? persisted;
 }
 
-/** From now on, the actor carries out only the actions of XState itself. */
+/** Makes the actor skip the user's action functions. XState's built-in actions still run. */
 export function skipOwnActions({ _actorScope: scope }: Actor): void {
   const execute = scope.actionExecutor;
   scope.actionExecutor = (action) => (action.type.startsWith('xstate.') ? execute(action) : undefined);
@@ -206,22 +208,22 @@ export function machineOf(logic: unknown): AnyStateMachine | null {
   return (logic as Partial<AnyStateMachine> | undefined)?.root?.machine ?? null;
 }
 
-/** Begins the `src` that XState gives to the logic of an `invoke` in place. */
-export const INVOKED_IN_PLACE = 'xstate.invoke.';
+/** The prefix of the `src` that XState generates for an `invoke` with inline logic. */
+export const INLINE_INVOKE = 'xstate.invoke.';
 
-/** The logic with this name in `setup`, or of the `invoke` in place that XState has given this name. */
-export function invokedLogic(machine: AnyStateMachine, src: string): AnyActorLogic | undefined {
-  const [, place, id] = /^xstate\.invoke\.(\d+)\.(.*)/s.exec(src) ?? [];
+/** Finds a logic by its `src`: a name in `setup`, or the name that XState has generated for an inline `invoke`. */
+export function findInvokedLogic(machine: AnyStateMachine, src: string): AnyActorLogic | undefined {
+  const [, position, id] = /^xstate\.invoke\.(\d+)\.(.*)/s.exec(src) ?? [];
   const { actors } = machine.implementations;
   if (id === undefined) return Object.hasOwn(actors, src) ? (actors[src] as AnyActorLogic) : undefined;
-  const logic = [stateById(machine, id)?.config.invoke].flat()[Number(place)]?.src;
+  const logic = [stateById(machine, id)?.config.invoke].flat()[Number(position)]?.src;
   return typeof logic === 'object' ? (logic as AnyActorLogic) : undefined;
 }
 
-/** The logics that `spawnChild` actions of a machine have in place, each with a name for its place. */
-export function spawnedLogics(
+/** The inline logics of a machine's `spawnChild` actions, each with a name for its location in the machine. */
+export function listSpawnedLogics(
   machine: AnyStateMachine,
-): readonly (readonly [place: string, AnyActorLogic])[] {
+): readonly (readonly [location: string, AnyActorLogic])[] {
   const lists = Object.entries(machine.implementations.actions).map(
     ([name, action]): [string, readonly unknown[]] => [name, [action]],
   );
@@ -232,10 +234,10 @@ export function spawnedLogics(
       lists.push([`${node.id} on ${event}`, some.flatMap((one) => one.actions)]);
   }
   type Spawn = { readonly type?: string; readonly src?: unknown } | undefined;
-  return lists.flatMap(([place, actions]) =>
+  return lists.flatMap(([location, actions]) =>
     (actions as readonly Spawn[])
       .filter((action) => action?.type === 'xstate.spawnChild' && typeof action.src === 'object')
-      .map((action, at) => [`${place} ${at}`, action?.src as AnyActorLogic] as const),
+      .map((action, at) => [`${location} ${at}`, action?.src as AnyActorLogic] as const),
   );
 }
 
@@ -248,7 +250,7 @@ export function stateById(machine: AnyStateMachine, id: string): AnyStateNode | 
   return idMapOf(machine).get(id);
 }
 
-/** Parallel states can have very many values. */
+/** The size limit of the cache of resolved state values. Parallel states can have very many values. */
 const MAX_RESOLVED = 10_000;
 const resolved = new WeakMap<AnyStateMachine, Map<string, AnyMachineSnapshot>>();
 
@@ -266,7 +268,7 @@ export function resolveValue(machine: AnyStateMachine, value: unknown): AnyMachi
 }
 
 /** The active states for a state value; null if the machine lacks one. */
-export function nodesOf(machine: AnyStateMachine, value: Json): readonly AnyStateNode[] | null {
+export function resolveNodes(machine: AnyStateMachine, value: Json): readonly AnyStateNode[] | null {
   try {
     return activeNodes(resolveValue(machine, value));
   } catch {
@@ -278,22 +280,23 @@ export function activeNodes(snapshot: object): readonly AnyStateNode[] {
   return (snapshot as Partial<AnyMachineSnapshot>)._nodes ?? [];
 }
 
-export function historyOf(snapshot: Snapshot): MachineRecord['history'] {
+export function saveHistory(snapshot: Snapshot): MachineRecord['history'] {
   const entries = Object.entries((snapshot.historyValue ?? {}) as { [id: string]: AnyStateNode[] });
   if (entries.length === 0) return undefined;
   return Object.fromEntries(entries.map(([id, nodes]) => [id, nodes.map((node) => node.id)]));
 }
 
-/** Events that end a child in place of its own work. */
+/** The events that pass the result of an invocation to its child actor. */
 export const RESOLVED = 'xstate.promise.resolve';
 export const REJECTED = 'xstate.promise.reject';
 const STOP = { type: 'xstate.stop' };
 
 /** What kind of work a logic starts; null for machines and reducers, which only react to events. */
-export function invocationKindOf(logic: AnyActorLogic): InvocationKind | null {
+export function detectInvocationKind(logic: AnyActorLogic): InvocationKind | null {
   if (machineOf(logic) !== null || logic.start === undefined) return null;
   if (typeof logic.config !== 'function') return 'custom';
-  // XState's logics have no mark, but their first snapshots and their transitions differ. Neither runs user code.
+  // XState does not label its kinds of logic. Tell them apart by their initial snapshot and by one transition; neither
+  // runs the user's code.
   const first = logic.getInitialSnapshot({} as never, undefined);
   if ('_subscription' in first) return 'observable';
   try {
@@ -342,7 +345,7 @@ export function startWork(actor: Actor, logic: AnyActorLogic): Work {
 }
 
 /**
- * Notes all machines that a copy of XState creates, until `stop` is called.
+ * Collects all machines that a copy of XState creates, until `stop` is called.
  * @param xstate the exports of that copy
  */
 export function watchMachines(xstate: object): {

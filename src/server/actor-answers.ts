@@ -2,9 +2,9 @@ import type { AnyStateMachine } from 'xstate';
 import { headOf } from '../../machines/durable/changes.ts';
 import { type Json, withoutTypes } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
-import { CLUSTER_META, takenBy } from '../actors/actor-types.ts';
+import { CLUSTER_META, listEventTypes } from '../actors/actor-types.ts';
 import { HttpError } from '../actors/errors.ts';
-import { nodesOf } from '../actors/xstate-internals.ts';
+import { resolveNodes } from '../actors/xstate-internals.ts';
 import { plainText, revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import { hookFailed, type Limited } from './authorization.ts';
@@ -47,7 +47,7 @@ export function stateOf(machine: AnyStateMachine, value: Json): State {
   const states = statesByMachine.get(machine) ?? new Map<string, State>();
   const known = states.get(key);
   if (known !== undefined) return known;
-  const nodes = value === null ? [] : (nodesOf(machine, value) ?? []);
+  const nodes = value === null ? [] : (resolveNodes(machine, value) ?? []);
   const tags = [...new Set(nodes.flatMap((node) => node.tags))];
   const metas = nodes.flatMap(({ id, meta, parent }) => {
     if (parent !== undefined || !isFields(meta)) return meta === undefined ? [] : [[id, meta]];
@@ -57,7 +57,7 @@ export function stateOf(machine: AnyStateMachine, value: Json): State {
   const fields =
     (tags.length === 0 ? '' : `,"tags":${JSON.stringify(tags)}`) +
     (metas.length === 0 ? '' : `,"meta":${plainText(Object.fromEntries(metas))}`);
-  const state = { tags, fields, takes: `,"takes":${JSON.stringify(takenBy(machine, value))}` };
+  const state = { tags, fields, takes: `,"takes":${JSON.stringify(listEventTypes(machine, value))}` };
   if (states.size === MAX_STATES) states.clear();
   statesByMachine.set(machine, states.set(key, state));
   return state;

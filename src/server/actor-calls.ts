@@ -10,9 +10,9 @@ import { traceRequest } from '../actors/actor-monitor.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
-import { unknownEvent } from '../actors/reads.ts';
+import { buildUnknownEventError } from '../actors/reads.ts';
 import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts';
-import { type Schemas, type Validated, validated, validatedEvent } from '../actors/schemas.ts';
+import { type Schemas, type Validated, validate, validateEvent } from '../actors/schemas.ts';
 import { revive } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import { type Audience, limitedRefusal, shownTo } from './actor-answers.ts';
@@ -191,13 +191,13 @@ async function validateCall(
   if (call.type === 'create' && input !== undefined)
     return {
       ...call,
-      input: accepted(await validated(input, 'input' in call ? call.input : { id: call.id }), 'input'),
+      input: accepted(await validate(input, 'input' in call ? call.input : { id: call.id }), 'input'),
     };
   if (call.type !== 'send' || events === undefined) return call;
   const given = call.event as AnyEventObject;
-  const result = await validatedEvent(events, given);
+  const result = await validateEvent(events, given);
   if (result.issues !== undefined && actors.deploy?.awaitsEvent(call.actor, given.type, 'machine'))
-    throw unavailable(unknownEvent(call.actor, given.type).text);
+    throw unavailable(buildUnknownEventError(call.actor, given.type).text);
   const event = accepted(result, 'event');
   checkEvent(event);
   return { ...call, event };
@@ -209,7 +209,7 @@ async function checkImplicitInput(
   schema: NonNullable<Schemas['input']>,
   { actor, id }: ActorCall,
 ): Promise<void> {
-  const result = await validated(schema, { id });
+  const result = await validate(schema, { id });
   if (result.issues !== undefined && (await readOrFail(actors, actor, id, null)).view === null)
     accepted(result, 'input', `${actor} ${id} does not exist; create it with PUT and an input, because `);
 }

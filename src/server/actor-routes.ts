@@ -3,7 +3,7 @@ import { encodeRow } from '../../machines/durable/encoding.ts';
 import { ERROR, encodeIdempotencyKey } from '../../machines/operations.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
-import { historyText } from '../actors/history.ts';
+import { formatHistoryItem } from '../actors/history.ts';
 import { RICH_JSON, revive } from '../client/values.ts';
 import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
@@ -212,7 +212,9 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
     : items.map(() => audience);
   const texts = items.flatMap(({ index: at, step }, position) => {
     const grant = grants[position];
-    return grant ? shownTo({ ...audience, limited: grant.limited }, historyText(at, step), step.view) : [];
+    return grant
+      ? shownTo({ ...audience, limited: grant.limited }, formatHistoryItem(at, step), step.view)
+      : [];
   });
   return pageText(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
 }

@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { headOf } from '../../machines/durable/changes.ts';
 import { ERROR } from '../../machines/operations.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';
-import { type ActorType, statesOf } from '../actors/actor-types.ts';
+import { type ActorType, listStates } from '../actors/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { isActiveIn } from '../actors/migration.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
@@ -291,7 +291,7 @@ function conditionOf(
 ): (head: ReturnType<typeof headOf>) => boolean {
   const { state, tag, status = (state ?? tag) === undefined ? 'done' : undefined } = query;
   checkStatus(status);
-  const states = statesOf(machine.root).slice(1);
+  const states = listStates(machine.root).slice(1);
   const check = (what: string, given: string | undefined, known: readonly string[]) => {
     if (given === undefined || known.includes(given)) return;
     const list = known.length === 0 ? 'it has none' : `its ${what}s are ${[...new Set(known)].join(', ')}`;

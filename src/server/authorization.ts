@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { AnyEventObject, StateValue } from 'xstate';
 import { ERROR } from '../../machines/operations.ts';
 import { HttpError } from '../actors/errors.ts';
-import { reasonOf } from '../actors/values.ts';
+import { describeError } from '../actors/values.ts';
 import { isFields } from '../protocol/values.ts';
 
 /** The `authorize` hook of an application. See docs/access.md. */
@@ -137,7 +137,7 @@ export function hookFailed(error: unknown, code: number): HttpError {
     code,
     'the authorize hook has failed; the log of the node has the details',
   );
-  failure.stack = `authorize: ${(error instanceof Error && error.stack) || reasonOf(error)}`;
+  failure.stack = `authorize: ${(error instanceof Error && error.stack) || describeError(error)}`;
   return failure;
 }
 

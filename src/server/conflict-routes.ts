@@ -3,7 +3,7 @@ import type { VersionVector } from '../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { read } from '../../machines/register/versions.ts';
-import { firstPage } from '../actors/actor-service.ts';
+import { takePage } from '../actors/actor-service.ts';
 import { HttpError, malformed, notSupported, operationFailed } from '../actors/errors.ts';
 import { OVERLOADED } from '../replica/gossip/leaderless-replica.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
@@ -102,7 +102,7 @@ function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
       else yield { key, value: entry.value, ts: entry.ts };
     }
   }
-  const { items, hasMore } = firstPage(all(), limit, (item) => JSON.stringify(item).length);
+  const { items, hasMore } = takePage(all(), limit, (item) => JSON.stringify(item).length);
   return whenDurable(node, prefix, { items, next: hasMore ? items.at(-1)?.key : null });
 }
 

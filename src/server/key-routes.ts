@@ -5,7 +5,7 @@ import {
   ERROR,
   type WriteOperation,
 } from '../../machines/operations.ts';
-import { firstPage, type PreparedStream } from '../actors/actor-service.ts';
+import { type PreparedStream, takePage } from '../actors/actor-service.ts';
 import {
   changesGone,
   type HttpError,
@@ -174,7 +174,7 @@ async function list(
     for (const { key, value, index } of node.list(prefix, after, limit + 1))
       yield { key, text: JSON.stringify({ key, value, index }) };
   }
-  const { items, hasMore } = firstPage(texts(), limit, ({ text }) => text.length);
+  const { items, hasMore } = takePage(texts(), limit, ({ text }) => text.length);
   const next = hasMore ? items.at(-1)?.key : null;
   return reply.send(
     pageText(

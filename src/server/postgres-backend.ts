@@ -5,7 +5,7 @@ import { ActorMonitor } from '../actors/actor-monitor.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import { HttpError, unavailable } from '../actors/errors.ts';
 import { nameOf } from '../actors/record.ts';
-import { titleOf } from '../actors/step.ts';
+import { formatName } from '../actors/step.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { pause, sleep } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
@@ -80,7 +80,7 @@ export async function serveOnPostgres(
         notify({
           kind: 'failed actor',
           actor: actor ?? undefined,
-          text: `${actor === null ? 'a module of --actors' : titleOf(actor)}: ${text}`,
+          text: `${actor === null ? 'a module of --actors' : formatName(actor)}: ${text}`,
         }),
     });
     const address = postgres.advertise ?? reachable(transport.address);

@@ -1,4 +1,4 @@
-import { type ActorService, firstPage } from '../actors/actor-service.ts';
+import { type ActorService, takePage } from '../actors/actor-service.ts';
 import type { BackupStore } from '../actors/backup-store.ts';
 import { nameOf } from '../actors/record.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
@@ -78,7 +78,7 @@ function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
       await reach(seen);
       const found = actors.history(type, id, after);
       if (found === null) return null;
-      const page = firstPage(
+      const page = takePage(
         found.steps(),
         limit,
         ({ step }) => step.cause.length + step.view.length + step.emitted.length,
@@ -88,7 +88,7 @@ function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
     async list(type, filter, { after, limit, withRows }, seen) {
       await reach(seen);
       const all = actors.list(type, filter, after, limit + 1);
-      const page = firstPage(all, limit, ({ row }) => (withRows ? row.view.length + row.details.length : 0));
+      const page = takePage(all, limit, ({ row }) => (withRows ? row.view.length + row.details.length : 0));
       const items = withRows ? page.items : page.items.map((item) => ({ ...item, row: null }));
       return { ...page, items, index: revision() };
     },

@@ -1,5 +1,5 @@
 import type { Observable } from 'rxjs';
-import { partsOf } from '../actors/record.ts';
+import { splitName } from '../actors/record.ts';
 import type { Logger } from '../host/log.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { NetworkNode } from '../stores/raft/network-node.ts';
@@ -38,7 +38,7 @@ export function openInterface(options: ServeOptions, backend: OpenBackend, log: 
 }
 
 export function logNotice(log: Logger, { kind, text, actor }: Notice): void {
-  const [type, id] = actor === undefined ? [] : partsOf(actor);
+  const [type, id] = actor === undefined ? [] : splitName(actor);
   const fields = type === undefined ? {} : { type, id: id as string };
   (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text, fields);
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, setup } from 'xstate';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { NO_SANDBOX, type Sandbox } from '../../src/actors/ports.ts';
-import { invocationsOf } from '../../src/actors/record.ts';
+import { listInvocations } from '../../src/actors/record.ts';
 import type { SourceOptions } from '../../src/actors/sources.ts';
 import { MORE } from '../support/more.ts';
 import { MemoryOwner } from './memory-owner.ts';
@@ -70,7 +70,7 @@ function services(
     calls,
     listeners,
     open: (source?: string) => calls.filter((one) => one.isOpen && (source ?? one.source) === one.source),
-    stored: (id: number | string) => invocationsOf(owner.rows.get(`t/${id}`)?.[1] ?? null)[0]?.invocation,
+    stored: (id: number | string) => listInvocations(owner.rows.get(`t/${id}`)?.[1] ?? null)[0]?.invocation,
     /** Lets further actors invoke a source. Their ids count up from 0. */
     async invoke(type: string, actors = 1) {
       for (let i = 0; i < actors; i += 1)
@@ -176,7 +176,7 @@ describe('slots', () => {
           expect(open('a').length).toBeLessThanOrEqual(2);
           expect(new Set(open().map(({ key }) => key)).size).toBe(open().length);
         }
-        const unfinished = () => [...owner.rows.values()].flatMap(([, row]) => invocationsOf(row));
+        const unfinished = () => [...owner.rows.values()].flatMap(([, row]) => listInvocations(row));
         await owner.run(100);
         for (const { key, invocation } of unfinished())
           expect(invocation.attempts).toBeGreaterThanOrEqual(calls.filter((one) => one.key === key).length);

@@ -9,7 +9,7 @@ import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../m
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { Owner } from '../../src/actors/owner.ts';
 import { NO_SANDBOX, type OwnerHost, type Sandbox } from '../../src/actors/ports.ts';
-import { partsOf } from '../../src/actors/record.ts';
+import { splitName } from '../../src/actors/record.ts';
 import { show } from '../../src/actors/step.ts';
 import type { ActorStore, Loaded } from '../../src/actors/store.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
@@ -96,7 +96,7 @@ export class MemoryOwner {
 
   /** Begins a request. The list gets its answer. */
   begin(name: string, op: object, idempotencyKey?: IdempotencyKey): Answer[] {
-    const [actor, id] = partsOf(name);
+    const [actor, id] = splitName(name);
     const answers: Answer[] = [];
     this.#number += 1;
     const key = idempotencyKey ?? { clientId: 'test', number: this.#number, ackedBelow: 0 };

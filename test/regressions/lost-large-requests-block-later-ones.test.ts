@@ -18,14 +18,14 @@ it('lost large requests no longer count towards the limit once the leader answer
     return { ...createRequestContext({ input: { first, requests: [request] } }), forwardedMs };
   };
   link.change(0);
-  expect(link.takeRoom(write(1, 400_000, null), 10)).toBe(true);
-  expect(link.takeRoom(write(2, 400_000, null), 20)).toBe(false);
+  expect(link.reserveBytes(write(1, 400_000, null), 10)).toBe(true);
+  expect(link.reserveBytes(write(2, 400_000, null), 20)).toBe(false);
   // The leader answers small writes that were forwarded before the large one, so it may still be working on
   // the large one.
-  link.hear([], 1000);
+  link.takeResponse([], 1000);
   link.noteAnswered(write(3, 100, 5));
-  expect(link.takeRoom(write(2, 400_000, null), 1000)).toBe(false);
-  link.hear([], 1100);
+  expect(link.reserveBytes(write(2, 400_000, null), 1000)).toBe(false);
+  link.takeResponse([], 1100);
   link.noteAnswered(write(4, 100, 1050));
-  expect(link.takeRoom(write(2, 400_000, null), 1100)).toBe(true);
+  expect(link.reserveBytes(write(2, 400_000, null), 1100)).toBe(true);
 });

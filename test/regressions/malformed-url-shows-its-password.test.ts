@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { configsOf } from '../../src/stores/postgres/url.ts';
+import { parseUrl } from '../../src/stores/postgres/url.ts';
 
 /**
  * An error of a worker showed the password of a malformed URL of PostgreSQL, or a part of it.
@@ -15,7 +15,7 @@ it.each([
   'postgres://host/shop?ssl=true;password=s3cret',
   'postgres://host/shop?sslmode=require?password=s3cret',
 ])('a worker refuses %s, and repeats no part of it', (url) => {
-  expect(() => configsOf(url, 'store')).toThrow(/^store: it is no URL$/);
+  expect(() => parseUrl(url, 'store')).toThrow(/^store: it is no URL$/);
 });
 
 it.each([
@@ -23,5 +23,5 @@ it.each([
   'postgres://host:5432/shop?password=a@b&user=me@azure',
   'postgres://host:5432?user=me@azure&password=a@b',
 ])('a worker takes %s', (url) => {
-  expect(configsOf(url, 'store')).toMatchObject([{ host: 'host', user: 'me@azure', password: 'a@b' }]);
+  expect(parseUrl(url, 'store')).toMatchObject([{ host: 'host', user: 'me@azure', password: 'a@b' }]);
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { explanationOf, rowOf, viewText } from '../../src/actors/record.ts';
+import { buildRow, explainActor, viewText } from '../../src/actors/record.ts';
 import { Codec } from '../../src/actors/values.ts';
 import { shownTo } from '../../src/server/actor-answers.ts';
 
@@ -13,7 +13,7 @@ function answerOf(...contexts: unknown[]): string {
     src: 's',
     value: 'on',
   }));
-  return `{"index":1,${view.slice(1, -1)},${explanationOf(rowOf(view, { children, data }), 0, 0)}}`;
+  return `{"index":1,${view.slice(1, -1)},${explainActor(buildRow(view, { children, data }), 0, 0)}}`;
 }
 
 const contextsIn = (answer: string) =>

@@ -35,7 +35,7 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  * | `actors/name`          | `[row, sinceMs, [firstStep, nextStep, singleEnd], open]` |
  * | `blocks/name/step`     | the short steps among `BLOCK` steps from that one on     |
  * | `history/name/step`    | a long step: `[revision of the one before, ...texts]`    |
- * | `outbox/id`            | `[place in its commit, message]`                         |
+ * | `outbox/id`            | `[position in its commit, message]`                      |
  * | `deleted/bucket`       | nothing; the revision is that of the deletion            |
  * | `count/type/group`     | `[count, summary]`                                       |
  * | `state/group/id`       | nothing                                                  |
@@ -43,8 +43,8 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  * | `timers/dueMs/name`    | nothing                                                  |
  * | `recover/name`         | nothing                                                  |
  *
- * The last five are indexes, which `#put` derives from the actors. An item costs a checkpoint as much as 3 kB of content, so
- * short steps stay in their actor (`open`) until their block is full.
+ * The last five are indexes, which `#put` derives from the actors. Writing one more item costs a checkpoint as much as
+ * 3 kB of content. So short steps are grouped into blocks, and stay in the actor's item (`open`) until their block is full.
  */
 export const ACTORS = 'actors/';
 const BLOCKS = 'blocks/';
@@ -56,26 +56,26 @@ const STATE = 'state/';
 const AGE = 'age/';
 const TIMERS = 'timers/';
 const RECOVER = 'recover/';
-/** All that belongs to the actors that exist. */
+/** The prefixes of all items that belong to existing actors. */
 export const ACTOR_PREFIXES = [ACTORS, BLOCKS, HISTORY, OUTBOX, COUNT, STATE, AGE, TIMERS, RECOVER];
 
 const NOTHING = [0, null] as const;
-/** Deletions are remembered by a hash of the name, so that their number is bounded. */
+/** Deletions are recorded in this many buckets, by a hash of the name, so that their records take bounded space. */
 const DELETION_BUCKETS = 4096;
 /** The most steps that one change removes from a history, after its limit was lowered. */
 const MAX_TRIMMED = 100;
-/** The number of steps that a block covers, and the most characters of a step in it. Stored data depend on the first. */
+/** The number of steps that a block covers, which stored data depend on, and the most characters of a step in a block. */
 const BLOCK = 8;
 const SHORT_STEP = 400;
 
-/** Where the steps of an actor are. */
+/** Tells in which items the steps of an actor are stored. */
 type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
   /** No step from this number on has an item of its own. */
   readonly singleEnd: number;
-  /** The short steps of the block that is not full yet. */
-  readonly open: readonly Step[];
+  /** The short steps of the block that is not full yet. They stay encoded, because each step writes them again. */
+  readonly open: readonly StepItem[];
 };
-type Step = readonly [number: number, revision: number, before: number, ...EncodedStep];
+type StepItem = readonly [number: number, revision: number, before: number, ...EncodedStep];
 type Actor = StoredActor & History;
 
 const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
@@ -87,9 +87,9 @@ type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string }
 type OutboxItem = readonly [number, readonly [position: number, OutboxMessage]];
 type ActorItem = readonly [
   number,
-  readonly [EncodedRow, number, readonly [number, number, number], readonly Step[]],
+  readonly [EncodedRow, number, readonly [number, number, number], readonly StepItem[]],
 ];
-type BlockItem = readonly [number, readonly Step[]];
+type BlockItem = readonly [number, readonly StepItem[]];
 type HistoryItem = readonly [number, readonly [before: number, ...EncodedStep]];
 type CountItem = readonly [number, readonly [number, ActorSummary]];
 
@@ -104,10 +104,10 @@ export class ActorTables {
   /** Null if the actor does not exist. @param name `type/id` */
   get(name: string): Actor | null {
     const item = this.#items.get<ActorItem>(ACTORS + sortable(name));
-    return item === undefined ? null : actorIn(item);
+    return item === undefined ? null : decodeActor(item);
   }
 
-  /** Copies the result of a step. */
+  /** Stores the result of a step. */
   apply({ name, timeMs, row, emitted, step, sent = [], taken = [] }: ActorChange, revision: number): void {
     for (const [position, message] of sent.entries())
       this.#items.add(OUTBOX + message.id, [revision, [position, message]]);
@@ -115,18 +115,26 @@ export class ActorTables {
     if (row === undefined) return;
     const before = this.get(name);
     if (row === null) return before === null ? undefined : this.#delete(name, before, revision);
-    const summaries = [before && summaryOf(before.row), summaryOf(row)] as const;
+    const was = before && summaryOf(before.row);
+    const is = summaryOf(row);
     let { index = revision, sinceMs = 0 } = before ?? {};
     let history: History = before ?? NO_HISTORY;
     if (step !== undefined) {
-      if (summaries[0]?.value !== summaries[1].value) sinceMs = timeMs;
+      if (was?.value !== is.value) sinceMs = timeMs;
       const { cause, limit } = step;
-      const own: Step = [history.nextStep, revision, before?.index ?? 0, cause, row.view, emitted ?? '[]'];
+      const own: StepItem = [
+        history.nextStep,
+        revision,
+        before?.index ?? 0,
+        cause,
+        row.view,
+        emitted ?? '[]',
+      ];
       history = this.#append(name, history, own, limit);
     }
     if (emitted !== undefined) index = revision;
     const { firstStep, nextStep, singleEnd, open } = history;
-    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open }, summaries);
+    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open }, [was, is]);
   }
 
   /** Adds a record of a backup. */
@@ -160,7 +168,7 @@ export class ActorTables {
     const items = this.#items;
     const own = sortable(name);
     if (after === null) items.set(ACTORS + own, undefined);
-    else items[before === null ? 'add' : 'set'](ACTORS + own, itemOf(after));
+    else items[before === null ? 'add' : 'set'](ACTORS + own, encodeActor(after));
     const move = (from: string | null, to: string | null) => {
       if (from === to) return;
       if (from !== null) items.set(from, undefined);
@@ -183,8 +191,8 @@ export class ActorTables {
 
   /**
    * The steps of an actor after a revision, oldest first.
-   * @returns `isComplete`: the actor, and any earlier one with its name, has had no other step between `after` and them.
-   * `isTruncated`: the actor has had such steps
+   * @returns `isTruncated`: the history has dropped steps after `after`. `isComplete`: it has dropped none, and no
+   * earlier actor with this name was deleted since then
    */
   history(
     name: string,
@@ -192,7 +200,7 @@ export class ActorTables {
   ): { readonly isComplete: boolean; readonly isTruncated: boolean; steps(): Iterable<HistoryEntry> } {
     const items = this.#items;
     const { index = 0, firstStep = 0, nextStep = 0, open = [] } = this.get(name) ?? {};
-    const stepAt = (number: number): Step => {
+    const readItem = (number: number): StepItem => {
       const start = number - (number % BLOCK);
       const block =
         start + BLOCK > nextStep ? open : items.get<BlockItem>(stepName(BLOCKS, name, start))?.[1];
@@ -201,27 +209,28 @@ export class ActorTables {
       const [revision, rest] = items.get<HistoryItem>(stepName(HISTORY, name, number)) as HistoryItem;
       return [number, revision, ...rest];
     };
+    const readStep = (number: number) => decodeStepItem(readItem(number));
     let [low, high] = [index <= after ? nextStep : firstStep, nextStep];
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
-      if (stepAt(middle)[1] <= after) low = middle + 1;
+      if (readStep(middle).index <= after) low = middle + 1;
       else high = middle;
     }
-    const previous = low < nextStep ? stepAt(low)[2] : index;
+    const previous = low < nextStep ? readStep(low).before : index;
     const deleted = () => items.get<readonly [number]>(deletionName(name))?.[0] ?? 0;
     return {
       isComplete: (previous || deleted()) <= after,
       isTruncated: previous > after,
       *steps() {
-        for (let step = low; step < nextStep; step += 1) {
-          const [, revision, , ...stored] = stepAt(step);
-          yield { index: revision, step: decodeStep(stored) };
+        for (let number = low; number < nextStep; number += 1) {
+          const { index: revision, step } = readStep(number);
+          yield { index: revision, step };
         }
       },
     };
   }
 
-  /** The groups of a type that have actors. @param type the beginning of their names, with its slash */
+  /** The groups of a type that have actors. @param type the name of the type, with a slash at its end */
   groups(type: string): readonly ActorGroup[] {
     const prefix = COUNT + sortable(type);
     return Array.from(this.#items.scan<CountItem>(prefix), ([name, [, [count, summary]]]) => ({
@@ -237,11 +246,11 @@ export class ActorTables {
    */
   ids(type: string, groups: readonly ActorGroup[] | null, after: string | null, limit: number): string[] {
     const prefixes = groups?.map(({ key }) => `${STATE}${key}/`) ?? [ACTORS + sortable(type)];
-    return this.#endings(prefixes, after, limit);
+    return this.#listSuffixes(prefixes, after, limit);
   }
 
   /**
-   * The actors in some groups, those first that have had their state value longest.
+   * The actors in some groups, sorted by when they entered their state value, oldest first.
    * @param after the `position` of the last actor of the previous page
    */
   oldest(
@@ -250,7 +259,7 @@ export class ActorTables {
     limit: number,
   ): readonly { readonly id: string; readonly sinceMs: number; readonly position: string }[] {
     const prefixes = groups.map(({ key }) => `${AGE}${key}/`);
-    return this.#endings(prefixes, after, limit).map((position) => ({
+    return this.#listSuffixes(prefixes, after, limit).map((position) => ({
       id: position.slice(TIME_DIGITS + 1),
       sinceMs: Number(position.slice(0, TIME_DIGITS)),
       position,
@@ -273,15 +282,15 @@ export class ActorTables {
 
   /** The actors that a new owner must load. */
   toRecover(): readonly string[] {
-    return this.#endings([RECOVER], null, Number.POSITIVE_INFINITY);
+    return this.#listSuffixes([RECOVER], null, Number.POSITIVE_INFINITY);
   }
 
   /** The outbox, in the order of its commits. */
   outbox(): readonly OutboxMessage[] {
     const items = this.#items.scan<OutboxItem>(OUTBOX);
-    return Array.from(items, ([, item]) => item)
-      .sort((a, b) => a[0] - b[0] || a[1][0] - b[1][0])
-      .map(([, [, message]]) => message);
+    return Array.from(items, ([, [revision, [position, message]]]) => ({ revision, position, message }))
+      .sort((a, b) => a.revision - b.revision || a.position - b.position)
+      .map(({ message }) => message);
   }
 
   #delete(name: string, actor: Actor, revision: number): void {
@@ -291,7 +300,7 @@ export class ActorTables {
   }
 
   /** Adds a step to a history, and keeps the latest `limit` steps. */
-  #append(name: string, { firstStep, singleEnd, open }: History, step: Step, limit: number): History {
+  #append(name: string, { firstStep, singleEnd, open }: History, step: StepItem, limit: number): History {
     const [number, revision, before, cause, view, emitted] = step;
     const nextStep = number + 1;
     if (cause.length + view.length + emitted.length <= SHORT_STEP) open = [...open, step];
@@ -309,7 +318,7 @@ export class ActorTables {
     return { firstStep: kept, nextStep, singleEnd, open };
   }
 
-  /** Removes the items of the steps from `from` up to, and without, `to`. A block goes with its last step. */
+  /** Removes the items of the steps with `from <= number < to`. A block is removed together with its last step. */
   #trim(name: string, from: number, to: number, singleEnd: number): void {
     for (let step = from; step < to; step += 1) {
       if (step < singleEnd) this.#items.set(stepName(HISTORY, name, step), undefined);
@@ -325,20 +334,20 @@ export class ActorTables {
     return key;
   }
 
-  /** What follows the prefix in the names of items, merged into one order. */
-  #endings(prefixes: readonly string[], after: string | null, limit: number): string[] {
+  /** Lists the names of the items under these prefixes, without the prefix, merged into one sorted list. */
+  #listSuffixes(prefixes: readonly string[], after: string | null, limit: number): string[] {
     const items = this.#items;
-    function* endingsOf(prefix: string) {
+    function* scanSuffixes(prefix: string) {
       for (const [name] of items.scan(prefix, after && sortable(after)))
         yield [name.slice(prefix.length), null] as const;
     }
-    return take(merged(prefixes.map(endingsOf)), limit).map(([ending]) => fromSortable(ending));
+    return take(merged(prefixes.map(scanSuffixes)), limit).map(([ending]) => fromSortable(ending));
   }
 }
 
 /**
- * An item as records of a backup; null for one of an index.
- * @param items has the actor of a block
+ * Converts an item to backup records; null for an item of an index, which a restore derives again.
+ * @param items used to look up the actor that a block belongs to
  */
 export function toBackupRecords(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
   if (name.startsWith(OUTBOX)) {
@@ -346,32 +355,37 @@ export function toBackupRecords(name: string, item: Json, items: FrozenItems): r
     return [{ message, index, place: position }];
   }
   if (name.startsWith(ACTORS)) {
-    const { row, index, sinceMs: since, firstStep, nextStep, open } = actorIn(item as ActorItem);
+    const { row, index, sinceMs: since, firstStep, nextStep, open } = decodeActor(item as ActorItem);
     const actor = fromSortable(name.slice(ACTORS.length));
-    const steps = open.map((step) => stepRecord(actor, step));
+    const steps = open.map((step) => toStepRecord(actor, step));
     return [{ actor, index, since, steps: [firstStep, nextStep], row: encodeRow(row) }, ...steps];
   }
   const cut = name.lastIndexOf('/');
   const actor = name.slice(name.indexOf('/') + 1, cut);
   if (name.startsWith(HISTORY)) {
     const [revision, rest] = item as HistoryItem;
-    return [stepRecord(actor, [Number(name.slice(cut + 1)), revision, ...rest])];
+    return [toStepRecord(actor, [Number(name.slice(cut + 1)), revision, ...rest])];
   }
   if (!name.startsWith(BLOCKS)) return null;
   const [[, own]] = take(items.scan(ACTORS + sortable(actor)), 1) as [StateItem];
-  const { firstStep } = actorIn(own as ActorItem);
-  return (item as BlockItem)[1].flatMap((step) => (step[0] < firstStep ? [] : stepRecord(actor, step)));
+  const { firstStep } = decodeActor(own as ActorItem);
+  return (item as BlockItem)[1].flatMap((step) => (step[0] < firstStep ? [] : toStepRecord(actor, step)));
 }
 
-function stepRecord(history: string, [number, index, before, ...step]: Step): ActorRecord {
+function toStepRecord(history: string, [number, index, before, ...step]: StepItem): ActorRecord {
   return { history, number, index, before, step };
 }
 
-function actorIn([index, [row, sinceMs, [firstStep, nextStep, singleEnd], open]]: ActorItem): Actor {
+/** @returns also `before`: the revision of the step before this one, or 0 */
+function decodeStepItem([, index, before, ...step]: StepItem): HistoryEntry & { readonly before: number } {
+  return { index, before, step: decodeStep(step) };
+}
+
+function decodeActor([index, [row, sinceMs, [firstStep, nextStep, singleEnd], open]]: ActorItem): Actor {
   return { row: decodeRow(row), index, sinceMs, firstStep, nextStep, singleEnd, open };
 }
 
-function itemOf({ row, index, sinceMs, firstStep, nextStep, singleEnd, open }: Actor): ActorItem {
+function encodeActor({ row, index, sinceMs, firstStep, nextStep, singleEnd, open }: Actor): ActorItem {
   return [index, [encodeRow(row), sinceMs, [firstStep, nextStep, singleEnd], open]];
 }
 

@@ -8,7 +8,7 @@ import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
 import { isDamage, unlessDamaged } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
-/** So many bytes of a checkpoint are verified before it is used. The disk verifies the rest in the background. */
+/** This many bytes of a checkpoint are verified before it is used. The disk verifies the rest in the background. */
 const VERIFIED_BYTES = 4 * 1024 * 1024;
 
 /** The callbacks of `AppliedState`. */
@@ -28,7 +28,7 @@ const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
 /** The most empty chunks between two copies of a large item: 2 s of heartbeats. */
 const MAX_EMPTY_CHUNKS = 25;
 
-/** The registers and their checkpoints: writes checkpoints, restores them, and reads chunks of them for followers. */
+/** The replicated state and its checkpoints: writes checkpoints, restores them, and reads chunks of them for followers. */
 export class AppliedState {
   readonly state: ReplicatedState;
   readonly #disk: Disk;
@@ -43,7 +43,7 @@ export class AppliedState {
     string,
     { readonly index: number; readonly after: string | null; empty: number }
   >();
-  /** The index of the checkpoint that the registers were last restored from; 0 for none. */
+  /** The index of the checkpoint that the state was last restored from; 0 for none. */
   #restoredIndex = 0;
 
   constructor(state: ReplicatedState, disk: Disk, host: AppliedStateHost) {
@@ -79,7 +79,8 @@ export class AppliedState {
     this.#disk.checkpoint(checkpoint, this.state.takeChanges(), (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
       const reader = this.#disk.openSnapshot();
-      // A later checkpoint comes from the leader, and `restore` follows.
+      // The disk may hold a later checkpoint by now, installed from the leader's snapshot. Then `restore` switches to
+      // it.
       if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
       else reader?.close();
       this.#host.onCheckpoint(checkpoint.index);
@@ -88,11 +89,11 @@ export class AppliedState {
     isLate = true;
   }
 
-  /** Replaces the state of the registers by the checkpoint on the disk. */
+  /** Replaces the state by the checkpoint on the disk. */
   restore(checkpoint: Checkpoint): void {
     // An earlier call may have restored a later checkpoint from the disk. It contains this one.
     if (checkpoint.index <= this.#restoredIndex) return;
-    this.#reading(() => {
+    this.#catchDamage(() => {
       const reader = this.#disk.openSnapshot();
       invariant(
         reader !== null && reader.checkpoint.index >= checkpoint.index,
@@ -112,11 +113,12 @@ export class AppliedState {
    * @returns null if the disk has replaced this checkpoint by a later one, or has failed (`onFailure`)
    */
   chunk(to: string, checkpoint: Checkpoint, after: string | null, maxBytes: number): Chunk | null {
-    return this.#reading(() => {
-      const reader = this.#readerOf(to, checkpoint);
+    return this.#catchDamage(() => {
+      const reader = this.#openReader(to, checkpoint);
       if (reader === null) return null;
       const sent = this.#sent.get(to);
-      // The leader returns to the first chunk after a silence. The follower may only have been receiving a large item.
+      // A request for the first chunk counts as a repetition: the leader starts over when a follower does not answer,
+      // but that follower may only have been busy receiving a large item.
       if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
         this.#sent.set(to, { index: checkpoint.index, after, empty: 0 });
         return { after, ...reader.read(after, maxBytes) };
@@ -129,7 +131,7 @@ export class AppliedState {
     });
   }
 
-  #readerOf(to: string, checkpoint: Checkpoint): SnapshotReader | null {
+  #openReader(to: string, checkpoint: Checkpoint): SnapshotReader | null {
     const open = this.#readers.get(to);
     if (open !== undefined && isSame(open.checkpoint, checkpoint)) return open;
     this.endChunks(to);
@@ -143,20 +145,20 @@ export class AppliedState {
     return reader;
   }
 
-  /** This follower needs no more chunks. */
+  /** Closes the snapshot of a follower that needs no more chunks. */
   endChunks(to: string): void {
     this.#readers.get(to)?.close();
     this.#readers.delete(to);
   }
 
-  /** No follower needs any more chunks. */
+  /** Closes the snapshots of all followers. */
   endAllChunks(): void {
     for (const to of [...this.#readers.keys()]) this.endChunks(to);
     this.#sent.clear();
   }
 
-  /** Damaged data on the disk stops this node, as a failed write does. */
-  #reading<R>(read: () => R): R | null {
+  /** Runs a read of the disk. If the data are damaged, it stops this node as a failed write does, and returns null. */
+  #catchDamage<R>(read: () => R): R | null {
     try {
       return read();
     } catch (error) {

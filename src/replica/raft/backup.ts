@@ -8,12 +8,12 @@ import { REQUESTS } from './idempotency.ts';
 import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
 
-/** The replicated state as the records of a backup, and back. */
+/** Converts the replicated state to the records of a backup, and restores it from them. */
 
 const KEY_PREFIXES = [STRING_KEYS, OTHER_KEYS];
-/** All that a restore writes. */
+/** The prefixes of all items that a restore writes. */
 const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, REQUESTS];
-/** A page of a backup has about so many records, or characters. */
+/** A page of a backup has about this many records, or characters. */
 const PAGE = { items: 500, characters: 256 * 1024 } as const;
 /** How many items one `abort` looks at. */
 export const ABORTED_ITEMS = 1000;
@@ -26,8 +26,8 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
       let characters = 0;
       isLast = true;
       for (const item of items.scan(prefix, after)) {
-        const records = recordsOf(item, items);
-        // An index.
+        const records = toRecords(item, items);
+        // This prefix belongs to an index, which is not part of a backup.
         if (records === null) break;
         for (const record of records) {
           const text = JSON.stringify(record);
@@ -43,7 +43,7 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
   }
 }
 
-function recordsOf([name, item]: StateItem, items: FrozenItems): readonly BackupRecord[] | null {
+function toRecords([name, item]: StateItem, items: FrozenItems): readonly BackupRecord[] | null {
   if (name.startsWith(REQUESTS)) {
     const [, floor, results] = item as readonly [number, number, readonly Json[]];
     return [{ requests: name.slice(REQUESTS.length), floor, results }];
@@ -55,13 +55,13 @@ function recordsOf([name, item]: StateItem, items: FrozenItems): readonly Backup
 
 /** The latest restore, as an item of the state. */
 export type RestoreStatus = {
-  /** What the index of the log is increased by, for clients. Each restore raises it. */
+  /** Clients see revisions: the log index plus this offset. Each restore raises it above the revisions in the backup. */
   readonly offset: number;
   readonly id: string;
   readonly phase: 'loading' | 'aborting' | 'over';
   /** The number of loaded parts; -1 after an abort. */
   readonly parts: number;
-  /** The revision at which it began. */
+  /** The revision at which the restore began. */
   readonly began: number;
   /** The revision at which the latest complete restore has ended. Lower ones belong to another cluster. */
   readonly floor: number;
@@ -80,7 +80,7 @@ export const RESTORING = {
   text: 'the cluster is restoring a backup',
 } as const;
 
-export function restoreStatusIn(items: StateItems): RestoreStatus {
+export function readRestoreStatus(items: StateItems): RestoreStatus {
   return items.get<readonly [number, RestoreStatus]>(RESTORE)?.[1] ?? NEVER;
 }
 
@@ -95,7 +95,7 @@ export function applyRestore(
   op: RestoreOperation,
   logIndex: number,
 ): Outcome {
-  let status = restoreStatusIn(items);
+  let status = readRestoreStatus(items);
   const revision = logIndex + status.offset;
   const refused = (text: string) => ({ type: 'error', code: ERROR.abort, text }) as const;
   if (op.id !== status.id) {
@@ -127,7 +127,7 @@ export function applyRestore(
 
 function load(items: StateItems, tables: ActorTables, record: BackupRecord, revision: number): void {
   if ('key' in record) items.set(nameOfKey(record.key), [record.index, record.value]);
-  // These records last for another hour.
+  // Idempotency records get the present revision, so they last for another hour.
   else if ('requests' in record)
     items.set(REQUESTS + record.requests, [revision, record.floor, record.results]);
   else tables.load(record);
@@ -142,7 +142,7 @@ function removeSome(items: StateItems, { after, began }: RestoreStatus): string 
       position === 0 ? (after?.slice(prefix.length) ?? null) : null,
       ABORTED_ITEMS,
     );
-    // An empty cluster may have idempotency records of its own.
+    // Keep the idempotency records that the cluster had before the restore began.
     for (const [name, [revision]] of page)
       if (prefix !== REQUESTS || revision >= began) items.set(name, undefined);
     if (page.length === ABORTED_ITEMS) return page.at(-1)?.[0] ?? null;

@@ -3,8 +3,9 @@ import type { ForwardRefusal, ForwardRequest, Origin } from '../../../machines/r
 import { hash } from '../../util/hash.ts';
 
 /**
- * The number that marks the requests of a node in the log, so that they differ from those of its earlier starts. The log
- * applies the requests of one incarnation at a time. The next one has to name it (`Origins`).
+ * The number that marks the requests of a node in the log, so that they differ from those of its earlier starts. The
+ * log applies the requests of one incarnation at a time. A new incarnation is accepted only if it names the one before
+ * it (see `Origins`).
  */
 export class Incarnation {
   readonly #first: number;
@@ -13,7 +14,7 @@ export class Incarnation {
   #previous: number | null = null;
   /** Requests of this incarnation were applied. */
   #isInLog = false;
-  /** The log index of the latest call of `follow` that counted. */
+  /** The highest log index that `follow` has seen. Older reports are ignored. */
   #index = 0;
 
   /** @param first a number that no other start of the node has; see `firstIncarnation` */
@@ -22,7 +23,7 @@ export class Incarnation {
     this.#current = first;
   }
 
-  /** Whether it is an incarnation of this process. */
+  /** Whether this process has used the incarnation. */
   includes(incarnation: number): boolean {
     return incarnation >= this.#first && incarnation <= this.#current;
   }
@@ -38,8 +39,8 @@ export class Incarnation {
     if (latest === null || index < this.#index) return false;
     this.#index = index;
     if (latest === this.#current) this.#isInLog = true;
-    // Requests of this incarnation were applied, and then those of another one: a later process has the name of this
-    // node and replaces it.
+    // If the log has moved on from this incarnation, a later process with the same node name has replaced this one. Do
+    // not compete with it. If the log still has the previous incarnation, it will accept the current one.
     if (this.#isInLog || latest === this.#previous) return false;
     this.#current += 1;
     this.#previous = latest;
@@ -55,7 +56,7 @@ export class Incarnation {
 }
 
 /**
- * The first incarnation of a start: an integer of 53 bits.
+ * This process's first incarnation: 32 random bits, then the low 21 bits of the wall clock.
  * @param nonce an unsigned 32-bit integer, random at each start; by default `seed`
  * @param incarnation the wall clock at the start, in milliseconds
  */
@@ -72,10 +73,10 @@ export function firstIncarnation({
 }
 
 /**
- * The answer to requests of an incarnation that the log does not know as the latest one; null if it may be the latest.
+ * Returns a refusal if the log would not accept forwarded requests from their incarnation; null if it may.
  * @param latest the incarnation of the sender whose requests were applied last, as of `index`; null for none
  */
-export function refusalFor(
+export function checkIncarnation(
   { term, entries }: ForwardRequest,
   latest: number | null,
   index: number,

@@ -7,8 +7,8 @@ export type LeaderLinkSettings = {
    */
   readonly retryMs: number;
   /**
-   * How long a large request may wait to be forwarded before the node refuses it. The leader needs the rest of its
-   * time.
+   * How long a large request may wait to be forwarded before the node refuses it. The rest of its deadline is left for
+   * the leader.
    */
   readonly maxWaitMs: number;
   /**
@@ -18,17 +18,17 @@ export type LeaderLinkSettings = {
   readonly maxForwardedBytes: number;
 };
 
-/** After this time without a response, the leader cannot still receive what was forwarded before. */
+/** After this time without a response, all forwarded requests count as lost. */
 const MAX_SILENCE_MS = 2000;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
-type OnTheWay = Pick<RequestContext, 'kind'> & { readonly bytes: number; readonly forwardedMs: number };
+type InFlight = Pick<RequestContext, 'kind'> & { readonly bytes: number; readonly forwardedMs: number };
 
 /**
  * Tracks the requests that this node has forwarded to the current leader: which are unanswered, and which were lost.
  *
- * Only a few bytes of large requests are forwarded at a time. Otherwise they would fill the pipes: heartbeats and
+ * Only a few bytes of large requests are forwarded at a time. Otherwise they would fill the connection: heartbeats and
  * small requests would wait behind them, and the leader would work on requests whose clients have timed out.
  */
 export class LeaderLink {
@@ -36,13 +36,13 @@ export class LeaderLink {
   /** When this node learned of the leader. */
   #sinceMs = 0;
   /** When the leader last answered. */
-  #heardMs = 0;
+  #responseMs = 0;
   /** When the latest of the answered requests of each kind was forwarded. */
   #answered = { read: NEVER, write: NEVER, admin: NEVER };
   /**
    * The large requests that the leader has not answered, by number. This node may have answered some with an error.
    */
-  readonly #onTheWay = new Map<number, OnTheWay>();
+  readonly #inFlight = new Map<number, InFlight>();
 
   constructor(settings: LeaderLinkSettings) {
     this.#settings = settings;
@@ -51,17 +51,17 @@ export class LeaderLink {
   /** Starts over for a new leader, which has received no request yet. */
   change(nowMs: number): void {
     this.#sinceMs = nowMs;
-    this.#heardMs = nowMs;
-    this.#onTheWay.clear();
+    this.#responseMs = nowMs;
+    this.#inFlight.clear();
   }
 
   /**
    * Takes a response of the leader. Some outcomes may be for requests that this node has already answered with an
    * error.
    */
-  hear(outcomes: readonly ForwardedOutcome[], nowMs: number): void {
-    this.#heardMs = nowMs;
-    if (this.#onTheWay.size > 0) for (const { number } of outcomes) this.#onTheWay.delete(number);
+  takeResponse(outcomes: readonly ForwardedOutcome[], nowMs: number): void {
+    this.#responseMs = nowMs;
+    if (this.#inFlight.size > 0) for (const { number } of outcomes) this.#inFlight.delete(number);
   }
 
   /** Notes that the leader has answered some of these requests. */
@@ -77,30 +77,30 @@ export class LeaderLink {
    */
   hasLost(context: RequestContext, nowMs: number): boolean {
     const { kind, forwardedMs } = context;
-    const patienceMs = this.#settings.retryMs * (largeBytes(context) > 0 ? 2 : 1);
-    if (forwardedMs === null || forwardedMs + patienceMs > nowMs) return false;
-    return this.#answeredLater({ kind, forwardedMs }) || this.#heardMs + patienceMs <= nowMs;
+    const timeoutMs = this.#settings.retryMs * (largeBytes(context) > 0 ? 2 : 1);
+    if (forwardedMs === null || forwardedMs + timeoutMs > nowMs) return false;
+    return this.#answeredLater({ kind, forwardedMs }) || this.#responseMs + timeoutMs <= nowMs;
   }
 
   /** Whether the leader has answered a request of this kind that was forwarded later, or at the same time. */
-  #answeredLater({ kind, forwardedMs }: Pick<OnTheWay, 'kind' | 'forwardedMs'>): boolean {
+  #answeredLater({ kind, forwardedMs }: Pick<InFlight, 'kind' | 'forwardedMs'>): boolean {
     return forwardedMs <= this.#answered[kind];
   }
 
-  /** Whether a large request may be forwarded now. If so, it counts as unanswered until the leader answers it. */
-  takeRoom(context: RequestContext, nowMs: number): boolean {
+  /** Whether a large request may be forwarded now. If so, its bytes are reserved until the leader answers it. */
+  reserveBytes(context: RequestContext, nowMs: number): boolean {
     const bytes = largeBytes(context);
-    if (this.#heardMs + MAX_SILENCE_MS <= nowMs) this.#onTheWay.clear();
+    if (this.#responseMs + MAX_SILENCE_MS <= nowMs) this.#inFlight.clear();
     let sum = 0;
-    for (const [number, one] of this.#onTheWay) {
-      // This request was lost. Its client may have an error already, so it is not forwarded again, and gets no
-      // answer.
+    for (const [number, one] of this.#inFlight) {
+      // Free the bytes of a lost request. If its client already has an error, it is not forwarded again, and no answer
+      // frees them.
       const isLost = one.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#answeredLater(one);
-      if (isLost) this.#onTheWay.delete(number);
+      if (isLost) this.#inFlight.delete(number);
       else sum += one.bytes;
     }
     if (sum > 0 && sum + bytes > this.#settings.maxForwardedBytes) return false;
-    this.#onTheWay.set(context.first, { kind: context.kind, bytes, forwardedMs: nowMs });
+    this.#inFlight.set(context.first, { kind: context.kind, bytes, forwardedMs: nowMs });
     return true;
   }
 

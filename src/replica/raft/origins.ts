@@ -11,10 +11,11 @@ type Requests = {
 };
 
 /**
- * The requests that were applied. A request that is in the log twice is applied once (see thesis section 6.3).
+ * Tracks which requests of each node (their origin) were applied, so that a request that is in the log twice is applied
+ * once (see thesis section 6.3).
  *
- * This is part of the replicated state: all nodes decide alike, because they have the same log. Each origin reports
- * the number below which all of its requests are settled, so only the later ones are kept.
+ * This is part of the replicated state: all nodes decide alike, because they have the same log. Each origin reports the
+ * number below which all of its requests are settled, so only the later ones are kept.
  */
 export class Origins {
   readonly #byNode = new Map<string, Requests>();
@@ -49,7 +50,7 @@ export class Origins {
   takeChanges(): (readonly [node: string, value: Json])[] {
     const changes = [...this.#changed]
       .sort()
-      .map((node) => [node, jsonOf(this.#byNode.get(node) as Requests)] as const);
+      .map((node) => [node, encodeRequests(this.#byNode.get(node) as Requests)] as const);
     this.#changed.clear();
     return changes;
   }
@@ -77,7 +78,7 @@ export class Origins {
   }
 }
 
-function jsonOf({ incarnation, floor, applied }: Requests): Json {
+function encodeRequests({ incarnation, floor, applied }: Requests): Json {
   return [incarnation, floor, [...applied.keys()].sort((a, b) => a - b)];
 }
 

@@ -71,7 +71,7 @@ export class RaftCore {
     this.actor.inbox.next(event);
   }
 
-  /** Takes a message of another node. The term comes first: see `terms.ts`. */
+  /** Takes a message of another node. A newer term is handled before the message itself: see `terms.ts`. */
   receive(message: RaftMessage): void {
     let event = triage(this.actor.snapshot.context.term, message, false);
     if (event?.type === 'term.seen') {
@@ -125,7 +125,7 @@ type Acknowledgement = {
 export class Outlet {
   readonly #queue: PersistFirst<Released>;
   readonly #host: PersistFirstHost<Released>;
-  /** The syncs that make the latest write of each kind durable; 0 before the first. */
+  /** The numbers of the syncs that make the latest vote, log entries and snapshot durable; 0 before the first write. */
   #voteSync = 0;
   /** The sync that makes the first term of this incarnation durable. */
   #firstVoteSync = 0;
@@ -253,8 +253,8 @@ export class Outlet {
   }
 
   /**
-   * Marks an acknowledgement as urgent if it confirms reads or answers a heartbeat. One for new entries can wait for
-   * the disk.
+   * Marks an acknowledgement as urgent if it confirms reads or answers a heartbeat. An acknowledgement of new entries
+   * can wait for the disk.
    */
   #noteUrgent(effect: Acknowledgement): void {
     const isOfNewEntries = this.#logSync === this.#queue.nextSync;

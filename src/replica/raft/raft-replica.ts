@@ -23,7 +23,7 @@ import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import { impossibleNotice, lossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
 import { AppliedState } from './applied-state.ts';
-import { firstIncarnation, hasEarlierIncarnation, raftInput, refusalFor } from './incarnation.ts';
+import { checkIncarnation, firstIncarnation, hasEarlierIncarnation, raftInput } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { Readers, type ReadRequest, Sessions } from './readers.ts';
 import { Requests, type RequestsHost } from './requests.ts';
@@ -263,7 +263,7 @@ export class RaftReplica {
   #take(message: PeerMessage): void {
     if (message.type === 'forward.request') {
       const { state } = this;
-      const refusal = refusalFor(message, state.incarnationOf(message.from), state.appliedIndex);
+      const refusal = checkIncarnation(message, state.incarnationOf(message.from), state.appliedIndex);
       if (refusal !== null && message.from !== this.#id) this.#send(message.from, refusal);
       const { term, actors, entries, reads } = message;
       if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });

@@ -71,7 +71,7 @@ export type RequestsHost = {
   /** Calls `checkTimes` in `ms` milliseconds. A later call replaces this one. */
   setTimer(ms: number): void;
   answer(answers: readonly ClientAnswer[]): void;
-  /** Passes the outcome of a read by token to that read. */
+  /** Passes the leader's answer to the read-your-writes read (`ryw_read`) that has asked for it. */
   settleRead(read: SettledRead): void;
   /** Sends a message to a node, which may be this one. */
   send(to: string, message: MessageBody<ForwardRequest | AdminRequest | ForwardResponse>): void;
@@ -87,7 +87,7 @@ export class Requests {
   readonly #host: RequestsHost;
   readonly #settings: RequestsSettings;
   readonly #steps: Subject<ActorStep> | undefined;
-  /** In the order of their numbers. */
+  /** The snapshots of the charts with open requests, in the order of their request numbers. */
   #open: readonly Snapshot[] = [];
   #nextNumber = 1;
   /** The size of all large requests that are open. */
@@ -155,7 +155,7 @@ export class Requests {
     this.#term = term;
     if (leader === null) return;
     this.#link.change(nowMs);
-    // The new leader may be the one that an administrator asked for.
+    // If an operator has asked to transfer the leadership to this node, that request has now succeeded.
     this.#stepAll((context) => {
       const outcomes = transfersTo(leader, context);
       return outcomes.length === 0 ? null : { type: 'outcomes.received', outcomes, servedBy: leader };
@@ -166,8 +166,8 @@ export class Requests {
   }
 
   /**
-   * Takes the incarnation of this node whose requests the log has applied last, as of `index`. After a restart it may be
-   * an unknown one. Then all writes are sent again, marked with a new incarnation.
+   * Learns which incarnation of this node the log has applied last, as of `index`. After a restart, that may be one
+   * which this process does not know. The node then begins a new incarnation, and forwards all open writes again.
    */
   followIncarnation(latest: number | null, index: number, nowMs: number): void {
     const isNew = this.#incarnation.follow(latest, index);
@@ -180,7 +180,10 @@ export class Requests {
     this.#carryOut();
   }
 
-  /** Takes the results of operations that this node has applied or served. A leader reports those of other nodes. */
+  /**
+   * Takes the results of operations that this node has applied or served. A leader sends the results of forwarded
+   * requests back to their nodes.
+   */
   takeResults(results: readonly Result[], nowMs: number): void {
     const { id, maxMessageBytes } = this.#settings;
     const isOwn = ({ origin }: Result) =>
@@ -231,13 +234,13 @@ export class Requests {
     this.#stepAll((context) => {
       if (!hasRoom || largeBytes(context) === 0 || this.#link.wasForwarded(context)) return null;
       if (context.forwardedMs === null && this.#link.isTooLate(context, nowMs)) return this.#queueFull();
-      hasRoom = this.#link.takeRoom(context, nowMs);
+      hasRoom = this.#link.reserveBytes(context, nowMs);
       return hasRoom ? { type: 'forward.due', nowMs } : null;
     });
   }
 
   #settle(unordered: readonly ForwardedOutcome[], servedBy: string, nowMs: number): void {
-    this.#link.hear(unordered, nowMs);
+    this.#link.takeResponse(unordered, nowMs);
     if (this.#open.length === 0) return;
     const outcomes = inOrder(unordered);
     let next = 0;

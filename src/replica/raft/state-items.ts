@@ -4,17 +4,17 @@ import type { StateItem } from '../../../machines/raft/types.ts';
 import type { DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { merged, sortedMap } from '../../util/sorted-map.ts';
 
-/** The cache holds values of about so many characters. */
+/** The cache holds values of about this many characters. */
 const CACHE_CHARACTERS = 20 * 1024 * 1024;
-/** About what an entry of the cache needs besides its name and its value. */
+/** The approximate overhead of a cache entry, in addition to its name and its value. */
 const ENTRY_CHARACTERS = 350;
-/** Each change moves so many items of the latest checkpoint to the cache. Moving them all at once would stop the node. */
+/** Each write moves this many items from `#settled` to the cache. Moving them all at once would block the node. */
 const MOVED_ITEMS = 4;
 
 /** The value is undefined for a deleted item. `isNew`: the item did not exist before this layer. */
 type Change = [name: string, value: Json | undefined, isNew: boolean];
 
-/** The changes between two checkpoints. They are sorted as they come: sorting them all at once would stop the node. */
+/** The changes between two checkpoints. They are kept sorted, because sorting them all at once would block the node. */
 class Layer {
   readonly changes = new Map<string, Change>();
   readonly sorted = sortedMap<Change>();
@@ -46,18 +46,18 @@ class Layer {
 export class StateItems {
   onDamage: (failure: DiskFailure) => void = () => {};
   #checkpoint: SnapshotReader | null = null;
-  /** The newest first. All but that one are on their way to the disk. */
+  /** The changes since the checkpoint, newest layer first. The older layers are being written to the disk. */
   #layers: [Layer, ...Layer[]] = [new Layer()];
-  /** The changes that the checkpoint has, and the cache lacks so far. */
+  /** The changes that are in the checkpoint now, and have not been moved to the cache yet. */
   #settled = new Map<string, Change>();
   #unmoved = this.#settled.values();
-  /** Also remembers that an item does not exist. */
+  /** Caches reads of the checkpoint, including those of items that do not exist. */
   readonly #cache: LRUCache<string, { readonly value: Json | undefined }>;
 
   constructor(cacheCharacters = CACHE_CHARACTERS) {
     this.#cache = new LRUCache({
       maxSize: cacheCharacters,
-      sizeCalculation: ({ value }, name) => ENTRY_CHARACTERS + name.length + sizeOf(value),
+      sizeCalculation: ({ value }, name) => ENTRY_CHARACTERS + name.length + estimateSize(value),
     });
   }
 
@@ -98,7 +98,7 @@ export class StateItems {
    */
   *scan<T = Json>(prefix: string, after: string | null = null): Generator<readonly [name: string, value: T]> {
     try {
-      yield* scanOf(this.#layers, this.#checkpoint, prefix, after) as Iterable<readonly [string, T]>;
+      yield* scanMerged(this.#layers, this.#checkpoint, prefix, after) as Iterable<readonly [string, T]>;
     } catch (error) {
       throw this.#report(error);
     }
@@ -118,7 +118,7 @@ export class StateItems {
     for (const { changes } of this.#layers)
       for (const [name, change] of changes) if (!copy.changes.has(name)) copy.add([...change]);
     return {
-      scan: (prefix, after = null) => scanOf([copy], checkpoint, prefix, after),
+      scan: (prefix, after = null) => scanMerged([copy], checkpoint, prefix, after),
       close: () => checkpoint?.close(),
     };
   }
@@ -131,7 +131,7 @@ export class StateItems {
     return sorted.valuesArray();
   }
 
-  /** Continues with the checkpoint that has all changes of `takeChanges`. */
+  /** Switches to a new checkpoint, which contains all changes that `takeChanges` has returned. */
   settle(checkpoint: SnapshotReader): void {
     for (const { changes } of this.#layers.splice(1).reverse()) {
       this.#move(Number.POSITIVE_INFINITY);
@@ -163,7 +163,8 @@ export class StateItems {
       const [name, value, isNew] = this.#unmoved.next().value as Change;
       this.#settled.delete(name);
       if (value === undefined) this.#cache.delete(name);
-      // Indexes and histories are added without a read, and seldom read later.
+      // Do not cache new items that were never read. They are mostly index entries and history steps, which are seldom
+      // read later.
       else if (!isNew || this.#cache.has(name)) this.#cache.set(name, { value });
     }
   }
@@ -203,7 +204,7 @@ export function take<T>(values: Iterable<T>, limit: number): T[] {
   return taken;
 }
 
-function* scanOf(
+function* scanMerged(
   layers: readonly Layer[],
   checkpoint: SnapshotReader | null,
   prefix: string,
@@ -215,10 +216,10 @@ function* scanOf(
     if (item[1] !== undefined) yield item as StateItem;
 }
 
-/** Small values are measured without building their text. */
-function sizeOf(value: Json | undefined, depth = 0): number {
+/** Estimates the length of a value as JSON. It measures small arrays by their parts, without building their text. */
+function estimateSize(value: Json | undefined, depth = 0): number {
   if (!Array.isArray(value) || value.length > 8 || depth > 3) return lengthOf(value ?? null);
   let size = 0;
-  for (const part of value) size += sizeOf(part, depth + 1);
+  for (const part of value) size += estimateSize(part, depth + 1);
   return size;
 }

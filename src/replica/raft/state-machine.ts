@@ -30,7 +30,7 @@ import {
   type StoredRegister,
 } from '../register-type.ts';
 import { ActorTables } from './actor-tables.ts';
-import { applyRestore, RESTORING, type RestoreStatus, restoreStatusIn } from './backup.ts';
+import { applyRestore, RESTORING, type RestoreStatus, readRestoreStatus } from './backup.ts';
 import { IdempotencyRecords } from './idempotency.ts';
 import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { Origins } from './origins.ts';
@@ -97,7 +97,7 @@ export class ReplicatedState {
   ) {
     this.#membership = membership;
     this.items = new StateItems();
-    this.#restore = restoreStatusIn(this.items);
+    this.#restore = readRestoreStatus(this.items);
     this.tables = new ActorTables(this.items);
     this.idempotency = new IdempotencyRecords(this.items);
     const store: RegisterStore = {
@@ -224,7 +224,7 @@ export class ReplicatedState {
       appliedIndex: this.#appliedIndex,
     }));
     this.items.reset(reader);
-    this.#restore = restoreStatusIn(this.items);
+    this.#restore = readRestoreStatus(this.items);
     this.#origins = new Origins();
     this.idempotency = new IdempotencyRecords(this.items);
     this.#appliedIndex = index;
@@ -252,7 +252,7 @@ export class ReplicatedState {
       const { phase } = this.#restore;
       this.idempotency.flush();
       const outcome = applyRestore(this.items, this.tables, op, this.#appliedIndex);
-      this.#restore = restoreStatusIn(this.items);
+      this.#restore = readRestoreStatus(this.items);
       if (this.#restore.phase !== phase) this.actors?.onRestore();
       return { index: this.revision, outcome };
     }

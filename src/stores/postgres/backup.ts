@@ -17,10 +17,10 @@ import {
   Writes,
 } from './rows.ts';
 
-/** The rows of one page. A large row may have 12 MB. */
+/** The number of rows in a page. A large row may have 12 MB. */
 const PAGE_ROWS = { small: 64, large: 2 } as const;
 const LARGE_BYTES = 100_000;
-/** The server ends a backup or a part of a restore when its worker is silent for so long. */
+/** The server ends a backup or a part of a restore when its worker is idle for this long. */
 const IDLE_MS = { backup: 90_000, restore: 10_000 } as const;
 
 /** Backups in the format of the Raft store, so that actors can move between the two. */
@@ -32,7 +32,7 @@ export function backupStore(database: Database, cluster: string): BackupStore {
           const [row] = await query<{ index: number }>(
             'select $schema.highest_index() as index where $schema.is_serving()',
           );
-          await send({ cluster, index: row?.index ?? 0 }, pagesOf(query));
+          await send({ cluster, index: row?.index ?? 0 }, readPages(query));
         })
         .catch(asUnavailable),
     async restore(op) {
@@ -40,7 +40,8 @@ export function backupStore(database: Database, cluster: string): BackupStore {
         .transaction('read committed', IDLE_MS.restore, (query) => restore(query, op))
         .catch((error: unknown): Outcome => {
           if (!(error instanceof DatabaseFailure)) throw error;
-          // Malformed data, a broken constraint, a record given twice, or a limit.
+          // These SQLSTATE classes blame the backup: a record given twice, malformed data, a broken constraint, or an
+          // exceeded limit.
           if (/^(21|22|23|54)/.test(error.code))
             return refused(`the database refuses a record: ${error.message}`);
           return {
@@ -54,12 +55,12 @@ export function backupStore(database: Database, cluster: string): BackupStore {
   };
 }
 
-async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
-  /** @param texts the columns that can be long. The rows in which they are come last. */
+async function* readPages(query: Query): AsyncGenerator<readonly string[], void> {
+  /** Reads a table in pages: first the small rows, then the large ones. @param texts the columns that can be long */
   async function* all<Row>(
     select: string,
     texts: readonly string[],
-    recordsOf: (row: Row) => BackupRecord | readonly BackupRecord[],
+    toRecords: (row: Row) => BackupRecord | readonly BackupRecord[],
   ) {
     const bytes = [0, ...texts.map((text) => `octet_length(${text})`)].join(' + ');
     for (const [is, count] of [
@@ -71,7 +72,7 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
       );
       const next = () => query<Row>(`fetch ${count} from found`);
       for (let rows = await next(); rows.length > 0; rows = await next())
-        yield rows.flatMap(recordsOf).map((record) => JSON.stringify(record));
+        yield rows.flatMap(toRecords).map((record) => JSON.stringify(record));
       await query('close found');
     }
   }
@@ -93,7 +94,8 @@ async function* pagesOf(query: Query): AsyncGenerator<readonly string[], void> {
       step: encodeStep(decodeStepColumns(step)),
     }),
   );
-  // The indexes of different senders cannot be compared, so the places give the order.
+  // Indexes from different workers cannot be compared. So each message gets index 0, and its row number gives the
+  // order.
   yield* all<{ message: string; place: number }>(
     'select message, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
     ['message'],
@@ -173,7 +175,7 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
   return DONE;
 }
 
-/** Ends all sessions, if the store has no actors. */
+/** Begins a restore by ending all sessions. @returns false if the store has actors or messages */
 async function begin(query: Query): Promise<boolean> {
   const isEmpty = async () =>
     (await query('(select from $schema.actor_rows limit 1) union all (select from $schema.outbox limit 1)'))
@@ -182,9 +184,9 @@ async function begin(query: Query): Promise<boolean> {
   await query(
     'select $schema.end_sessions(array(select session from $schema.sessions where ended_at is null))',
   );
-  // A commit may have come in between.
+  // Check again, because a worker may have committed before its session ended.
   if (!(await isEmpty())) return false;
-  // Steps of deleted actors could have the names and the indexes of restored ones.
+  // Remove the leftover steps of deleted actors. Their names and indexes could collide with those of restored steps.
   await query('delete from $schema.steps; delete from $schema.garbage');
   return true;
 }

@@ -7,9 +7,9 @@ import { UsageError } from '../../util/usage.ts';
 import type { PostgresPool } from './pool.ts';
 import { MIGRATIONS } from './schema.ts';
 import { enforce } from './security.ts';
-import { configsOf } from './url.ts';
+import { parseUrl } from './url.ts';
 
-/** A statement has failed. */
+/** The error of a failed statement. */
 export class DatabaseFailure extends Error {
   override readonly name = 'DatabaseFailure';
   /** The SQLSTATE, or the code of a system error. */
@@ -25,7 +25,8 @@ export class DatabaseFailure extends Error {
         : message || errors?.[0]?.message || code,
     );
     this.code = code;
-    // After an error of the classes 08 and 57 the connection ends, perhaps during the commit.
+    // SQLSTATE classes 08 and 57 end the connection, perhaps during the commit. Like 58, XX and system errors, they are
+    // indefinite.
     this.isDefinite = !wasSent || (/^[\dA-Z]{5}$/.test(code) && !/^(E|08|57|58|XX)/.test(code));
   }
 }
@@ -36,28 +37,31 @@ export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<
 export type DatabaseOptions = {
   readonly store: string | PostgresPool;
   readonly schema: string;
-  /** A statement of an owner is given up after this time. */
+  /** The timeout for the statements of `query`: leases, loads and commits. */
   readonly timeoutMs: number;
-  /** What errors call the option `store`. */
+  /** The name of the option `store` in error messages. */
   readonly option: string;
   readonly log: Logger;
 };
 
 /**
- * Reads of clients have their own connections, so that they cannot keep a worker from renewing its lease. A backup keeps its
- * connection for as long as its client reads; eight may be under way, beside a restore.
+ * Reads of clients have their own connections, so that they cannot keep a worker from renewing its lease. A backup
+ * keeps its connection for as long as its client reads; the pool has room for eight backups and one restore.
  */
 const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;
 type Use = keyof typeof CONNECTIONS;
 const CONNECT_MS = 3000;
-/** After a fallback of `sslmode`, new connections do not try the preferred way for so long. */
+/** After `sslmode` has fallen back to its second choice, new connections use that choice for this long. */
 const FALLBACK_MS = 10_000;
-/** The server has no TLS, the handshake has failed, or the server has refused the user. */
+/** The errors after which `sslmode` falls back: the server has no TLS, the handshake has failed, or the user is refused. */
 const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
 const READ_MS = 30_000;
 const OLDEST_SERVER = 13;
 
-/** The application may have given the driver other parsers. All integers of the schema fit into a double. */
+/**
+ * This store uses its own parsers, because the application may have replaced the driver's. All its integers fit into a
+ * double.
+ */
 const PARSERS = new Map<number, (text: string) => unknown>([
   [pg.types.builtins.BOOL, (text) => text === 't'],
   [pg.types.builtins.JSON, JSON.parse],
@@ -73,13 +77,16 @@ export class Database {
   readonly title: string;
   readonly #options: DatabaseOptions;
   readonly #pools: { readonly [use in Use]: pg.Pool };
-  /** The connections that are in use, each as the function that ends it. */
+  /** The connections that are in use: for each, the function that destroys it, and its purpose. */
   readonly #busy = new Map<() => void, Use>();
-  /** Set from the timeout of an owner's statement until the end of the next one. Meanwhile reads fail at once. */
-  #silence: DatabaseFailure | null = null;
-  /** The number of such timeouts, and what it was at the latest use of each connection. */
+  /**
+   * Set when a statement of `query` times out, and cleared when a later one gets an answer. Meanwhile reads fail at
+   * once.
+   */
+  #timeoutFailure: DatabaseFailure | null = null;
+  /** Counts those timeouts. A connection that was last used before the latest one is probably dead, and is replaced. */
   #timeouts = 0;
-  /** Whether `sslmode` allows a second way to connect, and until when new connections take it. */
+  /** Whether `sslmode` has a second choice of TLS. New connections use that choice until `#fallbackUntilMs`. */
   readonly #hasFallback: boolean = false;
   #fallbackUntilMs = 0;
   #cluster: string | undefined;
@@ -95,7 +102,7 @@ export class Database {
       return;
     }
     const connectionTimeoutMillis = Math.max(timeoutMs, CONNECT_MS);
-    const [config, fallback] = configsOf(store, options.option);
+    const [config, fallback] = parseUrl(store, options.option);
     const { host, port, database } = new pg.Client(config);
     this.#hasFallback = fallback !== undefined;
     const next = () => (this.#isFallingBack ? fallback : config);
@@ -103,56 +110,61 @@ export class Database {
       constructor() {
         super({ ...next(), connectionTimeoutMillis });
         enforce(this, config);
-        // After a fault that the driver finds itself, such as a missing password, it would keep the connection open.
+        // Close the socket after an error. The driver leaves it open after errors of its own, such as a missing
+        // password.
         this.connection.once('error', () => this.connection.stream.destroy());
       }
     }
-    // The next statement meets the same fault as an idle connection, and reports it.
-    const poolOf = (max: number) => new pg.Pool({ Client, max, connectionTimeoutMillis }).on('error', ignore);
+    // Ignore the errors of idle connections. The next statement meets the same fault, and reports it.
+    const createPool = (max: number) =>
+      new pg.Pool({ Client, max, connectionTimeoutMillis }).on('error', ignore);
     this.#pools = {
-      owner: poolOf(CONNECTIONS.owner),
-      reads: poolOf(CONNECTIONS.reads),
-      transactions: poolOf(CONNECTIONS.transactions),
+      owner: createPool(CONNECTIONS.owner),
+      reads: createPool(CONNECTIONS.reads),
+      transactions: createPool(CONNECTIONS.transactions),
     };
     this.title = `the database ${database ?? 'without a name'} at ${host}:${port}`;
   }
 
-  /** For leases, loads and commits. */
+  /** Runs a statement for leases, loads and commits, with a short timeout. */
   readonly query: Query = async <Row>(text: string, values?: readonly unknown[]) => {
     const [{ timeoutMs }, beganMs] = [this.#options, monotonicMs()];
     try {
       const rows = await this.#with('owner', timeoutMs, (query) => query<Row>(text, values));
-      this.#silence = null;
+      this.#timeoutFailure = null;
       return rows;
     } catch (error) {
       // A timer may fire a little early.
       if (monotonicMs() - beganMs > 0.9 * timeoutMs) this.#onTimeout();
-      else this.#silence = null;
+      else this.#timeoutFailure = null;
       throw error;
     }
   };
 
-  /** For the reads of clients, and other work that may take longer. They fail when a statement of `query` times out. */
+  /**
+   * Runs a statement for a client's read, or for other work that may take long. It fails when a statement of `query`
+   * times out.
+   */
   readonly read: Query = <Row>(text: string, values?: readonly unknown[]) =>
-    this.#silence !== null
-      ? Promise.reject(this.#silence)
+    this.#timeoutFailure !== null
+      ? Promise.reject(this.#timeoutFailure)
       : this.#with('reads', READ_MS, (query) => query<Row>(text, values)).catch((error) => {
-          throw this.#silence ?? error;
+          throw this.#timeoutFailure ?? error;
         });
 
   /** Calls a function of the schema that returns one value. */
   async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
-    const [row] = await this.query<{ value: T }>(`select ${callOf(name, values)} as value`, values);
+    const [row] = await this.query<{ value: T }>(`select ${formatCall(name, values)} as value`, values);
     return (row as { value: T }).value;
   }
 
   /** Calls a function of the schema that returns rows. */
   rows<Row>(name: string, values: readonly unknown[], query = this.query): Promise<Row[]> {
-    return query<Row>(`select * from ${callOf(name, values)}`, values);
+    return query<Row>(`select * from ${formatCall(name, values)}`, values);
   }
 
   /**
-   * Runs statements in one transaction. The server ends it when the worker is silent for `idleMs`.
+   * Runs statements in one transaction. The server ends it when the worker is idle for `idleMs`.
    * @throws DatabaseFailure, or what `run` throws
    */
   transaction<T>(mode: string, idleMs: number, run: (query: Query) => Promise<T>): Promise<T> {
@@ -190,8 +202,8 @@ export class Database {
   }
 
   /** Why this program cannot work with a schema of this version and cluster; null if it can. */
-  faultOf(version: number, cluster = this.#cluster): UsageError | null {
-    // The new workers have another secret, and could not reach the actors of this one.
+  checkCompatibility(version: number, cluster = this.#cluster): UsageError | null {
+    // A schema that was created again has a new secret, so its workers could not connect to this one.
     if (cluster !== this.#cluster)
       return this.#refusal(`its schema ${this.#options.schema} was created again`, 'restart this worker');
     if (version <= MIGRATIONS.length) return null;
@@ -199,22 +211,25 @@ export class Database {
     return this.#refusal(problem, 'a newer actorum has migrated it, so run that one');
   }
 
-  /** Gives up the statements that are under way. It leaves a pool of the application open. */
+  /** Aborts the running statements, and closes the connections. A pool that belongs to the application stays open. */
   async close(): Promise<void> {
     for (const destroy of this.#busy.keys()) destroy();
     if (typeof this.#options.store === 'string')
       await Promise.all(Object.values(this.#pools).map((pool) => pool.end()));
   }
 
-  /** A host that has gone away closes no connection. Without this, each one would have to time out by itself. */
+  /**
+   * Treats all connections as dead. A host that has vanished closes none, so each would otherwise have to time out by
+   * itself.
+   */
   #onTimeout(): void {
     const text = `it has not answered within ${this.#options.timeoutMs} ms`;
-    this.#silence = new DatabaseFailure(new Error(text), false);
+    this.#timeoutFailure = new DatabaseFailure(new Error(text), false);
     this.#timeouts += 1;
     for (const [destroy, use] of this.#busy) if (use === 'reads') destroy();
   }
 
-  /** A connection that is new, or was used after the latest timeout. */
+  /** Takes a connection from the pool. It discards those that have been idle since before the latest timeout. */
   async #connect(pool: pg.Pool): Promise<pg.PoolClient> {
     const { store, timeoutMs } = this.#options;
     for (;;) {
@@ -238,13 +253,13 @@ export class Database {
     try {
       return await pool.connect();
     } catch (first) {
-      if (!this.#hasFallback || !REFUSED_WAY.test(signOf(first))) throw first;
+      if (!this.#hasFallback || !REFUSED_WAY.test(getErrorCode(first))) throw first;
       this.#fallbackUntilMs = wasFallingBack ? 0 : monotonicMs() + FALLBACK_MS;
       return pool.connect().catch((second) => {
         this.#fallbackUntilMs = 0;
-        // A wrong password says more than that the server refuses the other way.
-        throw /^28000|does not support SSL/.test(signOf(second)) &&
-          !/does not support SSL/.test(signOf(first))
+        // Report the more helpful error: a wrong password, and not that the server refuses the second choice of TLS.
+        throw /^28000|does not support SSL/.test(getErrorCode(second)) &&
+          !/does not support SSL/.test(getErrorCode(first))
           ? first
           : second;
       });
@@ -273,7 +288,7 @@ export class Database {
       if (this.#busy.delete(destroy)) client.off('error', ignore).release();
       return result;
     } finally {
-      // This also rolls an open transaction back.
+      // Destroy the connection unless it was released above. That also rolls an open transaction back.
       destroy();
     }
   }
@@ -304,14 +319,14 @@ export class Database {
     if (fsync === 'off') warn(`${this.title} has fsync=off, so a loss of power can destroy it; turn it on`);
   }
 
-  /** 0 without tables. */
+  /** The version of the schema; 0 if it has no tables yet. */
   async #version(query: Query): Promise<number> {
     const tables = await query("select from pg_tables where schemaname = $1 and tablename = 'store'", [
       this.#options.schema,
     ]);
     if (tables.length === 0) return 0;
     const [{ version = 0 } = {}] = await query<{ version: number }>('select version from $schema.store');
-    const fault = this.faultOf(version);
+    const fault = this.checkCompatibility(version);
     if (fault !== null) throw fault;
     return version;
   }
@@ -321,7 +336,7 @@ export class Database {
     await query('select pg_advisory_xact_lock($1)', [hash(0, `actorum ${schema}`)]);
     const version = await this.#version(query);
     if (version === MIGRATIONS.length) return;
-    // With IF NOT EXISTS, the statement needs the right to create a schema even if it exists.
+    // Check first, because CREATE SCHEMA IF NOT EXISTS needs the right to create schemas even if this one exists.
     const schemas = await query('select from pg_namespace where nspname = $1', [schema]);
     if (schemas.length === 0) await query('create schema $schema');
     for (const migration of MIGRATIONS.slice(version))
@@ -370,7 +385,7 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
 ];
 
-/** The pool of an application may wait for a connection without end. */
+/** Takes a connection with a timeout, because the application's pool may have none of its own. */
 function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
   const [connecting, timers] = [pool.connect(), new NamedTimers()];
   return new Promise((resolve, reject) => {
@@ -383,12 +398,12 @@ function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
 }
 
 /** The code of an error of the driver, or its message if it has none. */
-function signOf(error: unknown): string {
+function getErrorCode(error: unknown): string {
   const { code, message } = error as Error & { code?: string };
   return code ?? message;
 }
 
-function callOf(name: string, values: readonly unknown[]): string {
+function formatCall(name: string, values: readonly unknown[]): string {
   return `$schema.${name}(${values.map((_, position) => `$${position + 1}`).join()})`;
 }
 

@@ -1,28 +1,32 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import type { OutboxMessage } from '../../../machines/durable/changes.ts';
-import { type ActorType, type ActorTypes, familyOf, statesOf } from '../../actors/actor-types.ts';
+import { type ActorType, type ActorTypes, listMachines, listStates } from '../../actors/actor-types.ts';
 import type { Deploy, OwnerHost, Receiver } from '../../actors/ports.ts';
-import { partsOf } from '../../actors/record.ts';
-import { titleOf } from '../../actors/step.ts';
-import { nodesOf } from '../../actors/xstate-internals.ts';
+import { splitName } from '../../actors/record.ts';
+import { formatName } from '../../actors/step.ts';
+import { resolveNodes } from '../../actors/xstate-internals.ts';
 import { hash } from '../../util/hash.ts';
 
 /**
- * The types of a worker, as its session publishes them. The fingerprint covers the version and the states, which decide
- * what it can read. Each hash stands for an event and a place that has a transition for it.
+ * A summary of a worker's machines, which its session publishes. For each type it has a fingerprint of the version and
+ * the states, which decide what the worker can read, and a hash for each pair of a state and an event that the state
+ * takes.
  */
 export type Code = readonly (readonly [type: string, fingerprint: number, transitions: readonly number[]])[];
 
-/** The different codes of the workers that run, and of those that have left within ten minutes. */
+/** The distinct `Code`s of the running workers, and of the workers that have left within ten minutes. */
 export type Codes = {
   readonly codes: readonly Code[];
   readonly departed: readonly (readonly [code: Code, secondsAgo: number])[];
 };
 
 /** By type, the transitions that other workers have, and this one lacks. */
-type Lacks = ReadonlyMap<string, ReadonlySet<number>>;
+type MissingTransitions = ReadonlyMap<string, ReadonlySet<number>>;
 
-/** A client can repeat its request. A message has one chance, so it waits so long for a worker that may only restart. */
+/**
+ * A held message waits this long after the last worker that takes it has left, because that worker may only be
+ * restarting. Requests of clients need no such wait: a client can retry.
+ */
 const RESTART_SECONDS = 60;
 
 /** Compares the machines of this worker with those of the others. They differ during a rolling deploy. */
@@ -30,32 +34,36 @@ export class RollingDeploy implements Deploy {
   readonly code: Code;
   readonly #types: ActorTypes;
   #others: Codes = { codes: [], departed: [] };
-  /** Beside the workers that run, also beside those that may only restart, and beside all that are known. */
-  #lacks: { readonly [workers in 'running' | 'recent' | 'all']: Lacks };
-  /** The types for which the log says that messages wait. */
+  /**
+   * The transitions that this worker lacks, compared with the running workers, also those that may be restarting, and
+   * all known.
+   */
+  #missing: { readonly [workers in 'running' | 'recent' | 'all']: MissingTransitions };
+  /** The types for which held messages have been logged already. */
   readonly #reported = new Set<string>();
 
   constructor(types: ActorTypes) {
     this.#types = types;
-    this.code = types.all.map((type) => [type.name, fingerprintOf(type), transitionsOf(type.machine)]);
-    this.#lacks = this.#compare();
+    this.code = types.all.map((type) => [type.name, computeFingerprint(type), hashTransitions(type.machine)]);
+    this.#missing = this.#compare();
   }
 
-  /** @returns whether a message that was held may no longer need to wait */
+  /** Takes the latest code of the other workers. @returns whether a held message may no longer need to wait */
   follow(others: Codes): boolean {
-    const before = this.#lacks.recent;
+    const before = this.#missing.recent;
     this.#others = others;
-    this.#lacks = this.#compare();
-    const { recent } = this.#lacks;
+    this.#missing = this.#compare();
+    const { recent } = this.#missing;
     const hasEnded = [...before].some(([type, some]) => [...some].some((one) => !recent.get(type)?.has(one)));
     if (hasEnded) this.#reported.clear();
     return hasEnded;
   }
 
   awaitsCode(name: string): boolean {
-    const [type] = partsOf(name);
+    const [type] = splitName(name);
     const [, own] = this.code.find(([one]) => one === type) ?? [];
-    // Only a worker that has the type forwards a request for it, and it may have joined since the latest renewal.
+    // If this worker lacks the type, the worker that forwarded the request has it. That worker may be too new to be in
+    // `codes`.
     return (
       own === undefined ||
       this.#others.codes.some((code) => code.some(([one, other]) => one === type && other !== own))
@@ -63,7 +71,7 @@ export class RollingDeploy implements Deploy {
   }
 
   awaitsEvent(type: string, event: string, receiver: Receiver): boolean {
-    return this.#isAmong(this.#lacks.running, type, event, receiver);
+    return this.#isAmong(this.#missing.running, type, event, receiver);
   }
 
   holdsMessage(
@@ -72,10 +80,10 @@ export class RollingDeploy implements Deploy {
     receiver: Receiver,
     notify: OwnerHost['notify'],
   ): boolean {
-    const [type] = partsOf(to);
-    if (!this.#isAmong(this.#lacks.all, type, event, receiver)) return false;
-    const what = `${titleOf(to)} does not take ${event} from ${titleOf(from)}`;
-    if (!this.#isAmong(this.#lacks.recent, type, event, receiver)) {
+    const [type] = splitName(to);
+    if (!this.#isAmong(this.#missing.all, type, event, receiver)) return false;
+    const what = `${formatName(to)} does not take ${event} from ${formatName(from)}`;
+    if (!this.#isAmong(this.#missing.recent, type, event, receiver)) {
       const text = `${what}, so the event is dropped. The workers that would take it have left`;
       notify({ kind: 'failed actor', actor: to, text });
       return false;
@@ -88,24 +96,24 @@ export class RollingDeploy implements Deploy {
     return true;
   }
 
-  #isAmong(lacks: Lacks, type: string, event: string, receiver: Receiver): boolean {
-    const [transitions, machine] = [lacks.get(type), this.#types.get(type)?.machine];
+  #isAmong(missing: MissingTransitions, type: string, event: string, receiver: Receiver): boolean {
+    const [transitions, machine] = [missing.get(type), this.#types.get(type)?.machine];
     if (!transitions?.size || machine === undefined) return false;
-    return placesOf(machine, receiver).some((place) =>
-      descriptorsOf(event).some((one) => transitions.has(hash(0, `${place} ${one}`))),
+    return listScopes(machine, receiver).some((scope) =>
+      listDescriptors(event).some((one) => transitions.has(hash(0, `${scope} ${one}`))),
     );
   }
 
   #compare() {
     return {
-      running: this.#lacksOf(null),
-      recent: this.#lacksOf(RESTART_SECONDS),
-      all: this.#lacksOf(Number.POSITIVE_INFINITY),
+      running: this.#findMissing(null),
+      recent: this.#findMissing(RESTART_SECONDS),
+      all: this.#findMissing(Number.POSITIVE_INFINITY),
     };
   }
 
   /** @param seconds workers that have left within this time count, too */
-  #lacksOf(seconds: number | null): Lacks {
+  #findMissing(seconds: number | null): MissingTransitions {
     const { codes, departed } = this.#others;
     const left = departed.flatMap(([code, ago]) => (seconds !== null && ago < seconds ? code : []));
     const others = [...codes.flat(), ...left];
@@ -119,18 +127,18 @@ export class RollingDeploy implements Deploy {
   }
 }
 
-function fingerprintOf({ version, machine }: ActorType): number {
-  return hash(0, JSON.stringify([version, ...statesOf(machine.root).map(({ path }) => path)]));
+function computeFingerprint({ version, machine }: ActorType): number {
+  return hash(0, JSON.stringify([version, ...listStates(machine.root).map(({ path }) => path)]));
 }
 
-function transitionsOf(root: AnyStateMachine): readonly number[] {
-  const texts = familyOf(root).flatMap((machine) =>
-    statesOf(machine.root).flatMap((node) =>
+function hashTransitions(root: AnyStateMachine): readonly number[] {
+  const texts = listMachines(root).flatMap((machine) =>
+    listStates(machine.root).flatMap((node) =>
       (node.ownEvents as string[])
         .filter((event) => !event.startsWith('xstate.'))
         .flatMap((event) =>
-          (machine === root ? ['machine', placeOf(node)] : ['child', childPlaceOf(node)]).map(
-            (place) => `${place} ${event}`,
+          (machine === root ? ['machine', formatState(node)] : ['child', formatChildState(node)]).map(
+            (scope) => `${scope} ${event}`,
           ),
         ),
     ),
@@ -138,17 +146,20 @@ function transitionsOf(root: AnyStateMachine): readonly number[] {
   return [...new Set(texts.map((text) => hash(0, text)))];
 }
 
-const placeOf = ({ path }: AnyStateNode) => JSON.stringify(path);
-const childPlaceOf = ({ machine, path }: AnyStateNode) => JSON.stringify([machine.id, path]);
+const formatState = ({ path }: AnyStateNode) => JSON.stringify(path);
+const formatChildState = ({ machine, path }: AnyStateNode) => JSON.stringify([machine.id, path]);
 
-function placesOf(machine: AnyStateMachine, receiver: Receiver): readonly string[] {
+function listScopes(machine: AnyStateMachine, receiver: Receiver): readonly string[] {
   if (receiver === 'machine') return [receiver];
-  if ('childStates' in receiver) return ['child', ...receiver.childStates.map(childPlaceOf)];
-  return ['machine', ...(nodesOf(machine, receiver.value) ?? []).map(placeOf)];
+  if ('childStates' in receiver) return ['child', ...receiver.childStates.map(formatChildState)];
+  return ['machine', ...(resolveNodes(machine, receiver.value) ?? []).map(formatState)];
 }
 
-/** The keys of `on` that match an event: `a.b`, `a.*`, `a.b.*` and `*`. Only the first parts of a long type count. */
-function descriptorsOf(event: string): readonly string[] {
+/**
+ * The keys of `on` that match an event: `a.b`, `a.*`, `a.b.*` and `*`. Only the first 16 segments of the event's type
+ * are used.
+ */
+function listDescriptors(event: string): readonly string[] {
   const parts = event.split('.', 16);
   return [event, '*', ...parts.map((_, last) => `${parts.slice(0, last + 1).join('.')}.*`)];
 }

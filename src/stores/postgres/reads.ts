@@ -4,13 +4,13 @@ import { ERROR } from '../../../machines/operations.ts';
 import {
   type ActorFilter,
   type ActorService,
+  describeSummary,
+  matchesFilter,
   PAGE_CHARACTERS,
-  selects,
-  shown,
 } from '../../actors/actor-service.ts';
 import { type HttpError, unavailable } from '../../actors/errors.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
-import { ABSENT, duringDeploy, lookOf, present } from '../../actors/reads.ts';
+import { ABSENT, buildDeployError, buildReadOutcome, showActor } from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
@@ -30,9 +30,9 @@ type Group = ActorSummary & { readonly summary: string; readonly count: number }
 /** The columns of the actor are null if it does not exist. */
 type Found = { readonly position: number } & Pick<ActorColumns, 'index' | 'since_ms' | 'view' | 'details'>;
 
-/** One statement reads at most so many actors by their names. */
+/** One statement reads at most this many actors by their names. */
 const MAX_READS = 100;
-/** The bytes of the rows before this one, within a page. */
+/** SQL for the total size of the rows that come before the present row in a page. */
 const earlier = (bytes: string, order: string) =>
   `coalesce(sum(${bytes}) over (order by ${order} rows between unbounded preceding and 1 preceding), 0)`;
 
@@ -56,7 +56,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
       .catch(asUnavailable),
   );
 
-  async function groupsOf(type: string, filter: ActorFilter): Promise<readonly Group[]> {
+  async function readGroups(type: string, filter: ActorFilter): Promise<readonly Group[]> {
     const rows = await query<Group>(
       `select summary, value, status, version, sum(count) as count from $schema.summaries
        where $schema.is_serving() and type = $1 group by summary, value, status, version having sum(count) > 0 order by summary`,
@@ -64,7 +64,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
     );
     return rows
       .map((row) => ({ ...row, value: fromText(row.value), version: fromText(row.version) }))
-      .filter((group) => selects(filter, group));
+      .filter((group) => matchesFilter(filter, group));
   }
 
   return {
@@ -85,11 +85,11 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
           index: null,
         };
       if (found.view === null) return { outcome: ABSENT, index: found.position };
-      const actor = present({ ...host, wallMs }, name, decodeRowColumns(found));
+      const actor = showActor({ ...host, wallMs }, name, decodeRowColumns(found));
       if (actor.fault !== undefined && host.deploy?.awaitsCode(name))
-        return { outcome: duringDeploy(actor.fault), index: null };
+        return { outcome: buildDeployError(actor.fault), index: null };
       return {
-        outcome: lookOf(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()),
+        outcome: buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()),
         index: found.position,
       };
     },
@@ -124,7 +124,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
     },
 
     async list(type, filter, { after, limit, withRows }) {
-      const [prefix, groups, { beforeMs }] = [nameOf(type, ''), await groupsOf(type, filter), filter];
+      const [prefix, groups, { beforeMs }] = [nameOf(type, ''), await readGroups(type, filter), filter];
       const [, afterMs = 0, afterId = ''] =
         (beforeMs === undefined ? ['', 0, after ?? ''] : after?.match(/^(\d{1,16})\/(.*)$/s)) ?? [];
       const order = beforeMs === undefined ? 'name' : 'since_ms, name';
@@ -149,7 +149,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
       const items = page.map((columns) => {
         const { name, index, since_ms: sinceMs, summary } = columns;
         const id = fromText(name).slice(prefix.length);
-        const actor = { id, ...shown(summaries.get(summary) as Group, sinceMs), index };
+        const actor = { id, ...describeSummary(summaries.get(summary) as Group, sinceMs), index };
         return {
           actor,
           position: beforeMs === undefined ? id : `${timeField(sinceMs)}/${id}`,
@@ -160,7 +160,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
     },
 
     async counts(type, filter) {
-      const groups = await groupsOf(type, filter);
+      const groups = await readGroups(type, filter);
       const rows = await query<{ since_ms: number | null; older: number | null }>(
         `select (select min(since_ms) from $schema.actor_rows where summary = g.summary collate "C") as since_ms,
            case when $2::bigint is not null then
@@ -170,7 +170,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
         filter.beforeMs,
       );
       const counts = groups.map((group, position) => ({
-        ...shown(group, rows[position]?.since_ms ?? 0),
+        ...describeSummary(group, rows[position]?.since_ms ?? 0),
         count: rows[position]?.older ?? group.count,
       }));
       return { groups: counts.filter(({ count }) => count > 0), index: 0 };
@@ -178,7 +178,10 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
   };
 }
 
-/** Collects the calls of one turn, and serves them together. @param all returns the results of the first items, in order */
+/**
+ * Collects the calls of one turn of the event loop, and serves them with one call of `all`.
+ * @param all returns the results in order. It may stop early; the remaining items then join the next batch
+ */
 function inBatches<T, R>(all: (items: readonly T[]) => Promise<readonly R[]>): (item: T) => Promise<R> {
   let batch: { readonly items: T[]; readonly results: Promise<readonly R[]> } | null = null;
   return async function one(item): Promise<R> {

@@ -25,7 +25,7 @@ type Message =
   | { readonly type: 'answer'; readonly number: number; readonly outcome: Outcome; readonly index: number }
   /** This copy of the request was not applied, because the worker does not own its actor. */
   | { readonly type: 'moved'; readonly number: number }
-  /** The receiver should look at its share of the partitions, or at the outbox. */
+  /** A hint to the receiver: check its share of the partitions now, or fetch its messages from the outbox. */
   | { readonly type: 'rebalance' | 'outbox' };
 
 /** A request of a client of this worker. */
@@ -35,14 +35,14 @@ type Call = {
   op: ActorOperation;
   readonly endMs: number;
   readonly resolve: (answer: Answer) => void;
-  /** Null while it waits for an owner; otherwise the process that has it, and since when. */
+  /** The process to which the request was last sent; null while it waits for an owner. */
   at: string | null;
   sentMs: number;
-  /** The number of its copies that may be applied. */
+  /** How many copies of the request were sent and may have been applied. */
   copies: number;
 };
 
-/** Requests wait so long for an owner and its answer. That is longer than a takeover takes by default. */
+/** Requests wait this long for an owner and its answer. That is longer than a takeover takes by default. */
 const REQUEST_MS = 5000;
 const TICK_MS = 20;
 /** The transport may lose a message, so a request without an answer is sent again. */
@@ -50,7 +50,7 @@ const RESEND_MS = 1000;
 
 /**
  * Takes each request to the owner of its actor: the one in this process, or another worker. A forwarded request has an
- * idempotency key, so it can follow its partition from owner to owner.
+ * idempotency key, so it can safely be sent again when the owner changes.
  */
 export class Router {
   topology: Pick<Topology, 'sessions' | 'owners'> = { sessions: [], owners: [] };
@@ -61,9 +61,9 @@ export class Router {
   readonly #database: Database;
   readonly #transport: TcpTransport;
   readonly #timers = new NamedTimers();
-  /** The oldest comes first. */
+  /** The open requests of this worker's clients, by number, oldest first. */
   readonly #calls = new TransientMap<number, Call>();
-  /** The requests of other workers that the owner has. */
+  /** The requests from other workers that the local owner has not answered yet, each with the name of its actor. */
   readonly #served = new TransientMap<{ readonly from: string; readonly number: number }, string>();
   /** The process of each partition, and the processes with an open connection. */
   #routes: readonly (string | undefined)[] = [];
@@ -123,7 +123,7 @@ export class Router {
     return this.topology;
   }
 
-  /** Ends the open calls. */
+  /** Answers all open requests with an error. */
   close(): void {
     this.#timers.clearAll();
     for (const call of this.#calls.values()) this.#giveUp(call, 'this worker has stopped');
@@ -140,7 +140,8 @@ export class Router {
     const to = this.#routes[partitionOf(name)];
     call.at = to !== undefined && this.#connected.has(to) ? to : null;
     if (call.at === null) return;
-    // No key of a client has a line break.
+    // Give the request a key, so that it can be sent again. The line break keeps that key apart from the keys of
+    // clients.
     if (op.once === undefined) {
       const key = { clientId: `${this.#own}\n`, number, ackedBelow: this.#ackedBelow };
       call.op = { ...op, once: encodeIdempotencyKey(key) };
@@ -177,7 +178,8 @@ export class Router {
 
   #end(number: number, outcome: Outcome, index: number | null): void {
     const call = this.#calls.get(number);
-    // An owner keeps no record of this refusal, so another copy may still be applied.
+    // A temporary refusal has no idempotency record, so another copy of the request may still be applied. Report a
+    // timeout then.
     const isInDoubt =
       outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable && call?.copies !== 1;
     call?.resolve({
@@ -239,7 +241,7 @@ export class Router {
     this.#timers.set('tick', TICK_MS, () => this.#tick());
     if (!this.#advance() || this.#isRefreshing) return;
     this.#isRefreshing = true;
-    // The worker logs the faults of the database.
+    // Ignore a failure here, because the worker logs the faults of the database.
     this.refresh()
       .catch(() => {})
       .finally(() => {
@@ -247,7 +249,10 @@ export class Router {
       });
   }
 
-  /** Ends the calls that are overdue, and sends the others to their present owners. @returns whether one has none */
+  /**
+   * Ends the calls that are overdue, and sends the others to their present owners. @returns whether a call still lacks
+   * an owner
+   */
   #advance(): boolean {
     const nowMs = monotonicMs();
     this.#connected = new Set(
@@ -257,7 +262,7 @@ export class Router {
     let isWaiting = false;
     for (const call of this.#calls.values()) {
       const { name, at, sentMs, endMs } = call;
-      if (nowMs > endMs) this.#giveUp(call, this.#reasonFor(call));
+      if (nowMs > endMs) this.#giveUp(call, this.#explainTimeout(call));
       else if (at !== this.#own) {
         const isOnItsWay = at === this.#routes[partitionOf(name)] && this.#connected.has(at);
         if (!isOnItsWay || nowMs > sentMs + RESEND_MS) this.#dispatch(call);
@@ -267,7 +272,7 @@ export class Router {
     return isWaiting;
   }
 
-  #reasonFor({ name, at }: Call): string {
+  #explainTimeout({ name, at }: Call): string {
     const process = at ?? this.#routes[partitionOf(name)];
     const other = this.topology.sessions.find((one) => one.process === process && process !== this.#own);
     if (this.#worker.outageReason !== null) return this.#worker.outageReason;

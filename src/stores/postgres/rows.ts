@@ -17,11 +17,11 @@ import { groupKey, type StoredActor, timeField } from '../../protocol/stored-act
 import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
 
-/** Actors and their changes as rows of the tables in schema.ts. */
+/** Converts actors and their changes to and from the rows of the tables in schema.ts. */
 
 export const PARTITIONS = 256;
 
-/** The database has the partition of each actor, so this function must never change. */
+/** The database stores the partition of each actor, so this function must never change. */
 export function partitionOf(name: string): number {
   return fmix32(hash(0, name)) & (PARTITIONS - 1);
 }
@@ -32,7 +32,10 @@ const UNFIT = /[\0\x01]|\p{Surrogate}/gu;
 const ESCAPED = /\x01(?:[01]|d...)/g;
 // biome-ignore-end lint/suspicious/noControlCharactersInRegex: see above.
 
-/** PostgreSQL holds neither U+0000 nor half of a surrogate pair. Each becomes U+0001 and its code, which keeps the order. */
+/**
+ * Escapes what PostgreSQL cannot store: U+0000 and lone surrogates. Each becomes U+0001 and its code, which keeps the
+ * sort order.
+ */
 export function toText(text: string): string {
   return MAYBE_UNFIT.test(text)
     ? text.replace(UNFIT, (unit) => `\x01${unit.charCodeAt(0).toString(16)}`)
@@ -44,18 +47,21 @@ export function fromText(text: string): string {
   return text.replace(ESCAPED, (code) => String.fromCharCode(Number.parseInt(code.slice(1), 16)));
 }
 
-/** An entry of an index has at most 2,704 bytes. An id takes up to 2,048 with its escapes. */
+/**
+ * The longest type name. An index entry in PostgreSQL has at most 2,704 bytes, and an escaped id takes up to 2,048 of
+ * them.
+ */
 export const MAX_TYPE_BYTES = 512;
 const MAX_KEY_LENGTH = 200;
 
-/** The columns `key` and `series` of an idempotency record. */
+/** The columns `key` and `series` for a client id. A long id has its hash in `key`, and its full text in `series`. */
 export function encodeClientId(clientId: string): { readonly key: string; readonly series: string | null } {
   const text = toText(clientId);
   if (text.length <= MAX_KEY_LENGTH) return { key: text, series: null };
   return { key: `\x01#${createHash('sha256').update(text).digest('base64')}`, series: text };
 }
 
-/** An actor as the table has it. */
+/** An actor as the table `actor_rows` holds it. `born` is the index of its creation, and `key` is its `groupKey`. */
 export type PostgresActor = StoredActor & {
   readonly born: number;
   readonly summary: ActorSummary;
@@ -105,7 +111,10 @@ export function decodeStepColumns({ cause, view, emitted }: StoredStep): StoredS
   return { cause: fromText(cause), view: fromText(view), emitted: fromText(emitted) };
 }
 
-/** The column `outcome` of an idempotency record. The texts of a step are JSON already, so they are not escaped again. */
+/**
+ * Encodes the column `outcome` of an idempotency record. A step's texts are JSON already, so they are joined without
+ * escaping.
+ */
 function encodeOutcome(outcome: Outcome): string {
   if (outcome.type !== 'send_ok') return JSON.stringify(outcome);
   return `${outcome.emitted.length} ${toText(outcome.emitted)}${toText(outcome.view)}`;
@@ -117,7 +126,7 @@ export function decodeOutcome(column: string): Outcome {
   return { type: 'send_ok', view: text.slice(length), emitted: text.slice(0, length) };
 }
 
-/** The beginning of the names of a type's actors, with its slash. */
+/** The type of an actor's name, with the slash that follows it. */
 const prefixOf = (name: string) => name.slice(0, name.indexOf('/') + 1);
 
 type Count = ActorSummary & { readonly type: string; readonly summary: string; count: number };
@@ -125,7 +134,7 @@ type Count = ActorSummary & { readonly type: string; readonly summary: string; c
 /** The fields of rows, in the order in which the function `write` reads them. Null becomes an empty field. */
 type List = (string | number | boolean | null)[];
 
-/** What one transaction writes. */
+/** Collects the rows that one transaction writes. */
 export class Writes {
   /** The latest state of each actor that has changed; null if it is deleted. */
   readonly #actors = new Map<string, PostgresActor | null>();
@@ -185,7 +194,7 @@ export class Writes {
 
   /**
    * The arguments of the function `write`.
-   * @param shard no other transaction may count in it at the same time
+   * @param shard the shard of the table `summaries` for the counts. No concurrent transaction may use the same
    */
   lists(shard: number): (string | null)[] {
     const [rows, deleted, counts]: [List, List, List] = [[], [], []];
@@ -224,7 +233,7 @@ export class Writes {
         view: row.view,
         emitted: emitted ?? '[]',
       });
-      // A history is trimmed in parts of a quarter of its limit.
+      // To save writes, old steps are discarded in chunks of a quarter of the history's limit.
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
       firstStep = first;
@@ -270,7 +279,10 @@ export class Writes {
     this.#steps.push(toText(name), index, number, before, toText(cause), toText(view), toText(emitted));
   }
 
-  /** @param firstStep null for the step that records a deletion */
+  /**
+   * Schedules the deletion of the steps before `firstStep`. With null, it schedules that of the step which records a
+   * deletion.
+   */
   #discard(name: string, index: number, firstStep: number | null): void {
     this.#garbage.push(
       toText(name),

@@ -1,15 +1,18 @@
 /**
- * The schema of the PostgreSQL store, as a list of migrations. A released migration never changes. `$schema` stands for the
- * name of the schema. docs/postgres.md describes the tables.
+ * The schema of the PostgreSQL store, as a list of migrations. A released migration never changes. `$schema` stands for
+ * the name of the schema. docs/postgres.md describes the tables.
  *
- * Each change of a worker is one call of a function. So it is one transaction, and no frozen worker keeps a lock. The server
- * keeps the plans of functions, which also works behind PgBouncer. Texts are escaped by `toText` of rows.ts.
+ * A worker makes each change with one call of a function. So the change is one transaction, and a frozen worker holds
+ * no lock. The server keeps the plans of functions, which also works behind PgBouncer. Texts are escaped by `toText` of
+ * rows.ts.
  */
 
 /**
- * The tables may be empty when a plan is made, and a plan that scans them would stay. These settings still allow a scan of a
- * whole index. So a query reaches a large table only by its key, or in a lateral subquery that `offset 0` or `limit` keeps
- * apart. The server does not notice that a worker has given up a statement which waits for a lock, so that wait has an end.
+ * Settings for all functions. The server may plan a query while a table is empty, and would then keep a plan that scans
+ * the whole table. These settings forbid that, but still allow the scan of a whole index. So a query reaches a large
+ * table only by its key, or in a lateral subquery that `offset 0` or `limit` keeps the planner from merging.
+ *
+ * Waits for locks have a timeout, because the server does not notice when a worker gives up a waiting statement.
  */
 const PLANNED = `set search_path = $schema, pg_temp set lock_timeout = '2s'
   set plan_cache_mode = force_generic_plan set enable_seqscan = off set enable_bitmapscan = off
@@ -19,10 +22,13 @@ const WRITES = `language plpgsql ${PLANNED}`;
 const READS_TIMES = `language plpgsql stable ${PLANNED} set extra_float_digits = 3`;
 const READS = `language plpgsql stable ${PLANNED}`;
 
-/** A function that returns large rows stops after so many bytes, so that it ends well within a lease. */
+/** A function that returns large rows stops after this many bytes, so that it ends well within a lease. */
 export const PART_BYTES = 4_000_000;
 
-/** Whether a function may have stopped after rows with these texts. A character has at most three bytes. */
+/**
+ * Whether a function that returned these texts may have stopped early, at `PART_BYTES`. A character has at most three
+ * bytes.
+ */
 export function mayBeCut(texts: readonly string[]): boolean {
   return 3 * texts.reduce((sum, { length }) => sum + length, 0) >= PART_BYTES;
 }
@@ -31,15 +37,16 @@ const TABLES = `
 create table store (
   is_one boolean primary key default true check (is_one),
   version int not null,
-  -- Workers prove to each other that they know the secret.
+  -- The name of the cluster, and the secret with which its workers authenticate each other.
   cluster text not null,
   secret text not null,
   -- Indexes below this one are from before a restore, or from before a loss of commits.
   floor bigint not null default 0,
-  -- The server that the sessions were made for, its timeline, and the indexes that were skipped at each change of the server.
+  -- The server and timeline on which the present sessions began, and the ranges of indexes skipped at each change of
+  -- server.
   server text,
   timeline text,
-  -- The copy of the tables that the sessions were made for.
+  -- Identifies the copy of the tables in which the present sessions began. Restoring a dump makes a new copy.
   copy_id text,
   skipped int8range[] not null default '{}',
   -- How many sessions have begun.
@@ -65,7 +72,7 @@ create table sessions (
   joined_at timestamptz not null default clock_timestamp(),
   expires_at timestamptz not null,
   ended_at timestamptz,
-  -- The index of its latest commit. Each commit names the one before it.
+  -- The index of the session's latest commit. Each commit names the one before it.
   last_index bigint not null,
   full_mailboxes json not null default '[]'
 ) with (fillfactor = 30);
@@ -76,14 +83,14 @@ create table partitions (
   partition smallint primary key,
   session text,
   epoch bigint not null default 0,
-  -- The latest deletion that the table steps no longer has.
+  -- The index of the latest deletion whose step was purged from the table steps.
   purged_index bigint not null default 0
 ) with (fillfactor = 50);
 insert into partitions select generate_series(0, 255);
 
 create table actor_rows (
   index bigint not null,
-  -- Its history has the steps from the index born on, with the numbers from first_step on.
+  -- The index at which the actor was created. Its history has the steps with index >= born and number >= first_step.
   born bigint not null,
   first_step bigint not null,
   next_step bigint not null,
@@ -96,7 +103,7 @@ create table actor_rows (
   view text not null,
   details text not null
 ) with (fillfactor = 70);
--- The condition keeps a search by name from reading one of these through.
+-- These indexes are partial, so that the planner cannot pick one of them for a lookup by name and scan it whole.
 create index on actor_rows (summary, name) where summary is not null;
 create index on actor_rows (summary, since_ms, name) where summary is not null;
 create index on actor_rows (due_ms, name) where due_ms is not null;
@@ -114,7 +121,7 @@ create table summaries (
   primary key (type, summary, shard)
 ) with (fillfactor = 50);
 
--- Histories and streams read the steps. A deletion has the number -1.
+-- The steps of all actors, for histories and streams. The deletion of an actor is a step with the number -1.
 create table steps (
   index bigint,
   number bigint not null,
@@ -126,7 +133,8 @@ create table steps (
   primary key (name, index)
 );
 
--- Steps to delete: those up to index with a number below first_step. They stay until due, for streams that lag.
+-- Steps to delete: those up to index with a number below first_step. They stay until due, so that slow streams can
+-- catch up.
 create table garbage (
   id bigint generated always as identity primary key,
   due timestamptz not null,
@@ -137,7 +145,8 @@ create table garbage (
 );
 create index on garbage (due);
 
--- Idempotency records. The number -1 has the floor of a series in index. A long series has a hash as its key.
+-- Idempotency records, by client id (key) and request number. In the row with the number -1, index holds the number
+-- below which the client has acknowledged all answers. A long client id is kept in series, and key has its hash.
 create table requests (
   number bigint,
   index bigint not null,
@@ -150,7 +159,7 @@ create table requests (
 );
 create index on requests (time);
 
--- Events between actors. An owner of the receiver marks those that it has read with its epoch.
+-- Messages between actors. The receiver's owner marks each message that it has fetched with its epoch.
 create sequence outbox_position;
 create table outbox (
   position bigint not null,
@@ -197,19 +206,20 @@ create function present_copy() returns text ${READS} as $$ begin
     (select oid from pg_database where datname = current_database()));
 end $$;
 
--- This changes with each start of a server, and when the tables are copied. Commits can be lost in no other way.
+-- Identifies the server's present run and this copy of the tables. Commits can be lost only when this value changes.
 create function present_server() returns text ${READS} as $$ begin
   return concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint, present_copy());
 end $$;
 
--- It changes with a promotion, and with a recovery to a point in time. Null on a server that does not show its WAL.
+-- The server's timeline. It changes with a promotion, and with a recovery to a point in time. Null on a server that
+-- does not show its WAL.
 create function present_timeline() returns text ${WRITES} as $$ begin
   return left(pg_walfile_name(pg_current_wal_lsn()), 8);
 exception when others then return null;
 end $$;
 
--- known_index is the latest commit that the database has confirmed to this process, in known_session. That is null if the
--- session had no commit of its own.
+-- known_index is the latest commit that the database has confirmed to this process, in known_session. known_session is
+-- null if the previous session made no commit.
 create function join_cluster(
   own text, own_process text, own_worker text, own_address text, own_code text, lease_ms int,
   known_session text, known_index bigint
@@ -226,7 +236,7 @@ begin
   -- pg_restore has not loaded this table yet.
   if not found then return null; end if;
   is_copy := coalesce(state.copy_id <> present_copy(), false);
-  -- Microseconds, up to the year 2112: a wrong clock must not lift the indexes above 2^53.
+  -- The clock in microseconds. It is capped at the year 2112, so that a wrong clock cannot lift the indexes above 2^53.
   clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
   if state.restore_time > clock_timestamp() - interval '10 seconds' then return null; end if;
   if state.restore_time is not null then perform abort_restore(); end if;
@@ -234,8 +244,9 @@ begin
   has_lost := known_index <@ any(state.skipped) or known_index > case when known_session is null then highest_index()
     else coalesce((select last_index from sessions where session = known_session), 0) end;
   if state.server <> present_server() or (has_lost and state.floor <= known_index) then
-    -- Clients may have seen lost indexes, so no later step gets one of them. Indexes grow more slowly than the clock, so the
-    -- clock is above all lost ones, unless it was set back. It also keeps two restores of a backup apart.
+    -- Clients may have seen the indexes of lost commits, so these must not be used again. New indexes start at the
+    -- clock: indexes grow more slowly than it, so it is above all lost ones, unless it was set back. This also gives
+    -- two restores of the same backup different indexes.
     perform end_sessions(array(select session from sessions where ended_at is null));
     used := greatest(highest_index(), known_index);
     first_index := case when clock > used then clock else used + 4294967296 + clock % 4294967296 end;
@@ -286,14 +297,15 @@ const LISTS = ['new_rows', 'deleted', 'counts', 'new_steps', 'old_steps', 'new_r
 const LIST_ARGUMENTS = LISTS.map((list) => `${list} text`).join(', ');
 
 /**
- * A list has the fields of all its rows, with this between them. `toText` never writes it. Splitting such a text takes the
- * server a fraction of the time of `json_populate_recordset`, and the worker escapes nothing.
+ * Separates the fields in an argument of `write`, which has all fields of all its rows in one text. `toText` never
+ * writes it. Splitting such a text takes the server a fraction of the time of `json_populate_recordset`, and the worker
+ * escapes nothing.
  */
 export const SEPARATOR = '\x01,';
 const split = (list: string) => `string_to_array(${list}, E'\\x01,')`;
 
-/** Selects the rows that `fields` has. Each expression takes the next field in place of its `?`. */
-function rowsOf(expressions: string): string {
+/** SQL that turns the flat array `fields` into rows. Each expression gets the next field in place of its `?`. */
+function selectRows(expressions: string): string {
   let width = 0;
   const columns = expressions.replaceAll('?', () => `fields[at + ${width++}]`);
   return `select ${columns} from generate_series(1, cardinality(fields), ${width}) at`;
@@ -307,7 +319,7 @@ begin
   if new_rows is not null then
     fields := ${split('new_rows')};
     insert into actor_rows (name, partition, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details)
-    ${rowsOf("?, ?::smallint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, nullif(?, '')::float8, ?::boolean, ?, ?, ?")}
+    ${selectRows("?, ?::smallint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, nullif(?, '')::float8, ?::boolean, ?, ?, ?")}
     on conflict (name) do update set
       index = excluded.index, born = excluded.born, first_step = excluded.first_step, next_step = excluded.next_step,
       since_ms = excluded.since_ms, due_ms = excluded.due_ms, needs_recovery = excluded.needs_recovery,
@@ -320,28 +332,28 @@ begin
   if counts is not null then
     fields := ${split('counts')};
     insert into summaries (type, summary, shard, count, value, status, version)
-    ${rowsOf('?, ?, ?::smallint, ?::bigint, ?, ?, ?')}
+    ${selectRows('?, ?, ?::smallint, ?::bigint, ?, ?, ?')}
     on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
   end if;
   if new_steps is not null then
     fields := ${split('new_steps')};
     insert into steps (name, index, number, before, cause, view, emitted)
-    ${rowsOf('?, ?::bigint, ?::bigint, ?::bigint, ?, ?, ?')};
+    ${selectRows('?, ?::bigint, ?::bigint, ?::bigint, ?, ?, ?')};
   end if;
   if old_steps is not null then
     fields := ${split('old_steps')};
     insert into garbage (name, partition, index, first_step, due)
-    ${rowsOf("?, ?::smallint, ?::bigint, nullif(?, '')::bigint, now() + ?::interval")};
+    ${selectRows("?, ?::smallint, ?::bigint, nullif(?, '')::bigint, now() + ?::interval")};
   end if;
   if new_requests is not null then
     fields := ${split('new_requests')};
     insert into requests (key, series, number, index, hash, outcome)
-    ${rowsOf("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?")} on conflict do nothing;
+    ${selectRows("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?")} on conflict do nothing;
   end if;
   if sent is not null then
     fields := ${split('sent')};
     insert into outbox (position, id, partition, index, place, message)
-    ${rowsOf('batch_position, ?, ?::smallint, ?::bigint, ?::int, ?')};
+    ${selectRows('batch_position, ?, ?::smallint, ?::bigint, ?::int, ?')};
   end if;
   if taken is not null then
     fields := ${split('taken')};
@@ -358,7 +370,7 @@ declare
   stored bigint;
 begin
   if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
-  -- The lock on the session keeps its partitions from changing owners.
+  -- Lock the session, so that no other worker can take its partitions during this commit.
   select last_index into stored from sessions where session = own and ended_at is null for no key update;
   if stored is distinct from latest then
     if stored is distinct from previous or cardinality(touched) <> (
@@ -370,9 +382,9 @@ begin
   return true;
 end $$;
 
--- A row for each name, until the part is full. The other columns are null if the actor does not exist. has_keys tells
--- whether there are idempotency records of its own. With the type of the table as its result, a call would wait for a lock
--- before lock_timeout applies.
+-- Returns a row for each name, and stops early when the rows get too large. The other columns are null if the actor
+-- does not exist. has_keys tells whether the actor has records of plain idempotency keys. The columns are listed,
+-- because with the table's row type as its result, a call would wait for a lock before lock_timeout applies.
 create function load_actors(names text[]) returns table (
   name text, has_keys boolean, index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint,
   due_ms numeric, needs_recovery boolean, summary text, view text, details text
@@ -392,7 +404,8 @@ begin
   end loop;
 end $$;
 
--- The record of each request that has one, by its place in the lists. It has no outcome if it is below the floor.
+-- The idempotency record of each request that has one, by its position in the arguments. The outcome is null if the
+-- client has acknowledged the answer.
 create function load_requests(keys text[], numbers bigint[])
 returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} as $$ begin
   return query
@@ -402,7 +415,7 @@ returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} a
     where r.number >= 0 or r.index > k.number;
 end $$;
 
--- For each series: the highest number that has a record or is below the floor.
+-- For each client: the highest request number that has a record or is acknowledged.
 create function highest_numbers(keys text[]) returns table (highest bigint) ${READS} as $$ begin
   return query
     select greatest(0, (select max(number) from requests r where r.key = k.key),
@@ -410,9 +423,9 @@ create function highest_numbers(keys text[]) returns table (highest bigint) ${RE
     from unnest(keys) with ordinality k (key, place) order by place;
 end $$;
 
--- Marks the messages that the owner has, and returns the next ones. Each owner marks the oldest messages of a partition
--- first, so a higher epoch means an older message. No partition always comes last. An owner that does not know the code of
--- all workers gets none, because it could drop an event that is new.
+-- Marks the messages that the owner has fetched with its epoch, and returns the next ones. Each owner marks the oldest
+-- messages of a partition first, so a higher epoch means an older message. No partition starves. An owner that does not
+-- yet know the code of all workers gets no messages, because it could drop an event that only newer code takes.
 create function fetch_messages(
   held smallint[], epochs bigint[], known text[], known_epochs bigint[], known_joins bigint, most int
 ) returns table (id text, partition smallint, message text) ${WRITES} as $$
@@ -433,7 +446,7 @@ begin
   end loop;
 end $$;
 
--- The due timers after a position of the index, and one more.
+-- The due timers after a position in the index, and the first timer that is not due yet.
 create function due_timers(held smallint[], after_ms double precision, after_name text, now_ms double precision, most int)
 returns table (name text, due_ms numeric) ${READS_TIMES} as $$ begin
   for name, due_ms in
@@ -462,7 +475,7 @@ begin
   delete from requests where ctid = any(array(
     select ctid from requests where time < now() - interval '1 hour' order by time limit most for update skip locked));
   get diagnostics expired = row_count;
-  -- One worker at a time, so that two do not wait for each other.
+  -- Only one worker at a time runs the rest, so that two cannot deadlock.
   if not pg_try_advisory_xact_lock('garbage'::regclass::oid::bigint) then return expired = most; end if;
   for old in delete from garbage where id = any(array(select id from garbage where due < now() order by due limit most)) returning *
   loop
@@ -474,8 +487,8 @@ begin
       update partitions set purged_index = old.index where partition = old.partition and purged_index < old.index;
     end if;
   end loop;
-  -- An actor may enter a state in one shard and leave it in another. Locked rows that add up to 0 can go together. The
-  -- deletion is a statement of its own, so that it sees the versions that are locked.
+  -- An actor may be counted into a state in one shard, and out of it in another. So delete rows whose counts add up to
+  -- 0. Lock them first, and delete them in a second statement, which sees the locked versions.
   cancelled := array(
     select ctid from (
       select ctid, count, sum(count) over (partition by type, summary) total from (
@@ -492,14 +505,15 @@ end $$;
 `;
 
 const QUERIES = `
--- Every read asks this in its own snapshot.
+-- Raises an error on a standby, and during a restore. Every read calls this within its own snapshot.
 create function is_serving() returns boolean ${READS} as $$ begin
   if pg_is_in_recovery() then raise 'it is a standby' using errcode = '25006'; end if;
   if (select restore_time from store where is_one) is not null then raise 'it is restoring a backup' using errcode = '55000'; end if;
   return true;
 end $$;
 
--- For each actor: an index that its earlier steps do not pass, and that its later ones do.
+-- For each actor, an index from which a stream can start: no committed step of the actor is above it, and every later
+-- step is.
 create function positions(names text[], homes smallint[]) returns table (place bigint, "position" bigint) ${READS} as $$ begin
   return query
     select n.place, greatest((select floor from store where is_one), p.purged_index,
@@ -524,7 +538,8 @@ begin
   end loop;
 end $$;
 
--- For each stream: whether it can get all steps after its index, and whether it has them all.
+-- For each stream: whether all steps after its index still exist (is_complete), and whether there is no newer step
+-- (is_current).
 create function check_streams(names text[], homes smallint[], cursors bigint[])
 returns table ("position" bigint, is_complete boolean, is_current boolean) ${READS} as $$ begin
   return query
@@ -540,8 +555,8 @@ returns table ("position" bigint, is_complete boolean, is_current boolean) ${REA
     order by w.place;
 end $$;
 
--- The next steps of the streams, in their order: at most 100 and about a megabyte for each. A stream from before a loss of
--- commits finds a gap.
+-- The next steps of the streams, in their order: at most 100 and about a megabyte for each. A stream that began before
+-- the database lost commits sees a gap, and ends.
 create function next_steps(names text[], cursors bigint[])
 returns table (place bigint, index bigint, before bigint, view text, emitted text) ${READS} as $$
 declare
@@ -598,5 +613,5 @@ create view waiting_events as
   from outbox, as_jsonb(message) sent;
 `;
 
-/** The migration at place `n` leads to the version `n + 1`. */
+/** The migration at position `n` leads to the version `n + 1`. */
 export const MIGRATIONS: readonly string[] = [TABLES + SESSIONS + COMMITS + QUERIES + VIEWS];

@@ -5,13 +5,13 @@ import { type Database, DatabaseFailure } from './database.ts';
 export type SessionHost = {
   readonly database: Database;
   readonly leaseMs: number;
-  /** Takes the reason for which the session cannot go on. Called at most once. */
+  /** Called at most once, when the session cannot go on. */
   onLost(reason: string): void;
-  /** Takes the end of each statement: its failure, or null. */
+  /** Called after each statement, with its failure or null. */
   onStatement(failure: DatabaseFailure | null): void;
 };
 
-/** Ends the work of a session that is closed. */
+/** Thrown to abort the work of a closed session. `run` catches it. */
 const CLOSED = Symbol('closed');
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 200;
@@ -23,7 +23,7 @@ const LONGEST_PAUSE_MS = 200;
 export class Session {
   readonly id: string;
   readonly database: Database;
-  /** They all end with the session. */
+  /** Timers that are cleared when the session closes. */
   readonly timers = new NamedTimers();
   /** The index of the latest commit that the database has confirmed. */
   confirmedIndex: number;
@@ -32,7 +32,7 @@ export class Session {
   readonly #host: SessionHost;
   #leaseEndMs = 0;
 
-  /** @param sentMs when the statement that has begun it was sent, on the monotonic clock */
+  /** @param sentMs when the worker sent the statement that created the session, on the monotonic clock */
   constructor(id: string, index: number, sentMs: number, host: SessionHost) {
     this.id = id;
     this.database = host.database;
@@ -41,12 +41,15 @@ export class Session {
     this.#extend(sentMs);
   }
 
-  /** Whether the lease lasts. The clock of the database counts from a later moment, so it ends the lease no sooner. */
+  /**
+   * Whether the lease is still valid. The database starts counting it later than this worker, so it never expires there
+   * first.
+   */
   get isLive(): boolean {
     return !this.isClosed && monotonicMs() < this.#leaseEndMs;
   }
 
-  /** Runs work that waits for this session. It stops silently when the session is closed. */
+  /** Runs work that uses this session. The work stops silently when the session is closed. */
   async run(work: () => Promise<void>): Promise<void> {
     try {
       if (!this.isClosed) await work();
@@ -73,7 +76,10 @@ export class Session {
     return result;
   }
 
-  /** Repeats a statement until it succeeds. After the length of a lease, the session is lost. Only for use within `run`. */
+  /**
+   * Repeats a statement until it succeeds. If it fails for as long as a lease, the session is lost. Only for use within
+   * `run`.
+   */
   async retry<T>(statement: () => Promise<T>, onFailure?: (failure: DatabaseFailure) => void): Promise<T> {
     const endMs = monotonicMs() + this.#host.leaseMs;
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {
@@ -85,8 +91,8 @@ export class Session {
     }
   }
 
-  /** Calls a function of the schema that extends the lease, and returns null or false if the session has ended. */
-  async extending<T>(
+  /** Calls a function of the schema that also renews the lease. If it returns null or false, the session is lost. */
+  async callAndRenew<T>(
     call: () => Promise<T | null | false>,
     onFailure?: (failure: DatabaseFailure) => void,
   ): Promise<T> {
@@ -102,7 +108,7 @@ export class Session {
 
   /**
    * Commits the changes after the confirmed index, up to `latest`.
-   * @param doubt tells, also after the loss of the session, whether the changes may be committed
+   * @param doubt its field is true while the changes may have been committed. It stays valid after the session is lost
    */
   async commit(
     latest: number,
@@ -110,9 +116,9 @@ export class Session {
     lists: readonly unknown[],
     doubt: { isInDoubt: boolean },
   ): Promise<void> {
-    const fence = [this.id, this.#host.leaseMs, this.confirmedIndex, latest, ...columnsOf(claims)];
+    const fence = [this.id, this.#host.leaseMs, this.confirmedIndex, latest, ...splitClaims(claims)];
     let wasInDoubt = false;
-    await this.extending(
+    await this.callAndRenew(
       async () => {
         doubt.isInDoubt = true;
         const isCommitted = await this.database.call<boolean>('commit_changes', ...fence, ...lists);
@@ -128,7 +134,7 @@ export class Session {
     this.hasCommitted = true;
   }
 
-  /** The database has refused a statement of this session. Only for use within `run`. */
+  /** Gives up the session, because the database has refused one of its statements. Only for use within `run`. */
   refused(): never {
     return this.#lose('the database has ended its session');
   }
@@ -153,6 +159,6 @@ export class Session {
 }
 
 /** The partitions and the epochs of claims, as two lists. */
-export function columnsOf(claims: readonly Claim[]): readonly [number[], number[]] {
+export function splitClaims(claims: readonly Claim[]): readonly [number[], number[]] {
   return [claims.map(([partition]) => partition), claims.map(([, epoch]) => epoch)];
 }

@@ -24,9 +24,9 @@ import type { Session } from './session.ts';
 
 /** What a store needs of its worker. */
 export type StoreHost = {
-  /** These changes are committed, by a call that has taken so long. */
+  /** Called when these changes are committed. The commit has taken `ms` milliseconds. */
   onCommit(changes: readonly ActorChange[], ms: number): void;
-  /** Messages for these partitions of other workers are committed. */
+  /** Called when messages for these partitions of other workers are committed. */
   onSent(partitions: ReadonlySet<number>): void;
   isFull(name: string): boolean;
 };
@@ -39,14 +39,14 @@ type Partition = {
 };
 type Entry = {
   readonly partition: Partition;
-  /** The actor after all changes that the owner has passed on; undefined until it is loaded. */
+  /** The actor including its uncommitted changes; null if it does not exist, and undefined until it is loaded. */
   stored: PostgresActor | null | undefined;
   /**
-   * The hashes of all idempotency keys of its own that have a record. A key with another hash is new, and needs no read.
-   * Null if they are not known.
+   * The hashes of this actor's plain idempotency keys that have a record; null if they are not known. A request whose
+   * key has another hash is new, so no query is needed to check it.
    */
   keys: number[] | null;
-  /** What the cache counts for it. */
+  /** The size that the cache has recorded for this entry. */
   bytes: number;
 };
 type Load = {
@@ -57,8 +57,9 @@ type Load = {
 };
 
 /**
- * What a session knows about the numbered requests of a client. Most of them are new, and this shows it without a read. Only
- * this session writes records for its actors, so all others are from before it has read `highest`.
+ * What a session knows about the request numbers of a client. It shows without a query that most requests are new. Only
+ * this session writes records for its actors. So a number is new if it is above `highest`, which was read from the
+ * database, and not among those that this session has `committed` since.
  */
 type KnownNumbers = { highest: number; ackedBelow: number; committed: number[] };
 
@@ -70,27 +71,28 @@ type Batch = {
   readonly callbacks: ((index: number) => void)[];
   readonly firstIndex: number;
   bytes: number;
-  /** A call for it may have reached the database. */
+  /** The commit of this batch may have reached the database. */
   isInDoubt: boolean;
 };
 
 const BATCH = { changes: 2000, bytes: 4 * 1024 * 1024 } as const;
 const MAX_LOADS = 500;
 const MAX_CLIENTS = 10_000;
-/** A series with so many numbers above its floor is read again. */
+/** A client with this many unacknowledged numbers in `committed` is forgotten, and read from the database again. */
 const MAX_COMMITTED = 1000;
-/** Each request of an actor with more idempotency keys needs a read. */
+/** The most key hashes that are kept for an actor. Beyond that, each request with a key needs a query. */
 const MAX_KEYS = 256;
 const MAX_FETCHED = 1000;
 const RETRY_MS = 200;
-/** The memory for actors that have no work. */
+/** The size of the cache of idle actors. */
 const CACHE_BYTES = 32 * 1024 * 1024;
 const ENTRY_BYTES = 500;
 const MARGIN_BYTES = 64;
 
 /**
- * The actors of one session on PostgreSQL. One transaction commits the changes of all its partitions (group commit), while
- * the next batch collects. Commits, timers and messages use the database in turns, so each sees all that the others have done.
+ * The actors of one session on PostgreSQL. One transaction commits the changes of all its partitions (group commit),
+ * while the next batch collects. Commits, timer polls and message fetches run one at a time, so each sees the results
+ * of the earlier ones.
  */
 export class PostgresStore implements ActorStore {
   readonly #session: Session;
@@ -101,20 +103,23 @@ export class PostgresStore implements ActorStore {
   readonly #cache = new LRUCache<string, Entry>({ maxSize: CACHE_BYTES });
   readonly #clients = new LRUCache<string, KnownNumbers>({ max: MAX_CLIENTS });
   #loads: Load[] = [];
-  /** The first batch may be under way. The last one takes further changes, unless it is. */
+  /** The uncommitted batches, oldest first. New changes join the last one, unless its commit has begun. */
   readonly #batches: Batch[] = [];
   #latestIndex: number;
-  #turn: Promise<void> = Promise.resolve();
+  #tail: Promise<void> = Promise.resolve();
   #timers = new DueTimers<readonly [dueMs: number, name: string]>();
   #onScan: Parameters<ActorStore['scan']>[0] = () => {};
   /** The messages of the latest fetch, which the database has not marked yet. */
   #unmarked: readonly { readonly id: string; readonly epoch: number }[] = [];
   #isFetchDue = false;
-  /** The series whose highest number is not known yet. */
+  /** The clients whose highest request number has not been read yet. */
   readonly #unreadClients = new Map<string, KnownNumbers>();
-  /** The floors of idempotency keys that the database does not have yet, by their series. */
+  /** For each client, the `ackedBelow` that the database does not have yet. The worker's next sweep writes them. */
   readonly ackedBelow = new Map<string, number>();
-  /** The worker knows the code of so many sessions. The messages of a later one wait for the next renewal. */
+  /**
+   * The number of sessions whose code the worker knows. If more have joined, no messages are fetched until the next
+   * renewal.
+   */
   knownJoins = 0;
 
   constructor(session: Session, host: StoreHost) {
@@ -129,7 +134,7 @@ export class PostgresStore implements ActorStore {
       const entry = this.#open.get(name) as Entry;
       const { view = '', details = '' } = entry.stored?.row ?? {};
       const bytes = ENTRY_BYTES + view.length + details.length + 8 * (entry.keys?.length ?? 0);
-      // The cache takes a new size only with a new object. The margin lets most steps keep theirs.
+      // lru-cache updates a size only for a new object. The margin avoids a copy of the entry after each small growth.
       if (bytes > entry.bytes || this.#cache.peek(name) !== entry)
         this.#cache.set(name, { ...entry, bytes: bytes + MARGIN_BYTES }, { size: bytes + MARGIN_BYTES });
       this.#open.delete(name);
@@ -151,7 +156,10 @@ export class PostgresStore implements ActorStore {
     return new Set(batch?.isInDoubt ? batch.changes.map(({ name }) => name) : []);
   }
 
-  /** Gives later changes higher indexes than this one. Call it with the highest of the earlier owners, before `adopt`. */
+  /**
+   * Makes later changes get indexes above this one. Before `adopt`, call it with the highest index of the earlier
+   * owners.
+   */
   skipTo(index: number): void {
     this.#latestIndex = Math.max(this.#latestIndex, index);
   }
@@ -162,7 +170,7 @@ export class PostgresStore implements ActorStore {
     for (const [number, epoch] of claims)
       this.#partitions.set(number, { number, epoch, token: id + epoch.toString(36), isDraining: false });
     this.#clients.clear();
-    this.#inTurn(async () => {
+    this.#serialize(async () => {
       this.#timers = new DueTimers();
     });
     this.#session.run(() => this.#findUnfinished(claims.map(([one]) => one)));
@@ -173,7 +181,10 @@ export class PostgresStore implements ActorStore {
     for (const [number] of claims) (this.#partitions.get(number) as Partition).isDraining = true;
   }
 
-  /** Forgets the partitions that are drained. Their entries in the cache belong to an earlier epoch from now on. */
+  /**
+   * Forgets the drained partitions. Their entries stay in the cache, but `load` ignores them, because their epoch is
+   * over.
+   */
   drop(): void {
     for (const { number, isDraining } of this.#partitions.values())
       if (isDraining) this.#partitions.delete(number);
@@ -201,7 +212,7 @@ export class PostgresStore implements ActorStore {
     for (const change of changes) {
       const entry = this.#open.get(change.name) as Entry;
       const index = ++this.#latestIndex;
-      const batch = this.#batchFor(index);
+      const batch = this.#getOpenBatch(index);
       entry.stored = batch.writes.apply(change, index, entry.stored as PostgresActor | null);
       const idempotencyKey = change.request?.idempotencyKey;
       if (idempotencyKey?.number === 0) noteKey(entry, idempotencyKey);
@@ -218,7 +229,7 @@ export class PostgresStore implements ActorStore {
   }
 
   dueTimers(nowMs: number, limit: number, done: Parameters<ActorStore['dueTimers']>[2]): void {
-    this.#inTurn(async () => {
+    this.#serialize(async () => {
       const held = this.#held.map(({ number }) => number);
       const values = [held, ...(this.#timers.position ?? ['-Infinity', '']), nowMs, limit];
       const rows = await this.#rows<Pick<ActorColumns, 'name'> & { due_ms: number }>('due_timers', values);
@@ -245,17 +256,17 @@ export class PostgresStore implements ActorStore {
       limit,
     ];
     this.#session.run(async () => {
-      // The owner asks again soon.
+      // One attempt is enough, because the owner asks again soon.
       const rows = await this.#session.attempt(() => this.#session.database.read<ActorColumns>(text, values));
       if (rows !== undefined) done(rows.map(({ name, index }) => ({ name: fromText(name), index })));
     });
   }
 
-  /** Passes on the messages for its partitions that the owner does not have yet. */
+  /** Fetches the new messages for this store's partitions, and passes them to the owner. */
   fetchMessages(): void {
     if (this.#isFetchDue) return;
     this.#isFetchDue = true;
-    this.#inTurn(async () => {
+    this.#serialize(async () => {
       this.#isFetchDue = false;
       const [held, known] = [this.#held, this.#unmarked];
       const rows = await this.#rows<{ id: string; partition: number; message: string }>('fetch_messages', [
@@ -266,7 +277,7 @@ export class PostgresStore implements ActorStore {
         this.knownJoins,
         MAX_FETCHED,
       ]);
-      // A partition may have left, and come back, meanwhile.
+      // Keep only the messages of partitions that are still held under the same epoch as before the query.
       const kept = rows.flatMap(({ id, partition, message }) => {
         const home = this.#partitions.get(partition);
         return home !== undefined && !home.isDraining && held.includes(home)
@@ -283,7 +294,10 @@ export class PostgresStore implements ActorStore {
     });
   }
 
-  /** This can take long, and shares its connections with the reads of clients. So neither commits nor the lease wait for it. */
+  /**
+   * Finds the actors that need recovery. This can take long, so it uses the connections for reads, and delays no commit
+   * or renewal.
+   */
   async #findUnfinished(partitions: readonly number[]): Promise<void> {
     const text =
       'select name from $schema.actor_rows where needs_recovery and partition = any($1) order by name';
@@ -305,14 +319,14 @@ export class PostgresStore implements ActorStore {
       return number > known.highest && number >= known.ackedBelow && !known.committed.includes(number);
     const fresh = { highest: Number.POSITIVE_INFINITY, ackedBelow: 0, committed: [] };
     this.#clients.set(clientId, fresh);
-    if (this.#unreadClients.size === 0) this.#inTurn(() => this.#readHighestNumbers());
+    if (this.#unreadClients.size === 0) this.#serialize(() => this.#readHighestNumbers());
     this.#unreadClients.set(clientId, fresh);
     return false;
   }
 
   async #readHighestNumbers(): Promise<void> {
     const unread = [...this.#unreadClients];
-    // In its turn, the read sees all changes but these, which may be older than their series.
+    // The query cannot see uncommitted batches, so add their request numbers here.
     for (const { changes } of this.#batches)
       for (const { request } of changes)
         if (request !== undefined && this.#unreadClients.has(request.idempotencyKey.clientId))
@@ -342,11 +356,11 @@ export class PostgresStore implements ActorStore {
     return this.#session.retry(() => this.#session.database.rows<Row>(name, values));
   }
 
-  #inTurn(work: () => Promise<void>): void {
-    this.#turn = this.#turn.then(() => this.#session.run(work));
+  #serialize(work: () => Promise<void>): void {
+    this.#tail = this.#tail.then(() => this.#session.run(work));
   }
 
-  #batchFor(index: number): Batch {
+  #getOpenBatch(index: number): Batch {
     const last = this.#batches.at(-1);
     const isFull = last === undefined || last.changes.length >= BATCH.changes || last.bytes >= BATCH.bytes;
     if (!isFull && last.firstIndex + last.changes.length === index) return last;
@@ -360,7 +374,7 @@ export class PostgresStore implements ActorStore {
       isInDoubt: false,
     };
     this.#batches.push(batch);
-    this.#inTurn(() => this.#flush(batch));
+    this.#serialize(() => this.#flush(batch));
     return batch;
   }
 
@@ -368,7 +382,7 @@ export class PostgresStore implements ActorStore {
     const { changes, callbacks, firstIndex } = batch;
     batch.bytes = Number.POSITIVE_INFINITY;
     const claims = [...batch.partitions].map(({ number, epoch }) => [number, epoch] as const);
-    // No other session has this partition, so none counts in its shard.
+    // Count in the shard of one of this session's partitions. No other session can use that shard meanwhile.
     const [shard = 0] = this.#partitions.keys();
     const beganMs = monotonicMs();
     await this.#session.commit(firstIndex + changes.length - 1, claims, batch.writes.lists(shard), batch);
@@ -448,7 +462,7 @@ export class PostgresStore implements ActorStore {
     return results;
   }
 
-  /** The record of a large actor lacks its state. The history may still have it. */
+  /** Adds the view to an outcome whose record was too small for it, if the actor's history still has that step. */
   async #restoreView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
     if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
     const text = 'select view from $schema.steps where name = $1 and index = $2';
@@ -460,8 +474,9 @@ export class PostgresStore implements ActorStore {
 }
 
 /**
- * Whether `load_actors` would have seen a record of this series, and no other actor writes one. The column has only the hash
- * of a long series, and one with a second line break fits two actors.
+ * Whether the entry's `keys` are complete for this client id: `load_actors` would have seen its record, and no other
+ * actor writes one. That fails for a long id, of which the column has only a hash, and for an id with two line breaks,
+ * which can belong to two actors.
  */
 function isOwnKey(name: string, clientId: string): boolean {
   const hasOneBreak = clientId.indexOf('\n') === clientId.lastIndexOf('\n');

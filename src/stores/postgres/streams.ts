@@ -13,7 +13,7 @@ type Stream = {
   readonly sink: ChangeSink;
   /** The client has all steps up to this index. */
   index: number;
-  /** The client must read before it gets more. */
+  /** The sink's buffer is full. The stream waits for `drain`. */
   isBehind: boolean;
   /** The client has read nothing since the last keep-alive. */
   isStuck: boolean;
@@ -23,14 +23,15 @@ type Check = { position: number; is_complete: boolean; is_current: boolean };
 
 /** Steps of other workers reach a stream within this time, unless polls take long. */
 const POLL_MS = 50;
-/** The pause after a poll is at least so many times as long as the poll. */
+/** The pause after a poll is at least this many times as long as the poll. */
 const REST = 3;
-/** One statement serves so many streams. */
+/** One statement serves at most this many streams. */
 const CHUNK = 500;
 
 /**
- * The streams of one worker. They read the table of steps, so no change of an owner can make them skip one. They poll, because
- * LISTEN does not pass PgBouncer in transaction mode. A step that this worker commits or forwards needs no poll.
+ * The step streams of one worker. They read the table `steps`, so they miss no step when an actor changes its owner.
+ * They poll, because LISTEN does not work through PgBouncer in transaction mode. A step that this worker has committed
+ * or forwarded is read at once.
  */
 export class StepStreams {
   readonly #database: Database;
@@ -38,7 +39,7 @@ export class StepStreams {
   readonly #byName = new Map<string, Set<Stream>>();
   /** The actors that may have new steps. */
   readonly #due = new Set<string>();
-  /** Changes with each commit of any worker. */
+  /** The sum of all sessions' latest indexes at the last poll. It changes with each commit of any worker. */
   #mark = '';
   #isReading = false;
   #isClosed = false;
@@ -61,7 +62,7 @@ export class StepStreams {
     return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false, isStuck: false }) };
   }
 
-  /** An actor has had a step. */
+  /** Reads the new steps of this actor soon, if it has streams. */
   wake(name: string): void {
     if (!this.#byName.has(name)) return;
     this.#due.add(name);
@@ -97,7 +98,7 @@ export class StepStreams {
 
   #end(stream: Stream): void {
     this.#remove(stream);
-    // A client that does not read would never see the end.
+    // A graceful end would wait for ever for a client that does not read.
     if (stream.isBehind) stream.sink.destroy();
     else stream.sink.end();
   }
@@ -140,7 +141,7 @@ export class StepStreams {
       }
     } catch (error) {
       orNothing(error);
-      // The next poll looks at all streams.
+      // Reset the mark, so that the next poll reads the steps of all streams.
       this.#mark = '';
     }
     this.#isReading = false;
@@ -157,14 +158,15 @@ export class StepStreams {
     if (groups.length === 0) return;
     const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
     const steps = await this.#database.rows<Step>('next_steps', values, this.#database.read);
-    // The streams that the statement has not reached come first in the next one.
+    // The statement may have stopped early. Queue the streams that it has not reached ahead of the others.
     if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
       for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
     for (const step of steps) {
       const text = answerText(step.index, fromText(step.view), 'emitted', fromText(step.emitted));
       for (const stream of groups[step.place - 1] ?? []) {
         if (!this.#isReady(stream)) continue;
-        // The steps in between are gone. The client resumes, and gets 410.
+        // Some steps were deleted before this stream has read them. End it; the client resumes, and gets the status
+        // 410.
         if (step.before > stream.index) this.#end(stream);
         else Object.assign(stream, { index: step.index, isBehind: !stream.sink.change(step.index, text) });
         this.#due.add(stream.name);
@@ -172,7 +174,7 @@ export class StepStreams {
     }
   }
 
-  /** A keep-alive shows the clients that their connections work. Without the database, the streams end. */
+  /** A keep-alive shows the clients that their connections work. If the database does not answer, the streams end. */
   #keepAliveAfter(delayMs: number): void {
     const keepAlive = async () => {
       const all = this.#all();
@@ -184,7 +186,8 @@ export class StepStreams {
           if (stream.isStuck || !check?.is_complete) this.#end(stream);
           else if (stream.isBehind) stream.isStuck = true;
           else if (this.#isReady(stream)) {
-            // With this index, the client can resume later, even if its actor has not changed for long.
+            // Advance the stream's index, so that the client can still resume from it when its actor has not changed
+            // for long.
             if (check.is_current && stream.index === index) stream.index = Math.max(index, check.position);
             stream.isBehind = !stream.sink.progress(stream.index);
           }
@@ -202,7 +205,7 @@ export class StepStreams {
   }
 }
 
-/** No rows, in place of a fault of the database. The worker logs those. */
+/** Turns a failure of the database into an empty result. The worker logs such failures. */
 function orNothing(error: unknown): never[] {
   if (error instanceof DatabaseFailure) return [];
   throw error;

@@ -17,14 +17,14 @@ import { counted } from '../../util/format.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 import { type Codes, RollingDeploy } from './deploy.ts';
 import { encodeClientId, PARTITIONS } from './rows.ts';
-import { columnsOf, Session } from './session.ts';
+import { Session, splitClaims } from './session.ts';
 import { PostgresStore } from './store.ts';
 
 /** The sessions of all workers, oldest first, and the session of each partition. */
 export type Topology = Codes & {
   readonly version: number;
   readonly cluster: string;
-  /** The database has no commit with an index from `first` to before `end`. It has skipped them at a change of its server. */
+  /** The ranges of indexes that the database has skipped after a change of its server. It has no commit in these ranges. */
   readonly skipped: readonly (readonly [first: number, end: number])[];
   /** How many sessions have begun. */
   readonly joins: number;
@@ -33,9 +33,9 @@ export type Topology = Codes & {
     /** The name of the process, and where other workers reach it. */
     readonly process: string;
     readonly address: string;
-    /** Its `--id`. */
+    /** The `--id` of the worker. */
     readonly worker: string;
-    /** Its actors for which too many messages wait. */
+    /** The actors of this worker whose mailboxes are full. */
     readonly full: readonly string[];
   }[];
   readonly owners: readonly (string | null)[];
@@ -55,16 +55,19 @@ export type WorkerOptions = Pick<OwnerHost, 'types' | 'sandbox' | 'maxPromises' 
 /** What the other parts of a worker learn from it. */
 export type WorkerEvent =
   | { readonly type: 'topology'; readonly topology: Topology }
-  /** It has joined or has released partitions, so the other workers should look at their shares. */
+  /** This worker has joined or has released partitions, so the other workers should check their shares. */
   | { readonly type: 'rebalance' }
   | { readonly type: 'adopted' }
-  /** Its requests get no answer. Only those for the actors `inDoubt` may have been applied. */
+  /**
+   * The session is over, and its open requests get no answer. Only those for the actors in `inDoubt` may have been
+   * applied.
+   */
   | { readonly type: 'abandoned'; readonly inDoubt: ReadonlySet<string> }
   | { readonly type: 'committed'; readonly changes: readonly ActorChange[] }
   /** Messages for these partitions of other workers are committed. */
   | { readonly type: 'sent'; readonly partitions: ReadonlySet<number> };
 
-/** The first index of a session, and the signs that the database has gone back in time. */
+/** The first index of a session, and the signs that the database may have lost commits. */
 type Joined = { index: number; hasLost: boolean; isCopy: boolean; hasNewTimeline: boolean };
 
 /** All that belongs to one session. */
@@ -76,7 +79,7 @@ const WORTH_A_BATCH = 16;
 const WORTH_TWO_BATCHES = 40;
 const DRAIN_POLL_MS = 2;
 const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
-/** An outage is logged when statements have failed for so long. */
+/** An outage is logged when statements have failed for this long. */
 const OUTAGE_MS = 500;
 
 const stepper = createStepper(ownershipMachine);
@@ -84,7 +87,7 @@ const stepper = createStepper(ownershipMachine);
 /** Runs the ownership chart of one process against the database, and the actors of the partitions that it gets. */
 export class Worker {
   readonly events = new Subject<WorkerEvent>();
-  /** Emits once when the worker cannot go on, with what to do. */
+  /** Emits once if the worker cannot go on. The text tells the operator what to do. */
   readonly failures = new ReplaySubject<string>(1);
   failure: string | null = null;
   /** Why the database cannot be used at the moment; null if it can. */
@@ -99,14 +102,17 @@ export class Worker {
   readonly #timers = new NamedTimers();
   readonly #stopped = new ReplaySubject<void>(1);
   #ownership: Ownership | null = null;
-  /** The latest commit that the database has confirmed, and its session if that was the previous one of this worker. */
-  #known: readonly [session: string | null, index: number] = [null, 0];
+  /**
+   * The latest commit that the database has confirmed to this worker. `session` is null unless the previous session
+   * made it.
+   */
+  #known: { readonly session: string | null; readonly index: number } = { session: null, index: 0 };
   #announcedMs = Number.NEGATIVE_INFINITY;
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
   #skipped: Topology['skipped'] = [];
-  /** The end of the skipped indexes at the latest loss that this worker has reported. */
+  /** The end of the skipped range of the latest reported loss. It keeps the worker from reporting a loss twice. */
   #reportedIndex = 0;
 
   constructor(options: WorkerOptions) {
@@ -138,14 +144,17 @@ export class Worker {
     return this.#ownership?.store.share.holds(name) === true;
   }
 
-  /** Takes an index that a client has seen. It may be one of a commit that the database has lost. */
+  /**
+   * Checks an index that a client has seen. If it lies in a skipped range, the database has lost commits, and this
+   * reports it.
+   */
   witness(index: number | null | undefined): void {
     if (index == null || index < this.#reportedIndex) return;
     const [, end] = this.#skipped.find(([first, end]) => first <= index && index < end) ?? [];
     if (end !== undefined) this.#reportLoss(end, `the index ${index}, which a client claims to have seen`);
   }
 
-  /** Looks at the share of this worker now. */
+  /** Checks at once whether this worker should take or release partitions. */
   rebalance(): void {
     this.#tell({ type: 'tick' });
   }
@@ -191,7 +200,16 @@ export class Worker {
     const { id, process, address, database, leaseMs, log, isListening } = this.#options;
     if (!(await isListening)) return this.#tell({ type: 'join.failed' });
     const [own, sentMs] = [randomId(), monotonicMs()];
-    const values = [own, process, id, address, JSON.stringify(this.deploy.code), leaseMs, ...this.#known];
+    const values = [
+      own,
+      process,
+      id,
+      address,
+      JSON.stringify(this.deploy.code),
+      leaseMs,
+      this.#known.session,
+      this.#known.index,
+    ];
     const joined = await database.call<Joined | null>('join_cluster', ...values).then(
       (answer) => {
         this.#onStatement(null);
@@ -205,7 +223,7 @@ export class Worker {
       },
     );
     if (joined === null) return this.#tell({ type: 'join.failed' });
-    this.#known = [null, joined.hasLost ? 0 : this.#known[1]];
+    this.#known = { session: null, index: joined.hasLost ? 0 : this.#known.index };
     if (joined.hasLost) this.#reportLoss(joined.index, 'commits that it had confirmed to this worker');
     else if (joined.isCopy)
       log.warn(
@@ -270,7 +288,7 @@ export class Worker {
     this.#isAwake = true;
     afterThisTurn(() => {
       this.#isAwake = false;
-      // A process that was frozen runs no step before the timer of its lease fires.
+      // Check the lease here, because a process that was frozen may get here before the timer of its lease fires.
       if (!this.hasLease) return;
       const { owner, store } = this.#ownership as Ownership;
       const most = stepsToRun(owner.queued, store.isCommitting);
@@ -280,7 +298,7 @@ export class Worker {
 
   async #renew({ session, store, owner }: Ownership): Promise<void> {
     const { database, leaseMs } = this.#options;
-    const topology = await session.extending(() =>
+    const topology = await session.callAndRenew(() =>
       database.call<Topology | null>(
         'renew',
         session.id,
@@ -290,7 +308,7 @@ export class Worker {
       ),
     );
     const { version, cluster, sessions, owners } = topology;
-    const fault = database.faultOf(version, cluster);
+    const fault = database.checkCompatibility(version, cluster);
     if (fault !== null && this.failure === null) {
       this.failure = `${fault.message}; ${fault.hint}`;
       this.failures.next(this.failure);
@@ -301,12 +319,13 @@ export class Worker {
     store.knownJoins = topology.joins;
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
     this.events.next({ type: 'topology', topology });
-    // The others renew when they hear this. Two workers without partitions must not keep each other at it.
+    // Ask the others to release partitions; they renew at once. Limit the rate, or two workers without partitions would
+    // trigger each other for ever.
     if (this.partitions === 0 && monotonicMs() >= this.#announcedMs + this.#tickMs) {
       this.#announcedMs = monotonicMs();
       this.events.next({ type: 'rebalance' });
     }
-    // The notice of a sender may have been lost.
+    // Fetch messages at each renewal, because the hint from a sending worker may have been lost.
     store.fetchMessages();
     this.#wake();
     this.#tell({
@@ -349,7 +368,7 @@ export class Worker {
     await session.retry(() =>
       isLast
         ? database.call('end_sessions', [session.id])
-        : database.call('release', session.id, ...columnsOf(claims)),
+        : database.call('release', session.id, ...splitClaims(claims)),
     );
     log.info(`this worker owns ${this.partitions} of ${PARTITIONS} partitions`);
     this.events.next({ type: 'rebalance' });
@@ -358,14 +377,14 @@ export class Worker {
 
   #abandon({ session, store, owner }: Ownership): void {
     this.#ownership = null;
-    if (session.hasCommitted) this.#known = [session.id, session.confirmedIndex];
+    if (session.hasCommitted) this.#known = { session: session.id, index: session.confirmedIndex };
     const invocations = owner.close();
     while (invocations.hasWork) invocations.work();
     session.close();
     this.events.next({ type: 'abandoned', inDoubt: store.inDoubt });
   }
 
-  /** Deletes old steps and idempotency records, a part at a time. */
+  /** Deletes old steps and idempotency records, a limited number at a time. */
   #sweepAfter(ownership: Ownership, delayMs: number): void {
     const { session, store } = ownership;
     const sweep = async () => {
@@ -407,9 +426,10 @@ export class Worker {
 
 /** How many of the waiting steps the owner runs now; null if it should wait for the end of the commit under way. */
 function stepsToRun(queued: number, isCommitting: boolean): number | null {
-  // Each batch of steps has a fixed cost, and its commit must wait for the one that is under way anyway.
+  // Each batch has a fixed cost, and its commit would have to wait for the running one anyway. So let a small batch
+  // grow.
   if (isCommitting) return queued === 0 || queued >= WORTH_A_BATCH ? Number.POSITIVE_INFINITY : null;
-  // Clients that get their answers together send together. Worker and database would then take turns. So the database
-  // commits one half, while the worker runs the other.
+  // Clients that get their answers together send their next requests together, so worker and database would wait for
+  // each other. Run only half of the steps: the database commits them while the worker runs the other half.
   return queued > WORTH_TWO_BATCHES ? Math.ceil(queued / 2) : Number.POSITIVE_INFINITY;
 }

@@ -4,9 +4,9 @@ import type { Outcome } from '../../../machines/operations.ts';
 import {
   type ActorCount,
   type ActorFilter,
+  describeSummary,
   type FoundActor,
-  selects,
-  shown,
+  matchesFilter,
 } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { answerText, DELETED_VIEW, nameOf } from '../../actors/record.ts';
@@ -81,7 +81,7 @@ export class NodeActors {
         : this.#tables.oldest(groups(), after, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
     for (const { id, position } of found) {
       const { row, index, sinceMs } = this.#tables.get(nameOf(type, id)) as StoredActor;
-      yield { actor: { id, ...shown(summaryOf(row), sinceMs), index }, row, position };
+      yield { actor: { id, ...describeSummary(summaryOf(row), sinceMs), index }, row, position };
     }
   }
 
@@ -115,11 +115,11 @@ export class NodeActors {
   }
 
   #countOf(group: ActorGroup, count: number): ActorCount {
-    return { ...shown(group, this.#tables.oldest([group], null, 1)[0]?.sinceMs ?? 0), count };
+    return { ...describeSummary(group, this.#tables.oldest([group], null, 1)[0]?.sinceMs ?? 0), count };
   }
 
   #groups(type: string, filter: ActorFilter): readonly ActorGroup[] {
-    return this.#tables.groups(nameOf(type, '')).filter((group) => selects(filter, group));
+    return this.#tables.groups(nameOf(type, '')).filter((group) => matchesFilter(filter, group));
   }
 }
 

@@ -8,7 +8,7 @@ import type { Answer } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { unavailable } from '../../actors/errors.ts';
 import type { OwnerHost, Sandbox } from '../../actors/ports.ts';
-import { titleOf } from '../../actors/step.ts';
+import { formatName } from '../../actors/step.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import { Member } from '../../replica/member.ts';
 import { ABORTED_ITEMS, RESTORING, type RestoreStatus } from '../../replica/raft/backup.ts';
@@ -254,7 +254,7 @@ export class ClusterNode implements NodeCore {
     this.#notify({
       kind: 'failed actor',
       actor: actor ?? undefined,
-      text: `${actor === null ? 'a module of --actors' : titleOf(actor)}: ${text}`,
+      text: `${actor === null ? 'a module of --actors' : formatName(actor)}: ${text}`,
     });
   }
 

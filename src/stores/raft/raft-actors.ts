@@ -13,7 +13,7 @@ import type { Result } from '../../../machines/requests/events.ts';
 import { DueTimers } from '../../actors/due-timers.ts';
 import { Owner } from '../../actors/owner.ts';
 import type { Backlog, OwnerHost } from '../../actors/ports.ts';
-import { ABSENT, lookOf, present } from '../../actors/reads.ts';
+import { ABSENT, buildReadOutcome, showActor } from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
 import { showAsStored } from '../../actors/step.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
@@ -25,7 +25,10 @@ import { type ActorHooks, STEP_LOG } from '../../replica/raft/state-machine.ts';
 import type { Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 
-/** The most requests that wait while a new leader commits the entries of earlier terms. Nodes repeat the others. */
+/**
+ * The most requests that wait while a new leader commits the entries of earlier terms. Further requests are dropped,
+ * and their nodes send them again.
+ */
 const MAX_EARLY = 20_000;
 
 /** One term of this node as the owner. */
@@ -35,7 +38,7 @@ type Ownership = {
   readonly timers: DueTimers<string>;
   /** Entries that the log has not taken yet, because the leader is handing over. */
   unappended: Entry[];
-  /** The callback for each entry that is not committed yet, from `next` on. */
+  /** One callback for each appended entry, in order. Those before `next` have been called. */
   callbacks: ((index: number) => void)[];
   next: number;
 };
@@ -57,10 +60,10 @@ export class RaftActors implements ActorHooks {
   /** Earlier ownerships that still have invocations to stop. */
   #closing: ReturnType<Owner['close']>[] = [];
   #results: Result[] = [];
-  /** Distinguishes the epochs of one term. */
+  /** Counts the beginnings and ends of restores. Each starts a new ownership within the term, which needs its own epoch. */
   #restores = 0;
 
-  /** @param nonce differs between the starts of all nodes of all clusters */
+  /** @param nonce a random text that no other start of any node has */
   constructor(id: string, replica: RaftReplica, streams: Streams, host: OwnerHost, nonce: string) {
     this.#replica = replica;
     this.#host = host;
@@ -71,7 +74,7 @@ export class RaftActors implements ActorHooks {
     listen(streams.applied, () => this.#answer());
     listen(replica.ownerRequests, ({ term, requests }) => {
       if (term !== this.#ledTerm) return;
-      if (this.#ownership !== null) this.#take(this.#ownership.owner, requests);
+      if (this.#ownership !== null) this.#submit(this.#ownership.owner, requests);
       else if (this.#early.length < MAX_EARLY) this.#early.push(...requests);
     });
   }
@@ -94,7 +97,8 @@ export class RaftActors implements ActorHooks {
       this.#host.wake();
     }
     const { appliedTerm, isRestoring } = this.#replica.state;
-    if (this.#ownership === null && this.#ledTerm === appliedTerm && !isRestoring) this.#own(appliedTerm);
+    if (this.#ownership === null && this.#ledTerm === appliedTerm && !isRestoring)
+      this.#beginOwnership(appliedTerm);
     const ownership = this.#ownership;
     if (ownership === null) return;
     ownership.owner.work();
@@ -114,7 +118,10 @@ export class RaftActors implements ActorHooks {
     for (const one of this.#closing.splice(0)) while (one.hasWork) one.work();
   }
 
-  /** A new leader first applies the entries of earlier terms. Only then has it all results. */
+  /**
+   * Once an entry of its own term is applied, a new leader has the results of all earlier terms. It can then become the
+   * owner.
+   */
   onTerm(term: number): void {
     if (term === this.#ledTerm) this.#host.wake();
   }
@@ -135,17 +142,20 @@ export class RaftActors implements ActorHooks {
       Object.assign(ownership, { callbacks: ownership.callbacks.slice(ownership.next), next: 0 });
   }
 
-  /** Serves a read that this node has confirmed as the leader. */
+  /** Serves a linearizable read, after a quorum has confirmed that this node leads. */
   read(op: ReadActorOperation | StepLogOperation): Outcome {
-    if (op.type === 'step_log') return { type: 'read_ok', value: this.#stepLog(op) };
+    if (op.type === 'step_log') return { type: 'read_ok', value: this.#readStepLog(op) };
     return this.readActor(op, (name, row) => {
-      const shown = present(this.#host, name, row);
+      const shown = showActor(this.#host, name, row);
       if (shown.fault !== undefined) this.#ownership?.owner.reportUnreadable(name, shown.fault);
       return shown;
     }) as Outcome;
   }
 
-  /** An actor in the state of this node; null if it takes the user's code to show it. The caller checks the index. */
+  /**
+   * Reads an actor from this node's state, which the caller has checked to be recent enough. Null if that needs a
+   * migration.
+   */
   readActor(
     { actor, id }: ReadActorOperation,
     show = (name: string, row: ActorRow) => showAsStored(this.#host.types, name, row),
@@ -154,10 +164,10 @@ export class RaftActors implements ActorHooks {
     const stored = this.#replica.state.tables.get(name);
     if (stored === null) return ABSENT;
     const shown = show(name, stored.row);
-    return shown && lookOf(shown, stored, this.#host.wallMs());
+    return shown && buildReadOutcome(shown, stored, this.#host.wallMs());
   }
 
-  #stepLog({ from, to, nowMs }: StepLogOperation): StepLogPage {
+  #readStepLog({ from, to, nowMs }: StepLogOperation): StepLogPage {
     const { state } = this.#replica;
     const through = Math.min(to, state.appliedIndex);
     const entries: string[] = [];
@@ -181,16 +191,16 @@ export class RaftActors implements ActorHooks {
     this.#host.wake();
   }
 
-  #own(term: number): void {
+  #beginOwnership(term: number): void {
     const timers = new DueTimers<string>();
-    const owner = new Owner(this.#storeFor(term, timers), this.#host);
+    const owner = new Owner(this.#createStore(term, timers), this.#host);
     this.#ownership = { term, owner, timers, unappended: [], callbacks: [], next: 0 };
-    this.#take(owner, this.#early.splice(0));
+    this.#submit(owner, this.#early.splice(0));
   }
 
-  #take(owner: Owner, requests: readonly OwnerRequest[]): void {
+  #submit(owner: Owner, requests: readonly OwnerRequest[]): void {
     for (const { origin, number, op } of requests) {
-      owner.request(op, keyOf({ origin, number, op }), (outcome, index) =>
+      owner.request(op, buildIdempotencyKey({ origin, number, op }), (outcome, index) =>
         this.#results.push({ origin, number, index, outcome }),
       );
     }
@@ -200,8 +210,8 @@ export class RaftActors implements ActorHooks {
     if (this.#results.length > 0) this.#replica.report(this.#results.splice(0));
   }
 
-  /** A read that meets damaged data never calls back, because the node has stopped. */
-  #storeFor(term: number, timers: DueTimers<string>): ActorStore {
+  /** Creates the store for one ownership. If a read meets damaged data, the node stops, and the read never calls back. */
+  #createStore(term: number, timers: DueTimers<string>): ActorStore {
     const { state } = this.#replica;
     const { tables } = state;
     const findResult = (name: string, key: IdempotencyKey | null): Loaded['storedResult'] => {
@@ -224,7 +234,7 @@ export class RaftActors implements ActorHooks {
       commit: (changes, done) => {
         const { unappended, callbacks } = this.#ownership as Ownership;
         for (const change of changes) {
-          unappended.push(entryOf(change, term));
+          unappended.push(buildEntry(change, term));
           callbacks.push(done);
         }
       },
@@ -246,15 +256,15 @@ export class RaftActors implements ActorHooks {
   }
 }
 
-function entryOf(change: ActorChange, term: number): Entry {
+function buildEntry(change: ActorChange, term: number): Entry {
   return { term, op: encodeChange(change), origin: null, number: 0, bytes: bytesOf(change) };
 }
 
 /**
- * The idempotency key of a request. Its node repeats it after a lost message or a change of leader, so a request without a
- * key gets one from its origin. No key of a client has a line break.
+ * The idempotency key of a request. A node sends a request again after a lost message or a change of leader, so a
+ * request without a key gets one from its origin. That key has a line break, so it cannot collide with a client's key.
  */
-function keyOf({ origin, number, op }: OwnerRequest): IdempotencyKey {
+function buildIdempotencyKey({ origin, number, op }: OwnerRequest): IdempotencyKey {
   const { once } = op;
   if (once === undefined)
     return { clientId: `${origin.node}\n${origin.incarnation}`, number, ackedBelow: origin.floor };

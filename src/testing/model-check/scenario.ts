@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { OutboxMessage } from '../../../machines/durable/changes.ts';
 import { endOfInvocation } from '../../actors/invocations.ts';
-import { detailsOf, invocationsOf } from '../../actors/record.ts';
+import { listInvocations, parseDetails } from '../../actors/record.ts';
 import { type Cause, step } from '../../actors/step.ts';
 import { plainText } from '../../actors/values.ts';
 import { CREATE, type Roles, Scenario, type ScenarioOptions } from '../scenario/scenario.ts';
@@ -142,10 +142,10 @@ function pendingIn(
     });
   };
   for (const [name, { row }] of Object.entries(actors)) {
-    const { timers = [], suspended } = detailsOf(row);
+    const { timers = [], suspended } = parseDetails(row);
     for (const { key, id = key } of suspended === undefined ? timers : [])
       add(name, { type: TIMER, id }, { type: 'timer', key });
-    for (const child of invocationsOf(row)) {
+    for (const child of listInvocations(row)) {
       for (const result of scenario.listResults(child, typeOf(scenario, name).machine)) {
         const type = `xstate.${'output' in result ? 'done' : 'error'}.actor.${child.id}`;
         const cause = {

@@ -1,5 +1,5 @@
 import { excerpt, type Json, sameJson, withoutTypes } from '../../../machines/json.ts';
-import { viewOf } from '../../actors/record.ts';
+import { parseView } from '../../actors/record.ts';
 import { decodeStepLogEntry, type StepLogPage } from '../../actors/step-log.ts';
 import { MAX_VIEW_LENGTH } from '../../protocol/idempotency.ts';
 import { counted } from '../../util/format.ts';
@@ -132,7 +132,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
   let allowed: readonly Json[];
   if (f === 'read') {
     const version = versions.findLast(({ index }) => index <= (completion.shownIndex ?? 0));
-    const view = version === undefined ? null : viewOf(version.row);
+    const view = version === undefined ? null : parseView(version.row);
     const { output } = (completion.value ?? {}) as { readonly output?: Json };
     // After a rollback, the leader shows an actor of a later version with an error.
     const isTooNew = view !== null && typeof output === 'string' && output.endsWith('deploy the later code');
@@ -154,7 +154,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
     allowed =
       own === undefined
         ? ['refused']
-        : shown.map(({ row }) => ({ ...viewOf(row), emitted: JSON.parse(withoutTypes(own.emitted)) }));
+        : shown.map(({ row }) => ({ ...parseView(row), emitted: JSON.parse(withoutTypes(own.emitted)) }));
   }
   if (allowed.some((one) => sameJson(one, completion.value ?? null))) return;
   throw new Finding(
@@ -174,7 +174,7 @@ function checkWatch(replay: Replay, { key, completion }: Operation, known: numbe
     .filter(({ index }) => index > after && index <= through)
     .map(({ index, row, emitted }) => ({
       index,
-      ...viewOf(row),
+      ...parseView(row),
       emitted: JSON.parse(withoutTypes(emitted)),
     }));
   for (let position = 0; position < Math.max(got.length, wanted.length); position += 1) {

@@ -1,6 +1,6 @@
 import type { AnyStateMachine } from 'xstate';
 import type { Environment, InvocationResult, Versions } from '../../actors/environment.ts';
-import { type ChildRecord, partsOf } from '../../actors/record.ts';
+import { type ChildRecord, splitName } from '../../actors/record.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
 import { hash } from '../../util/hash.ts';
 
@@ -37,7 +37,7 @@ export function createSimulatedEnvironment({
     maxRetries: 2,
     deploy: (given) => addVersions(given, Math.floor(build / 2)),
     scaleDelay: (ms) => compressDelay(ms) * (1 - (build % 3) / 10),
-    defaultInput: (name) => defaultInput(name, partsOf(name)[1]),
+    defaultInput: (name) => defaultInput(name, splitName(name)[1]),
     refusesEvent: (type) => build > 0 && (hash(build, type) >>> 8) % 5 === 0,
     runStep: (nowMs, seed, run) => withVirtualGlobals(nowMs, () => hash(0, seed()), run),
     onAttempt,

@@ -1,10 +1,10 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
-import { type ActorType, ActorTypes, familyOf, takenBy } from '../../actors/actor-types.ts';
+import { type ActorType, ActorTypes, listEventTypes, listMachines } from '../../actors/actor-types.ts';
 import type { InvocationResult } from '../../actors/environment.ts';
 import { endOfInvocation } from '../../actors/invocations.ts';
-import { detailsOf, invocationsOf, nameOf } from '../../actors/record.ts';
+import { listInvocations, nameOf, parseDetails } from '../../actors/record.ts';
 import { type Cause, step } from '../../actors/step.ts';
 import type { Exported } from '../../runtime/introspection/machines.ts';
 import { copyOf } from '../../runtime/plain-data.ts';
@@ -94,7 +94,7 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
     // The tools report this with any data.
     if (failure !== undefined) return failure.text.includes(' cannot be stored: ');
     if (row == null) return false;
-    const children = detailsOf(row).children?.map(({ value }) => value);
+    const children = parseDetails(row).children?.map(({ value }) => value);
     const key = JSON.stringify([headOf(row.view).value, children]);
     const count = visits.get(key) ?? 0;
     visits.set(key, count + 1);
@@ -110,7 +110,7 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
   for (const row of rows) {
     const { value, status } = headOf(row.view);
     if (status !== 'active') continue;
-    for (const event of takenBy(machine, value).filter(isSent)) {
+    for (const event of listEventTypes(machine, value).filter(isSent)) {
       // This cause passes the event as it is, so that the reads of its fields show.
       const send = (one: Fields) =>
         take(row, { type: 'invocation', from: null, to: [name], event: one as never }, event);
@@ -122,8 +122,8 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
           found.map((fields, i) => ({ ...events.get(event)?.[i], ...fields })),
         );
     }
-    for (const { key, id = key } of detailsOf(row).timers ?? []) take(row, { type: 'timer', key }, id);
-    for (const { key, id, invocation } of invocationsOf(row)) {
+    for (const { key, id = key } of parseDetails(row).timers ?? []) take(row, { type: 'timer', key }, id);
+    for (const { key, id, invocation } of listInvocations(row)) {
       if (invocation.kind !== 'promise') continue;
       const end = (result: InvocationResult) =>
         take(
@@ -158,7 +158,11 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
 /** The first few strings with which the functions of a machine compare something, other than types of events. */
 function stringsIn(root: AnyStateMachine): readonly string[] {
   const parts = new Set<unknown>(
-    familyOf(root).flatMap(({ config, implementations: { actions, guards } }) => [config, actions, guards]),
+    listMachines(root).flatMap(({ config, implementations: { actions, guards } }) => [
+      config,
+      actions,
+      guards,
+    ]),
   );
   const found = new Set<string>();
   // XState's actions and guards are functions that have the user's functions as fields.

@@ -3,7 +3,7 @@ import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ActorTypes } from '../../actors/actor-types.ts';
 import { endOfInvocation } from '../../actors/invocations.ts';
-import { detailsOf, invocationsOf, nameOf, rowOf, viewOf, viewText } from '../../actors/record.ts';
+import { buildRow, listInvocations, nameOf, parseDetails, parseView, viewText } from '../../actors/record.ts';
 import { type Cause, type StepResult, step } from '../../actors/step.ts';
 import { plainText, revive } from '../../client/values.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
@@ -66,7 +66,7 @@ export function replayHistory(
   if (from !== undefined) {
     const { context = null } = revived(from);
     const data = types.codec.encode({ context }, (path) => `from${path}`);
-    row = rowOf(viewText(from.value, 'active', plainText(context)), { data, ...(version && { version }) });
+    row = buildRow(viewText(from.value, 'active', plainText(context)), { data, ...(version && { version }) });
   }
   let steps = 0;
   return {
@@ -91,7 +91,7 @@ export function replayHistory(
       row = result.row ?? row;
       if (row === null)
         throw new Error(`${name} does not exist after ${recorded.event.type}; give the option "from"`);
-      const { value, context: fields, status, output } = viewOf(row);
+      const { value, context: fields, status, output } = parseView(row);
       return { value, context: fields, status, output };
     },
   };
@@ -114,7 +114,7 @@ function causesOf(
       return [{ type: 'replace', state: encoded({ value, context }) }];
     case 'timer':
     case 'fire': {
-      const { timers = [], data } = row === null ? {} : detailsOf(row);
+      const { timers = [], data } = row === null ? {} : parseDetails(row);
       const refs = { refOf: () => ({}), addressOf: () => undefined };
       const { events = [] } = (data === undefined ? {} : codec.decode(data, refs)) as {
         events?: AnyEventObject[];
@@ -124,7 +124,7 @@ function causesOf(
     }
     case 'invocation': {
       const [, end, id] = /^xstate\.(done|error)\.actor\.(.*)$/s.exec(event.type) ?? [];
-      const open = invocationsOf(row);
+      const open = listInvocations(row);
       const ended = open.find((child) => child.id === id);
       if (ended !== undefined) {
         const result = end === 'done' ? { output: event.output } : { error: event.error };

@@ -1,9 +1,9 @@
 import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { excerpt } from '../../../machines/json.ts';
 import type { IdempotencyKey, JsonEvent } from '../../../machines/operations.ts';
-import { statesOf } from '../../actors/actor-types.ts';
-import { detailsOf, invocationsOf, partsOf, restingStateOf, viewOf } from '../../actors/record.ts';
-import { hashOf, type RecordedCause, type StepLogEntry } from '../../actors/step-log.ts';
+import { listStates } from '../../actors/actor-types.ts';
+import { listInvocations, parseDetails, parseView, restingStateOf, splitName } from '../../actors/record.ts';
+import { hashRow, type RecordedCause, type StepLogEntry } from '../../actors/step-log.ts';
 import { REJECTED, RESOLVED } from '../../actors/xstate-internals.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { stateText } from '../../runtime/plain-data.ts';
@@ -82,10 +82,10 @@ export class Replay {
     const actors = Object.entries(this.#actors);
     const states = types.all.flatMap(({ name, machine }) => {
       const seen = new Set(
-        actors.flatMap(([actor, { visited }]) => (partsOf(actor)[0] === name ? visited : [])),
+        actors.flatMap(([actor, { visited }]) => (splitName(actor)[0] === name ? visited : [])),
       );
       // An actor does not stay in the others.
-      const lasting = statesOf(machine.root).filter(
+      const lasting = listStates(machine.root).filter(
         ({ type, always, parent }) => type !== 'history' && !always && (type !== 'final' || !parent?.parent),
       );
       return pathsOf(lasting).flatMap((path) => (seen.has(path) ? [] : [`${name} in state ${path}`]));
@@ -95,10 +95,10 @@ export class Replay {
       (one) => one.kind === 'sometimes' && !copies.some(({ held }) => held.has(one)),
     );
     const untaken = new Set(
-      this.#scenario.copy(null).events.map(({ to, event }) => `${partsOf(to)[0]} take ${event.type}`),
+      this.#scenario.copy(null).events.map(({ to, event }) => `${splitName(to)[0]} take ${event.type}`),
     );
     for (const [actor, versions] of this.#versions)
-      for (const { event } of versions) untaken.delete(`${partsOf(actor)[0]} take ${event.type}`);
+      for (const { event } of versions) untaken.delete(`${splitName(actor)[0]} take ${event.type}`);
     return [...states, ...untaken, ...never.map(({ name }) => `"${name}"`)];
   }
 
@@ -112,7 +112,7 @@ export class Replay {
     const cause = JSON.parse(change.cause) as RecordedCause;
     const known = this.#actors[actor];
     const before = known?.row ?? null;
-    if (cause.before !== hashOf(before)) {
+    if (cause.before !== hashRow(before)) {
       const text = `the step of ${actor} at index ${index} ran on a state that is not the committed one`;
       throw new Finding('wrong-state', actor, text);
     }
@@ -161,9 +161,9 @@ export class Replay {
     for (const [actor, { row }] of Object.entries(this.#actors)) {
       if (restingStateOf(row) === 'suspended') waiting.add(actor);
       else
-        for (const { key, id = key, dueMs } of detailsOf(row).timers ?? [])
+        for (const { key, id = key, dueMs } of parseDetails(row).timers ?? [])
           expect(actor, dueMs, 'lost-timer', `the timer ${id} of ${actor} never fired`);
-      for (const { id, invocation } of invocationsOf(row)) {
+      for (const { id, invocation } of listInvocations(row)) {
         if (invocation.kind !== 'promise') continue;
         // A promise that waits for a slot is not lost while others still get one.
         const attemptMs = invocation.isWaiting ? this.#anyAttemptMs : (this.#attemptMs.get(actor) ?? 0);
@@ -196,7 +196,7 @@ export class Replay {
       .map(({ name, index, row, before, event: { type, ...data } }) => {
         const nodes = before === null ? [] : nodesIn(this.#scenario, name, before);
         const owner = nodes.find(({ transitions }) => transitions.has(type));
-        const { value, context } = viewOf(row);
+        const { value, context } = parseView(row);
         const text = `${owner ? eventText(owner, type) : type} ${Object.keys(data).length === 0 ? '' : excerpt(data, 40)}`;
         return [`index ${index}`, name, text, `${stateText(value)} ${excerpt(context, 80)}`];
       });
@@ -216,11 +216,11 @@ export class Replay {
     const late = (anomaly: string, what: string) =>
       new Finding(anomaly, actor, `${actor} took ${what} at index ${index}`);
     if (type === 'timer') {
-      if (before === null || detailsOf(before).timers?.[0]?.key !== key)
+      if (before === null || parseDetails(before).timers?.[0]?.key !== key)
         throw late('late-timer', 'a timer that was not its next one');
       this.counts.timers += 1;
     } else if (type === 'invocation' && key !== null) {
-      if (!invocationsOf(before).some((child) => child.key === key))
+      if (!listInvocations(before).some((child) => child.key === key))
         throw late('late-result', `the end of ${key}, for which it no longer waited,`);
       this.counts.promises += 1;
     } else if (type === 'message') {
@@ -269,7 +269,7 @@ export class Replay {
 
 /** The event of a step. The end of an invocation is named as its parent gets it. */
 function eventOf({ type, key, event = { type } }: RecordedCause, before: ActorRow | null): JsonEvent {
-  const { id } = invocationsOf(before).find((child) => child.key === key) ?? {};
+  const { id } = listInvocations(before).find((child) => child.key === key) ?? {};
   if (event.type === RESOLVED) return { type: `xstate.done.actor.${id}`, output: event.data ?? null };
   return event.type === REJECTED ? { type: `xstate.error.actor.${id}`, error: event.data ?? null } : event;
 }

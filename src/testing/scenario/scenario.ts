@@ -1,5 +1,5 @@
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
-import { ActorTypes, familyOf, statesOf } from '../../actors/actor-types.ts';
+import { ActorTypes, listMachines, listStates } from '../../actors/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/environment.ts';
 import { type ChildRecord, nameOf } from '../../actors/record.ts';
 import { type Exported, isNamed } from '../../runtime/introspection/machines.ts';
@@ -124,9 +124,9 @@ export class Scenario {
       };
     });
     const invoked = this.#machines
-      .flatMap(({ machine }) => familyOf(machine))
+      .flatMap(({ machine }) => listMachines(machine))
       .flatMap(({ root, implementations }) => [
-        ...statesOf(root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [id, String(src)])),
+        ...listStates(root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [id, String(src)])),
         ...Object.keys(implementations.actors),
       ]);
     if (guess === null) requireKnown('results', options.results, [...new Set(invoked)], 'promise');
@@ -227,7 +227,7 @@ export class Scenario {
 
 /** An error for a promise, if the machine or one of its children expects one. */
 export function errorsOf(root: AnyStateMachine, child: string): readonly InvocationResult[] {
-  if (!familyOf(root).some(({ events }) => events.includes(`xstate.error.actor.${child}`))) return [];
+  if (!listMachines(root).some(({ events }) => events.includes(`xstate.error.actor.${child}`))) return [];
   return [{ error: Object.defineProperty(new Error(`${child} has failed`), 'stack', { value: '' }) }];
 }
 

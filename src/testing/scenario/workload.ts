@@ -1,7 +1,7 @@
 import type { Json } from '../../../machines/json.ts';
 import { type ActorView, ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
-import { takenBy } from '../../actors/actor-types.ts';
-import { partsOf } from '../../actors/record.ts';
+import { listEventTypes } from '../../actors/actor-types.ts';
+import { splitName } from '../../actors/record.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
 import { plainText } from '../../actors/values.ts';
 import { errorOutcome } from '../workloads/maelstrom.ts';
@@ -93,13 +93,13 @@ class ActorClients implements Clients {
     const { names } = copy;
     if (draw(mix, prng) === 'read') {
       const key = prng.pick([...names.values()]);
-      const [actor, id] = partsOf(key);
+      const [actor, id] = splitName(key);
       return { node, operation: { f: 'read', key }, request: { type: 'look', actor, id } };
     }
     const events = requestsOf(this.#scenario, copy);
     const taken = events.filter(({ to, event }) => this.#takenBy(to).includes(event.type));
     const { to: key, event } = prng.pick(taken.length > 0 && prng.chance(AIMS) ? taken : events);
-    const [actor, id] = partsOf(key);
+    const [actor, id] = splitName(key);
     this.#eventCount += 1;
     const idempotencyKey = { clientId: `c${client}`, number: this.#eventCount, ackedBelow: this.#eventCount };
     const once = encodeIdempotencyKey(idempotencyKey);
@@ -122,7 +122,7 @@ class ActorClients implements Clients {
     if (f !== 'step_log') {
       const { machine } = typeOf(this.#scenario, String(key));
       const view = value as ActorView;
-      this.#takes.set(String(key), view.status === 'active' ? takenBy(machine, view.value) : []);
+      this.#takes.set(String(key), view.status === 'active' ? listEventTypes(machine, view.value) : []);
     } else if (call.node === this.#reader) this.#through = (value as StepLogPage).through;
     return outcome;
   }
@@ -140,7 +140,9 @@ class ActorClients implements Clients {
   }
 
   #takenBy(name: string): readonly string[] {
-    return this.#takes.get(name) ?? [CREATE.type, ...takenBy(typeOf(this.#scenario, name).machine, {})];
+    return (
+      this.#takes.get(name) ?? [CREATE.type, ...listEventTypes(typeOf(this.#scenario, name).machine, {})]
+    );
   }
 
   #copyFor(client: number): Copy {

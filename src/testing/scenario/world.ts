@@ -1,11 +1,11 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { type ActorRow, headOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
-import { type ActorType, statesOf } from '../../actors/actor-types.ts';
+import { type ActorType, listStates } from '../../actors/actor-types.ts';
 import { LiveActor, type StepContext } from '../../actors/live-actor.ts';
 import { load } from '../../actors/persistence.ts';
-import { detailsOf, partsOf, restingStateOf } from '../../actors/record.ts';
+import { parseDetails, restingStateOf, splitName } from '../../actors/record.ts';
 import { step } from '../../actors/step.ts';
-import { nodesOf, snapshotOf } from '../../actors/xstate-internals.ts';
+import { resolveNodes, snapshotOf } from '../../actors/xstate-internals.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import type { UnderWay } from './properties.ts';
 import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';
@@ -34,12 +34,12 @@ export const STILL: StepContext = { nowMs: 0, epoch: '', token: '', log() {}, se
 const MAX_EMITTED = 3;
 
 export function typeOf({ types }: Scenario, name: string): ActorType {
-  return types.get(partsOf(name)[0]) as ActorType;
+  return types.get(splitName(name)[0]) as ActorType;
 }
 
 /** The active states of an actor. */
 export function nodesIn(scenario: Scenario, name: string, row: ActorRow): readonly AnyStateNode[] {
-  return nodesOf(typeOf(scenario, name).machine, headOf(row.view).value) ?? [];
+  return resolveNodes(typeOf(scenario, name).machine, headOf(row.view).value) ?? [];
 }
 
 /** Whether a failure is a finding. Guessed events may be nonsense, but a class instance cannot be stored with any data. */
@@ -113,10 +113,10 @@ export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): Any
   const known = snapshots.get(row);
   if (known !== undefined) return known;
   const types =
-    detailsOf(row).version === (typeOf(scenario, name).version || undefined)
+    parseDetails(row).version === (typeOf(scenario, name).version || undefined)
       ? scenario.types
       : scenario.latest;
-  const live = new LiveActor(types, types.get(partsOf(name)[0]) as ActorType, name, STILL);
+  const live = new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, STILL);
   load(live, row);
   live.phase = 'discarded';
   const snapshot = { ...snapshotOf(live.root), status: headOf(row.view).status } as AnyMachineSnapshot;
@@ -135,7 +135,7 @@ export function argumentsIn(
     const past: Past = {
       was(path) {
         if (visited.includes(path)) return true;
-        const all = pathsOf(statesOf(typeOf(scenario, name).machine.root));
+        const all = pathsOf(listStates(typeOf(scenario, name).machine.root));
         if (all.includes(path)) return false;
         throw new UsageError(
           `a property asks whether ${role} was "${path}"`,

@@ -9,7 +9,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
 import { ERROR } from '../../../machines/operations.ts';
 import { Owner } from '../../../src/actors/owner.ts';
-import { duringDeploy } from '../../../src/actors/reads.ts';
+import { buildDeployError } from '../../../src/actors/reads.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { backupStore } from '../../../src/stores/postgres/backup.ts';
 import { Database } from '../../../src/stores/postgres/database.ts';
@@ -73,7 +73,12 @@ it.each([
     const topology = { sessions: [{ session, process: session }], owners: Array(256).fill(session) };
     events.next({ type: 'topology', topology: topology as never });
   }
-  const text = JSON.stringify({ type: 'answer', number: 1, outcome: duringDeploy('no machine'), index: 1 });
+  const text = JSON.stringify({
+    type: 'answer',
+    number: 1,
+    outcome: buildDeployError('no machine'),
+    index: 1,
+  });
   router.receive([{ text, bytes: text.length }], 'a');
   expect((await answer).outcome).toMatchObject({ code });
 });

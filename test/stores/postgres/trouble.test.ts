@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { adminCommand } from '../../../src/cli/admin.ts';
 import { backupCommand } from '../../../src/cli/backup.ts';
 import { readServeOptions } from '../../../src/cli/serve.ts';
-import { configsOf } from '../../../src/stores/postgres/url.ts';
+import { parseUrl } from '../../../src/stores/postgres/url.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { hasPostgres, newSchema, PostgresServer } from '../../support/postgres.ts';
 import { DatabaseProxy } from './proxy.ts';
@@ -93,7 +93,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
   it('does not come from a URL without a user: that of the system connects', () => {
     onTestFinished(() => void vi.unstubAllEnvs());
     vi.stubEnv('PGUSER', undefined);
-    expect(configsOf('postgres://localhost/shop', 'store')[0].user).toBe(userInfo().username);
+    expect(parseUrl('postgres://localhost/shop', 'store')[0].user).toBe(userInfo().username);
   });
 
   it('with the HTTP port ends a worker before it takes partitions', async () => {

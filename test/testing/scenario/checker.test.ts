@@ -4,7 +4,7 @@ import seats from '../../../examples/seats/seats.ts';
 import { encodeChange } from '../../../machines/durable/encoding.ts';
 import {
   decodeStepLogEntry,
-  hashOf,
+  hashRow,
   type RecordedCause,
   type StepLogEntry,
   type StepLogPage,
@@ -52,7 +52,7 @@ function withAnswer(
 function again(entry: StepLogEntry, all = stepLog, events = history) {
   const { change } = entry;
   const last = all.findLast(({ change: { name, row } }) => name === change.name && row)?.change.row ?? null;
-  const cause = JSON.stringify({ ...causeOf(entry), before: hashOf(last) });
+  const cause = JSON.stringify({ ...causeOf(entry), before: hashRow(last) });
   return withStepLog([...all, { index: 99_999, change: { ...change, cause } }], events);
 }
 const endingBefore = (entry: StepLogEntry) =>
