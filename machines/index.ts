@@ -166,7 +166,7 @@ export const catalogue = [
     name: 'session',
     machine: sessionMachine,
     title: 'Session',
-    purpose: 'The highest log index that a node has shown to one client. Later reads must not be older.',
+    purpose: 'The highest log index that one client has seen. Later reads must not be older.',
     sources: [
       'Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data: read your writes, monotonic reads',
     ],

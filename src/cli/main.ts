@@ -15,20 +15,13 @@ const nodeCommand = async (args: readonly string[]) => (await import('./node.ts'
 
 /** All commands, under the headings of the help. command.ts shows how to write one. */
 const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } } = {
-  'Develop:': {
-    new: {
-      summary: 'write a web application with a machine ("new app"), or a minimal Maelstrom node',
-      load: async () => (await import('./new.ts')).newCommand,
+  'Run:': {
+    node: {
+      summary: 'run one Maelstrom node on stdin and stdout (the default when stdin is not a terminal)',
+      load: async () => nodeCommand,
     },
-    dev: {
-      summary: 'run the XState machines of a file with the console, and reload them on save',
-      load: async () => (await import('./dev.ts')).devCommand,
-      exits: true,
-    },
-  },
-  'Run actors:': {
     serve: {
-      summary: 'run XState machines as durable actors, on a Raft cluster or on PostgreSQL',
+      summary: 'serve keys and durable actors over HTTP: on Raft, on PostgreSQL, or as a conflict store',
       load: async () => (await import('./serve.ts')).serveCommand,
       exits: true,
     },
@@ -93,10 +86,15 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       load: async () => (await import('./lab.ts')).labCommand,
     },
   },
-  'Maelstrom:': {
-    node: {
-      summary: 'run one Maelstrom node on stdin and stdout (the default when stdin is not a terminal)',
-      load: async () => nodeCommand,
+  'Develop:': {
+    new: {
+      summary: 'write a web application with a machine ("new app"), or a minimal Maelstrom node',
+      load: async () => (await import('./new.ts')).newCommand,
+    },
+    dev: {
+      summary: 'run the XState machines of a file with the console, and reload them on save',
+      load: async () => (await import('./dev.ts')).devCommand,
+      exits: true,
     },
   },
 };
@@ -106,7 +104,7 @@ const COMMANDS = new Map(Object.values(GROUPS).flatMap((group) => Object.entries
 function printHelp(): void {
   const program = command(
     '',
-    'Runs XState statecharts as durable actors, on a Raft cluster or on PostgreSQL. A console shows each actor on its chart. A simulator, a model checker and a Maelstrom harness test them.',
+    'A replicated key-value store and actor runtime whose protocols are XState statecharts. It runs as a Maelstrom node or on a network, and keeps your own machines as durable actors, on Raft or PostgreSQL.',
   )
     .usage('<command> [options]')
     .option('--version', 'print the version');
@@ -119,12 +117,12 @@ function printHelp(): void {
       'after',
       `
 Try:
-  npx actorum new app                                  write a small web application
-  npx actorum dev order.ts                             run the machines of a module, and see them in the console
-  npx actorum sim --actors order.ts --test-count 1000  test them under 1,000 random fault schedules
-  npx actorum charts order.ts --out .                  draw them
-  npx actorum play                                     break a Raft cluster by hand, in your browser
-  npx actorum test --bin ./my-node.py                  check your own Maelstrom node
+  npx actorum test --nemesis kill:leader  run five Raft nodes, kill their leader, and check every answer
+  npx actorum test --bin ./my-node.py     check your own Maelstrom node
+  npx actorum play                        break a Raft cluster by hand, in your browser
+  npx actorum lab skew-loss               see a fast clock lose a write, and version vectors keep it
+  npx actorum new app                     write a small web application
+  npx actorum dev order.ts                run the machines of a module, and see them in the console
 
 "actorum <command> --help" explains a command.`,
     )

@@ -39,7 +39,7 @@ describe('.ci/run', () => {
 
   const installed = () =>
     readFileSync(join(folder, 'installed'), { encoding: 'utf8', flag: 'a+' }).trim().split('\n');
-  const WELL = '[ "$1" = ci ] || echo "12 passed, 0 failed"';
+  const WELL = '[ "$1" = run ] || echo "12 passed, 0 failed"';
 
   const INSTALLS = [
     'update',
@@ -74,32 +74,32 @@ describe('.ci/run', () => {
     ['all tests pass', WELL, '12 passed, 0 failed', 0],
     [
       'npm prints more lines after the tests',
-      '[ "$1" = ci ] || { echo "12 passed, 3 failed"; echo "npm error"; exit 1; }',
+      '[ "$1" = run ] || { echo "12 passed, 3 failed"; echo "npm error"; exit 1; }',
       '12 passed, 3 failed',
       1,
     ],
     [
       'the packages cannot be installed',
-      '[ "$1" = ci ] && exit 4; echo "12 passed, 0 failed"',
+      '[ "$1" = cit ] && exit 4; echo "12 passed, 0 failed"',
       '0 passed, 1 failed',
       4,
     ],
     [
-      'lint fails before the tests',
-      '[ "$1" = ci ] || { echo "lint error"; exit 3; }',
-      '0 passed, 1 failed',
+      'lint fails after the tests',
+      '[ "$2" = lint ] && exit 3; echo "12 passed, 0 failed"',
+      '12 passed, 1 failed',
       3,
     ],
     [
-      'a step fails after the tests',
-      '[ "$1" = ci ] || { echo "12 passed, 0 failed"; exit 5; }',
+      'the type check fails after the tests',
+      '[ "$2" = typecheck ] && exit 5; echo "12 passed, 0 failed"',
       '12 passed, 1 failed',
       5,
     ],
     ['no test has run', 'exit 0', '0 passed, 1 failed', 1],
     [
       'tests fail but npm exits with 0',
-      '[ "$1" = ci ] || echo "12 passed, 2 failed"',
+      '[ "$1" = run ] || echo "12 passed, 2 failed"',
       '12 passed, 2 failed',
       1,
     ],

@@ -1,104 +1,156 @@
-import { spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { NodeProcess } from '../end-to-end/node-process.ts';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SOAK } from '../support/more.ts';
 import { freePorts } from '../support/served-cluster.ts';
 
-/** Runs all commands and programs of the README. Only `npm run soak` runs the long ones at full length. */
+/** Runs the commands of the README in their order, in a copy of the repository. */
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
+const TEST_COMMAND = 'npm cit';
+const COPIED = [
+  'package.json',
+  'package-lock.json',
+  'tsconfig.json',
+  'vitest.config.ts',
+  'docs',
+  'examples',
+  'machines',
+  'scripts',
+  'src',
+  'test',
+  'dist',
+];
 
-/** The code blocks of a language. Commands are in blocks without one. */
-function blocks(language: string): string[] {
-  return [...README.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)]
-    .filter(([, name]) => name === language)
-    .map(([, , text]) => text as string);
-}
+/** The lines of the shell blocks, and the commands in the table of subjects. */
+const COMMANDS = [...README.matchAll(/^```sh\n([\s\S]*?)^```$|\| `(npx [^`]+)`/gm)].flatMap(
+  ([, block, cell]) => (block ?? (cell as string)).trim().split('\n'),
+);
 
-/** Runs a shell command to its end. A command that shows a page until Ctrl-C gets a SIGINT. */
-function type(command: string, cwd: string): Promise<{ code: number | null; output: string }> {
-  return new Promise((resolve, reject) => {
-    const shell = spawn('bash', ['-c', command], { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
-    let output = '';
-    let interrupted = false;
-    const onText = (text: string) => {
-      output += text;
-      if (interrupted || !output.includes('Ctrl-C')) return;
-      interrupted = true;
-      process.kill(-(shell.pid as number), 'SIGINT');
-    };
-    shell.stdout.setEncoding('utf8').on('data', onText);
-    shell.stderr.setEncoding('utf8').on('data', onText);
-    shell.on('error', reject).on('close', (code, signal) => {
-      // The signal also ends the shell, which then has no exit code.
-      resolve({ code: interrupted && signal === 'SIGINT' ? 0 : code, output });
-    });
-  });
-}
+/** What a command must print, by a part of the command. The others only have to succeed. */
+const VERDICTS = {
+  'npm start': 'LINEARIZABLE',
+  '-w lin-kv': 'LINEARIZABLE',
+  '-w ryw-kv': 'SESSIONS KEPT',
+  '--mode lww': 'WRITES LOST',
+  '--mode vv': 'NOTHING LOST',
+  'lab skew-loss': "Bob's later write is lost",
+  'vitest run': '0 failed',
+  'check raft': 'all properties hold',
+  '/kv/greeting': '"index"',
+  '/actors/order': '"charging"',
+};
 
-/**
- * The command with fewer runs, and without the half second that npx needs. Its time limit stays: in two seconds with a
- * killed leader, too few operations may succeed for a verdict.
- */
-function shortened(command: string): string {
-  return command
-    .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
-    .replace(/^npx actorum/, 'dist/actorum.js');
-}
-
-describe.concurrent('the README', () => {
-  // A copy of the repository made of links, so that the commands write nothing into the real one.
+describe('the commands of the README', () => {
   let clone = '';
+  let address = '';
+  const servers: ChildProcess[] = [];
+
   beforeAll(async () => {
     clone = mkdtempSync(join(tmpdir(), 'readme-'));
-    for (const name of ['package.json', 'scripts', 'dist', 'node_modules', 'docs']) {
-      symlinkSync(join(ROOT, name), join(clone, name));
-    }
-    writeFileSync(join(clone, 'order.ts'), blocks('ts')[0] ?? '');
-    writeFileSync(join(clone, 'scenario.ts'), blocks('ts')[1] ?? '');
-    // The first npx adds the package to npm's cache, which must not happen several times at once.
-    expect((await type('npx actorum version', clone)).code).toBe(0);
+    address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    symlinkSync(join(ROOT, 'node_modules'), join(clone, 'node_modules'));
+    // The bundle is copied last, so it is newer than its sources and is not built again.
+    for (const name of COPIED) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
   });
-  afterAll(() => rmSync(clone, { recursive: true, force: true }));
+  afterAll(async () => {
+    await killServers();
+    rmSync(clone, { recursive: true, force: true });
+  });
 
-  it.each(blocks(''))(
-    'contains working commands: %s',
-    async (block) => {
-      for (const line of block.trim().split('\n')) {
-        const { code, output } = await type(SOAK ? line : shortened(line), clone);
-        expect([code, output], line).toEqual([0, expect.not.stringContaining('no properties')]);
+  async function killServers(): Promise<void> {
+    for (const server of servers.splice(0)) {
+      process.kill(-(server.pid as number), 'SIGKILL');
+      await once(server, 'close');
+    }
+  }
+
+  /**
+   * The command on a free port, and without the installation that has already happened. The gate also saves the start of
+   * npx, and most seeds. The time limits stay: a shorter run may have too few operations for a verdict.
+   */
+  function adapt(line: string): string {
+    const command = line
+      .replace(/ +#.*/, '')
+      .replace('npm ci && ', '')
+      .replace('127.0.0.1:7070', address)
+      .replace('actorum serve', `actorum serve --http ${address}`);
+    if (SOAK) return command;
+    return command
+      .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
+      .replace(/^npx actorum/, 'dist/actorum.js');
+  }
+
+  /** Runs a line until it ends, or until the server that it starts has printed its address. */
+  function runLine(line: string): Promise<{ code: number | null; output: string }> {
+    return new Promise((resolve, reject) => {
+      const shell = spawn('bash', ['-c', adapt(line)], { cwd: clone, detached: true });
+      let output = '';
+      const onText = (text: string) => {
+        output += text;
+        if (!line.includes('until Ctrl-C') || servers.includes(shell) || !/is ready|Ctrl-C/.test(output))
+          return;
+        servers.push(shell);
+        resolve({ code: 0, output });
+      };
+      shell.stdout.setEncoding('utf8').on('data', onText);
+      shell.stderr.setEncoding('utf8').on('data', onText);
+      shell.on('error', reject).on('close', (code) => resolve({ code, output }));
+    });
+  }
+
+  it.each(COMMANDS.filter((line) => !line.startsWith(TEST_COMMAND)))(
+    '%s',
+    async (line) => {
+      const { code, output } = await runLine(line);
+      expect(code, output).toBe(0);
+      for (const [part, verdict] of Object.entries(VERDICTS)) {
+        if (line.includes(part)) expect(output).toContain(verdict);
       }
     },
     600_000,
   );
 
-  it('contains a machine of 15 lines that survives a kill', async ({ onTestFinished }) => {
-    const [machine = ''] = blocks('ts');
-    expect(machine.trim().split('\n')).toHaveLength(15);
-    const [port] = await freePorts(1);
-    const start = async () => {
-      const options = [
-        `--actors=${clone}/order.ts`,
-        `--data-dir=${clone}/orders`,
-        `--http=127.0.0.1:${port}`,
-      ];
-      const node = new NodeProcess(['serve', ...options]);
-      onTestFinished(() => void node.child.kill('SIGKILL'));
-      await vi.waitUntil(() => node.output.join().includes('is ready'), { timeout: 100_000 });
-      return node;
-    };
-    const first = await start();
-    const [, path, body = ''] = /^curl http:\S+?(\/actors\S+) -d '(.*)'$/m.exec(README) ?? [];
-    await fetch(`http://127.0.0.1:${port}${path}`, { method: 'POST', body });
-    first.child.kill('SIGKILL');
-    await first.exit();
-    await start();
-    const order = await (await fetch(`http://127.0.0.1:${port}${path}`)).json();
-    expect(order).toMatchObject({ value: 'paid', context: { amount: 5 }, timers: [{}] });
+  it('leave a key and a paid order that survive kill -9', async () => {
+    await killServers();
+    await runLine(COMMANDS.find((line) => line.includes('actorum serve')) as string);
+    const read = async (path: string) => (await fetch(`http://${address}${path}`)).json();
+    await expect.poll(() => read('/kv/greeting'), { timeout: 60_000 }).toBe('hello');
+    await expect.poll(() => read('/actors/order/o-17'), { timeout: 60_000 }).toMatchObject({ value: 'paid' });
+  });
+});
+
+describe('the README', () => {
+  it('has a command for each verdict that this file expects', () => {
+    expect(Object.keys(VERDICTS).filter((part) => !COMMANDS.some((line) => line.includes(part)))).toEqual([]);
+  });
+
+  it('names the test command that continuous integration runs', () => {
+    expect(COMMANDS.some((line) => line.startsWith(TEST_COMMAND))).toBe(true);
+    expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(TEST_COMMAND);
+  });
+
+  it('links each guarantee to a test', () => {
+    const section = /^## Guarantees$([\s\S]*?)^## /m.exec(README)?.[1] ?? '';
+    const rows = section.split('\n').filter((line) => line.startsWith('|'));
+    expect(rows.length).toBeGreaterThan(2);
+    for (const row of rows.slice(2)) {
+      const test = /\((test\/\S+\.test\.ts)\)/.exec(row)?.[1];
+      expect(test !== undefined && existsSync(join(ROOT, test)), row).toBe(true);
+    }
+  });
+
+  it('describes the same product as the help and package.json', () => {
+    const { description } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+    const claim = 'replicated key-value store and actor runtime whose protocols are';
+    expect(README).toContain(claim);
+    expect(description).toContain(claim);
+    const help = execFileSync(join(ROOT, 'dist/actorum.js'), ['--help'], { encoding: 'utf8' });
+    expect(help.replace(/\s+/g, ' ')).toContain(description);
   });
 });
