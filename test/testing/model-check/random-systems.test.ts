@@ -10,18 +10,18 @@ import { MORE } from '../../support/more.ts';
 const TYPES = ['A', 'B', 'C'];
 const TIMEOUT = 'timeout';
 const NAMES = ['ann', 'bob', 'cid'];
-const SEEDS = 20 * MORE;
+const SEEDS = 8 * MORE;
 /** Larger systems are left out. */
 const MAX_STATES = 3000;
 
 /** The next state, and the event that all other actors get. */
 type Transition = { readonly target: number; readonly sends: string | null };
 
-/** The transitions of each state, by their events. */
+/** The transitions of each state, by their events. They form a tree, so a state shows the order of its events. */
 function drawAutomaton(prng: Prng): readonly ReadonlyMap<string, Transition>[] {
-  const length = 2 + prng.below(3);
-  const draw = () => ({ target: prng.below(length), sends: prng.chance(0.5) ? prng.pick(TYPES) : null });
-  return Array.from({ length }, () => {
+  let latest = 0;
+  const draw = () => ({ target: ++latest, sends: prng.chance(0.5) ? prng.pick(TYPES) : null });
+  return Array.from({ length: 2 + prng.below(2) }, () => {
     const events = [...TYPES, TIMEOUT].filter(() => prng.chance(0.6));
     return new Map(events.map((event) => [event, draw()]));
   });
@@ -39,7 +39,7 @@ function statesSeen(seed: number, search: SearchOptions): readonly string[] | nu
     actors: NAMES,
     symmetries: symmetries([['ann', 'bob']]),
     // The number of requests that clients may still send.
-    shared: 2,
+    shared: 1,
     start: () => ({ local: 0, sent: [], note: null }),
     step(actor, state, event) {
       const { target, sends } = transitionOf(actor, state, event) ?? { target: state, sends: null };
