@@ -7,18 +7,21 @@ import { HttpError } from '../actors/errors.ts';
 import { monotonicMs } from '../host/clock.ts';
 import { type ClientToken, isToken, type Rights } from '../host/token.ts';
 
-/** Decides who may use the node. */
+/** Access control for HTTP requests: tokens, host names, CORS and the rate limit. */
 
 export type AccessOptions = {
-  /** The tokens of clients; null lets everybody in. */
+  /** The tokens that clients may use; null if clients need none. */
   readonly tokens: readonly ClientToken[] | null;
-  /** Names of this node, besides IP addresses, names without a dot, and those of the certificate. Their pages may use it. */
+  /**
+   * Host names of this node. Web pages served under these names may also call it. IP addresses, names without a dot,
+   * and the names in the certificate are accepted as hosts without being listed.
+   */
   readonly hosts: readonly string[];
-  /** The origins of other pages that may use this node; `*` for all, without their cookies. */
+  /** The origins of other web pages that may call this node. `*` allows all origins, but without cookies. */
   readonly origins: readonly string[];
-  /** Whether a hook may let clients without a token in. */
+  /** Whether the application has an `authorize` hook, which may admit clients without a token. */
   hasHook(): boolean;
-  /** The name or address at which the node listens. Other programs there may have pages, too. */
+  /** The name or address on which the node listens. Unlike `hosts`, it does not admit pages from its other ports. */
   readonly host: string;
   /** The certificate of the node in PEM; null without TLS. */
   readonly certificate: string | Buffer | null;
@@ -30,18 +33,18 @@ function bearerIn({ headers }: IncomingMessage): string | undefined {
   return /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1];
 }
 
-/** The rights of the request's token; null unless the token file has it. */
+/** The rights of the request's bearer token; null if the token is missing or is not in the token file. */
 export function rightsOf({ tokens }: AccessOptions, request: IncomingMessage): Rights | null {
   if (tokens === null) return null;
   const given = bearerIn(request);
   let rights: Rights | null = null;
-  // Compares with all tokens, so that the time does not tell which one is similar.
+  // Compare with every token, so that the response time does not reveal which one matched.
   for (const token of tokens) if (isToken(given, token.text)) rights = token.rights;
   return rights;
 }
 
 /**
- * @param isOptional a request without a known token passes
+ * @param isOptional true to let a request pass if its token is missing or unknown
  * @throws HttpError 401 or 403 unless the request has a token with these rights
  */
 export function checkToken(
@@ -68,18 +71,18 @@ export function checkToken(
   throw new HttpError(403, ERROR.abort, `this token allows "${rights}", and the request needs "${needed}"`);
 }
 
-/** The headers of answers that pages of other origins may read. */
+/** The response headers that scripts on other origins may read. */
 const EXPOSED = 'ETag, Actorum-Index, Actorum-Mode, Actorum-Forwarded, Retry-After, WWW-Authenticate, Allow';
 /** Chromium keeps the answer to a preflight request for at most two hours. */
 const PREFLIGHT_SECONDS = 7200;
 
 /**
- * Returns a check that keeps pages of other origins away from the node, and gives the allowed ones the headers of CORS
- * (Fetch Standard, section 3.3). It returns true if it has answered a preflight request.
+ * Returns a check that refuses requests from foreign origins, and adds CORS headers for allowed ones (Fetch Standard,
+ * section 3.3). The check returns true if it has answered a preflight request.
  *
- * A browser names the origin of the page. DNS rebinding, where the name of an attacker's page resolves to this node,
- * needs a name that the attacker controls. So only names are accepted that nobody else can own. If each request needs a
- * token, any name is accepted, because a page of an attacker has none.
+ * It also checks the `Host` header against DNS rebinding, in which an attacker's domain resolves to this node. Only
+ * names that an attacker cannot own are accepted. If every request needs a token, any name is accepted, because the
+ * attacker's page has no token.
  */
 export function originCheck({
   hosts,
@@ -99,7 +102,7 @@ export function originCheck({
     isIP(name) !== 0 ||
     name.endsWith('.localhost') ||
     x509?.checkHost(name) !== undefined;
-  /** The latest host that was accepted whatever the hook is. Nearly all requests have the same. */
+  /** Caches the last accepted `Host` header, because nearly all requests send the same one. */
   let accepted: string | undefined;
   return ({ headers, method }, reply) => {
     const { host = '', origin } = headers;
@@ -119,13 +122,13 @@ export function originCheck({
       const text = `requests from pages of other sites are refused; start the node with --allow-origin ${origin.slice(0, 200)} (allowOrigin) to allow this one`;
       throw new HttpError(403, ERROR.abort, text);
     }
-    // Streams write their own headers, and keep those of the raw response.
+    // Set these on the raw response, because event streams bypass the headers of Fastify's reply.
     const { raw } = reply;
     raw.setHeader('access-control-allow-origin', isListed ? origin : '*');
     raw.setHeader('access-control-expose-headers', EXPOSED);
     raw.appendHeader('vary', 'Origin');
     if (isListed) raw.setHeader('access-control-allow-credentials', 'true');
-    // A form of any site can make a browser send its cookies.
+    // Prevent cross-site request forgery: a form on any site can make the browser send its cookies.
     else if (headers.cookie !== undefined && !own.has(nameOf(page)))
       throw new HttpError(
         403,
@@ -143,12 +146,11 @@ export function originCheck({
   };
 }
 
-/** A host without its port. */
 function nameOf(host: string): string {
   return host.replace(/:\d*$/, '').toLowerCase();
 }
 
-/** Returns a function that counts a request of an address, and tells whether it is one of the first in this second. */
+/** Returns a function that counts a request, and returns false once its address has exceeded `perSecond`. */
 export function createRateLimit(
   perSecond: number,
   nowMs: () => number = monotonicMs,

@@ -9,18 +9,19 @@ import { plainText, revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import { hookFailed, type Limited } from './authorization.ts';
 
-/** What a client gets of an actor. Every snapshot passes through `shownTo` before it leaves a node. */
+/** Formats actor snapshots for clients. Every snapshot passes through `shownTo` before it leaves a node. */
 
 export type Audience = {
-  /** The machine of the actor, if the client asks for the richer encoding; null for plain JSON. */
+  /** The actor's machine if the client accepts `RICH_JSON`, which adds types, tags and meta; null for plain JSON. */
   readonly machine: AnyStateMachine | null;
   readonly limited: Limited | null;
 };
 
 /**
- * @param text the JSON of a snapshot that begins with its index: the answer to a step or a read, or an item of a history
- * @param view the JSON of the actor within it, if that does not follow the index
- * @param hasTakes whether the text has the field `takes`
+ * Returns the JSON of a snapshot as this client may see it.
+ * @param text a snapshot whose first field is `index`: the answer to a step or a read, or a history item
+ * @param view the JSON of the actor alone. Needed if its fields do not directly follow `index` in `text`
+ * @param hasTakes whether `text` already has the field `takes`, the event types that the actor accepts
  */
 export function shownTo(
   { machine, limited }: Audience,
@@ -37,7 +38,7 @@ export function shownTo(
 
 type State = { readonly tags: readonly string[]; readonly fields: string; readonly takes: string };
 
-/** Parallel states can have very many values. */
+/** Bounds the cache of each machine, because parallel states can combine into very many state values. */
 const MAX_STATES = 1000;
 const statesByMachine = new WeakMap<AnyStateMachine, Map<string, State>>();
 
@@ -63,7 +64,7 @@ export function stateOf(machine: AnyStateMachine, value: Json): State {
   return state;
 }
 
-/** The fields that hold no value of the context. A field that is not named here is hidden. */
+/** The snapshot fields that cannot reveal the context. A client with limited access sees only these by default. */
 const HARMLESS = ['index', 'time', 'cause', 'value', 'status', 'takes', 'version', 'since'];
 const HIDDEN_ERROR = 'the actor has failed';
 
@@ -81,13 +82,13 @@ function limitedText(text: string, { context: select, show = [] }: Limited): str
   }
   if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
   else shown.output = show.includes('output') ? all.output : null;
-  // The hook limits only the context of the actor itself.
+  // The hook's `context` function filters only the parent's context, so hide the contexts of children.
   for (const child of all.children ?? []) delete child.context;
   if ('timers' in all && !hasDetails) {
     const error = all.error && { message: HIDDEN_ERROR, stack: null };
     Object.assign(shown, { timers: [], invocations: [], children: [], error });
   }
-  // An event has its own `$types`, which must be removable, too.
+  // Encode each event separately, so that it gets its own `$types`, which `withoutTypes` can remove.
   const eventText = (event: { readonly type: string }, isWhole: boolean) =>
     richText(eventOf(revive(event), isWhole));
   const events = [
@@ -98,7 +99,7 @@ function limitedText(text: string, { context: select, show = [] }: Limited): str
   return `${richText({ ...shown, event: undefined, emitted: undefined }).slice(0, -1)}${events.join('')}}`;
 }
 
-/** A refusal of an actor, without the text of an error that the machine has thrown. */
+/** Hides the text of a 409 error from a client with limited access, because it may quote an error of the machine. */
 export function limitedRefusal(error: HttpError, title: string, limited: Limited | null): HttpError {
   if (limited === null || limited.show?.includes('details') || error.status !== 409) return error;
   return new HttpError(409, error.code, `${title} refuses this request`, error.headers, error.details);

@@ -20,25 +20,25 @@ import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question 
 import { checkKey, ownedBy } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './route-helpers.ts';
 
-/** Changes and reads of one actor, with their checks. HTTP requests and the calls of an embedded node both come here. */
+/** Validates, authorizes and runs changes and reads of one actor, for HTTP requests and for `startNode` alike. */
 
 export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'];
-/** As long as the body of a request. */
+/** Equals the default size limit of a request body. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
-/** An answer names at most so many issues of a schema. */
+/** An error response lists at most this many schema violations. */
 const MAX_ISSUES = 20;
 
 export type Caller = {
   readonly actors: ActorService;
-  /** Null if no hook decides for this caller. */
+  /** Calls the `authorize` hook; null if no hook applies to this caller. */
   readonly ask: Ask | null;
-  /** It takes the richer encoding. */
+  /** Whether the caller accepts `RICH_JSON`, which preserves dates, maps and similar values. */
   readonly isRich: boolean;
   /** Null for a call of an embedded node. */
   readonly headers: IncomingHttpHeaders | null;
 };
 
-/** A change of an actor, before it is checked. */
+/** A request to change an actor, before validation. */
 export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> &
   (
     | { readonly type: 'send'; readonly event: unknown }
@@ -86,7 +86,7 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   let { view } = outcome;
   if (outcome.isPresent && ask !== null && view !== DELETED_VIEW) {
-    // By now, the actor may belong to another user.
+    // A retry may return the actor's current state, which may belong to another user by now. So authorize it again.
     const grant = await grantFor(caller, { action: 'read', type: call.actor, id: call.id }, view);
     if (grant === null) view = viewText(null, 'active', 'null');
     else limited = grant.limited ?? limited;
@@ -95,7 +95,11 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   return { index, body: shownTo({ machine: caller.isRich ? type.machine : null, limited }, answer, view) };
 }
 
-/** Asks the hook about this very snapshot. Null if it refuses. @param text JSON with the fields of a view */
+/**
+ * Asks the hook about the given snapshot instead of the actor's current state.
+ * @param text JSON with the fields `value`, `status` and `context`
+ * @returns null if the hook denies access
+ */
 export async function grantFor({ ask }: Caller, question: Question, text: string): Promise<Grant | null> {
   const { value, status, context } = revive(JSON.parse(text));
   try {
@@ -115,7 +119,7 @@ function questionOf(call: ActorCall): Question {
 }
 
 /**
- * Checks that a type exists, and that the caller may do this.
+ * Checks that the actor type exists, and that the hook allows the action.
  * @throws HttpError 401, 403 or 404
  */
 export async function admit(
@@ -128,7 +132,10 @@ export async function admit(
   return { type, audience: { machine: caller.isRich ? type.machine : null, limited }, dependsOnActor };
 }
 
-/** @throws HttpError 404, with the types that there are if the caller may know them; 503 during a deploy */
+/**
+ * Throws the error for an actor type that this node does not run.
+ * @throws HttpError 503 if another worker has the type. Otherwise 404, which lists the types if the caller may see them
+ */
 async function unknownType({ actors, ask }: Caller, type: string): Promise<never> {
   if (await actors.hasElsewhere?.(type))
     throw unavailable(
@@ -145,8 +152,9 @@ async function unknownType({ actors, ask }: Caller, type: string): Promise<never
 }
 
 /**
- * Reads an actor with its explanation.
- * @returns `text`: null if it does not exist; `written`: the index of its latest step; `index`: that of the read
+ * Reads an actor, with its timers, invocations and accepted event types.
+ * @returns `text`: the JSON, or null if the actor does not exist; `written`: the index of its latest step; `index`: the
+ *   index at which it was read
  */
 export async function readActor(
   caller: Caller,
@@ -157,7 +165,7 @@ export async function readActor(
   const { audience, dependsOnActor } = await admit(caller, { action: 'read', type, id });
   const { view, takes, details, written = 0, index } = await readOrFail(caller.actors, type, id, seen);
   if (view === null) return { text: null, written, index };
-  // The actor may have changed since the hook has looked at it.
+  // The actor may have changed since the hook read it, so authorize the snapshot that is actually returned.
   const { limited } = dependsOnActor
     ? await (caller.ask as Ask)({ action: 'read', type, id }, revive(JSON.parse(view)))
     : audience;
@@ -166,7 +174,7 @@ export async function readActor(
   return { text, written, index };
 }
 
-/** The present state of an actor, for the hook. */
+/** Reads the current state of an actor for the hook's `snapshot()`. */
 export async function snapshotOf(
   actors: ActorService,
   type: string,
@@ -182,7 +190,10 @@ async function readOrFail(actors: ActorService, type: string, id: string, seen: 
   return { ...outcome, index: index ?? 0 };
 }
 
-/** The call with the event or the input that its schema returns. @throws HttpError 400; 503 during a deploy */
+/**
+ * Validates the call's event or input, and replaces it with the output of the schema.
+ * @throws HttpError 400 if it is invalid; 503 if only another version in a running deploy knows the event
+ */
 async function validateCall(
   actors: ActorService,
   { input, events }: Schemas,
@@ -235,7 +246,7 @@ export function checkStatus(status: string | undefined): void {
 function checkEvent(event: unknown): void {
   if (!isFields(event) || typeof event.type !== 'string' || event.type === '')
     throw malformed('an event must be an object with a type, such as {"type": "PAY"}');
-  // These come from the machine itself, when a delay or a promise ends. `xstate.route` goes to a state with a `route`.
+  // XState sends these events itself when a delay or a promise ends. Only `xstate.route` is meant for callers.
   if (event.type.startsWith('xstate.') && event.type !== 'xstate.route')
     throw malformed(`${event.type} is an event that only XState may send`);
 }

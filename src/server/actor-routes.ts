@@ -35,15 +35,15 @@ import { addClientResource, type RouteContext } from './route-context.ts';
 import { conditionIn, pageOf, pageText, watch, withConditions } from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
 
-/** `/actors`: the actors of the user's machines. */
+/** The routes under `/actors`, which read, change, list and watch actors. */
 
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
 const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire'] as const;
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
-/** A thousand actors with long ids. */
+/** The body limit of `POST /actors`: enough for 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
-/** How many actors a list reads at a time, while the hook hides them. */
+/** The page size for further scans, when the hook has hidden too many actors to fill the client's page. */
 const SCANNED = 1000;
 
 export function addActorRoutes(routes: RouteContext): void {
@@ -68,7 +68,8 @@ export function addActorRoutes(routes: RouteContext): void {
     },
     POST: (request, reply) => {
       const body = valueIn(request);
-      // An id may end with the name of a repair, too. An event always has a type.
+      // A path that ends in `/retry` may name a repair or be part of the id. The body decides: only an event has a
+      // `type`.
       const type = isFields(body) && body.type === undefined ? suffixIn(request, REPAIRS) : null;
       const { actor, id } = actorIn(request, type);
       return change(
@@ -113,7 +114,7 @@ export function addActorRoutes(routes: RouteContext): void {
   );
 }
 
-/** The body, with the dates and maps that its `$types` name if it has the richer encoding. */
+/** Parses the JSON body. For `RICH_JSON`, it also restores the dates, maps and other values that `$types` lists. */
 function valueIn(request: FastifyRequest): unknown {
   const body = jsonIn(request);
   if (!request.headers['content-type']?.startsWith(RICH_JSON)) return body;
@@ -130,7 +131,10 @@ function typeIn(request: FastifyRequest): string {
   return (request.params as { readonly type: string }).type;
 }
 
-/** The last part of the path, if it follows an id and is one of these. An id that ends alike must encode its slash. */
+/**
+ * Returns the last path segment if it follows an id and is one of `suffixes`. An id that itself ends in such a segment
+ * must percent-encode its slash.
+ */
 function suffixIn<const T extends string>({ url }: FastifyRequest, suffixes: readonly T[]): T | null {
   const [path = ''] = url.split('?', 1);
   const parts = path.slice(PREFIX.length).split('/');
@@ -141,7 +145,7 @@ type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'once'>;
 
 function actorIn(request: FastifyRequest, suffix: string | null = null): Target {
   const actor = typeIn(request);
-  // The type may be percent-encoded.
+  // Take the prefix from the URL, because the type may be percent-encoded there.
   const { url } = request;
   const prefix = url.startsWith(PREFIX) ? url.slice(0, url.indexOf('/', PREFIX.length) + 1) : PREFIX;
   return { actor, id: keyIn(request, prefix, suffix === null ? '' : `/${suffix}`) };
@@ -192,7 +196,7 @@ async function read(
   return text;
 }
 
-/** The index that the client has seen; null for a linearizable read. */
+/** The `Actorum-Index` header: the latest index that the client has seen. Null asks for a linearizable read. */
 function seenIn({ headers }: FastifyRequest): number | null {
   return indexIn(headers['actorum-index'], 'Actorum-Index');
 }
@@ -206,7 +210,7 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const found = await caller.actors.history(actor, id, { after, limit }, seenIn(request));
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
-  // An earlier step may belong to another user.
+  // Authorize each step separately, because the actor may have belonged to another user at that time.
   const grants = dependsOnActor
     ? await Promise.all(items.map(({ step }) => grantFor(caller, question, step.view)))
     : items.map(() => audience);
@@ -220,8 +224,8 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
 }
 
 /**
- * The filter of a request, and where its page begins. With `olderThan`, `next` also has the time that the first page has
- * used. Otherwise a repair would meet the actors again that it has given a new state.
+ * Parses the filter and the page cursor of a request. With `olderThan`, the cursor also carries the cutoff time of the
+ * first page. Otherwise a bulk repair could select actors again that it has just changed.
  */
 function selectionIn(
   { state, status, version, olderThan }: { readonly [name in (typeof FILTERS)[number]]?: string },
@@ -254,8 +258,8 @@ function flagIn(text: string | undefined, name: string): boolean {
 }
 
 /**
- * A page of the actors that the caller may read. The hook decides on each. A full page ends with one of them, so that its
- * position names no other actor.
+ * Returns a page of the actors that the hook lets the caller read. A full page ends with a readable actor, so the
+ * cursor does not reveal the id of a hidden one.
  */
 async function readablePage(
   { actors, ask }: Caller,
@@ -269,7 +273,7 @@ async function readablePage(
   const items: FoundActor[] = [];
   const isReadable = ({ actor: { id } }: FoundActor) =>
     ask({ action: 'read', type, id }).then(
-      // A stored row cannot be limited.
+      // Raw rows cannot be filtered, so omit them for a caller with limited access.
       ({ limited }) => limited === null || !options.withRows,
       (error) => (isDenial(error) ? false : Promise.reject(error)),
     );
@@ -282,7 +286,7 @@ async function readablePage(
       return { items: items.slice(0, options.limit), hasMore, index: page.index };
     after = page.items.at(-1)?.position ?? null;
     await yieldToEventLoop();
-    // A client that times out asks again, and the scans would pile up.
+    // Stop when the client has disconnected. Otherwise its retries would pile up scans.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
   }
 }
@@ -317,7 +321,7 @@ async function list(
   return { count: groups.reduce((sum, { count }) => sum + count, 0), groups, index };
 }
 
-/** Repairs or deletes one page of the actors that match a filter. Each has its own step. */
+/** Repairs or deletes one page of the actors that match a filter. Each actor commits separately. */
 async function repairAll(caller: Caller, request: FastifyRequest): Promise<object> {
   const actor = typeIn(request);
   const query = queryIn(request, QUERIES.bulk);
@@ -336,12 +340,12 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const { filter, after, nextOf } = selectionIn(query, given);
   repairOf(type, { actor, id: '' }, fields);
   if (type === 'replace') checkState(fields);
-  // Each actor has its own record of the key. A numbered key would have one record for all of them.
+  // Ignore `Idempotency-Floor`: a plain key is scoped to each actor, but all actors would share a numbered one.
   const key = request.headers['idempotency-key'];
   const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
   const found = await readablePage(caller, actor, filter, { after, limit, withRows: false }, request);
   const page = found.items.map((item) => item.actor);
-  // An actor that has had a step since the list may no longer match, and these two cannot be undone.
+  // Delete and replace cannot be undone, so they skip an actor that has changed since it was listed.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');
   const results = await Promise.allSettled(
     page.map(({ id, index }) =>

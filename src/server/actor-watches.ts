@@ -14,17 +14,17 @@ import { checkKey, etag, indexIn, jsonIn } from './headers.ts';
 import type { RouteContext } from './route-context.ts';
 import { beginEvents } from './route-helpers.ts';
 
-/** Follows actors for a client: one in a stream, many in a stream, or one until it meets a condition. */
+/** The three ways to watch actors: a stream for one actor, a stream for many, and a long poll for a condition. */
 
-/** The hook is asked again about an open stream after this time, because a session may have ended. */
+/** An open stream is authorized again after this time, because the user's session may have ended. */
 const RECHECK_MS = 60_000;
 
-/** A sink that can tell its client why the hook has ended the stream. Other sinks just end. */
+/** A sink whose optional `fail` tells the client why the stream ends. Without `fail`, the stream just ends. */
 type ActorSink = ChangeSink & { fail?(error: unknown): void };
 
 /**
- * Prepares the snapshots of an actor, as a client may see them.
- * @throws HttpError when the client may not read the actor, or its steps after that index are no longer known
+ * Prepares a stream of an actor's snapshots, authorized and filtered for this client.
+ * @throws HttpError when the client may not read the actor, or the steps since `after` are no longer stored
  */
 export async function prepareActor(
   caller: Caller,
@@ -60,11 +60,11 @@ export async function prepareActor(
         checkedMs = monotonicMs();
         ({ audience, dependsOnActor } = await admit(caller, question));
       };
-      // A client that reads slowly gets changes, but no keep-alives.
+      // Called for both changes and keep-alives, because a slow client gets no keep-alives.
       const recheckIfDue = () => {
         if (ask !== null && monotonicMs() - checkedMs >= RECHECK_MS) recheck().catch(fail);
       };
-      /** The stream waits while the hook decides on this very snapshot. */
+      /** Authorizes one snapshot. The stream pauses until the hook has decided. */
       const decide = async (at: number, data: string) => {
         const isDeleted = headIn(data).value === null;
         const grant = isDeleted ? audience : await grantFor(caller, question, data);
@@ -96,17 +96,20 @@ export async function prepareActor(
   };
 }
 
-/** @param text a snapshot that begins with its index */
+/** Reads the state value and the status from the JSON of a snapshot whose first field is `index`. */
 function headIn(text: string): ReturnType<typeof headOf> {
   return headOf(`{${text.slice(text.indexOf(',') + 1)}`);
 }
 
-/** The most actors of one stream. */
+/** One stream watches at most this many actors. */
 export const MAX_WATCHED = 1000;
-/** A stream ends when its client has left so much unread. Each of its actors may add one snapshot to a full buffer. */
+/**
+ * A stream is closed when this many bytes are unread. The limit is high, because each watched actor may add one more
+ * snapshot to a full buffer.
+ */
 const MAX_UNREAD_BYTES = 32 * 1024 * 1024;
 
-/** `POST /actors`: the snapshots of many actors as server-sent events. Each actor has its own index to begin with. */
+/** `POST /actors`: streams the snapshots of many actors as server-sent events, each from its own start index. */
 export async function watchMany(
   routes: RouteContext,
   caller: Caller,
@@ -117,7 +120,8 @@ export async function watchMany(
   const streams = await Promise.all(
     watchedIn(request).map(({ type, id, since }) =>
       prepareActor(caller, type, id, since ?? null).catch((error) => {
-        // Another node may answer. Any other error concerns this actor alone.
+        // Overload or an outage fails the whole request, so that the client tries another node. Other errors fail one
+        // actor.
         if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
         return failureOf(error);
       }),
@@ -125,9 +129,9 @@ export async function watchMany(
   );
   const response = beginEvents(routes, reply);
   if (response === null) return reply;
-  /** The streams that wait for the client, in the order in which they go on. */
+  /** The resume callbacks of actors that wait for the response to drain, in FIFO order. */
   const blocked = new Set<() => void>();
-  /** Ends each open stream. */
+  /** The close callback of each watched actor, by its position in the request. */
   const closers = new Map<number, () => void>();
   let isFull = false;
   const closeAll = () => {
@@ -162,7 +166,8 @@ export async function watchMany(
       if (isFull) blocked.add(resume);
       return !isFull;
     };
-    // A store forgets which actor it has deleted. So an actor that may be missing can resume only from a recent index.
+    // The store keeps no record of deleted actors, so a watch of a missing actor can resume only from a recent index.
+    // The client therefore gets progress updates until a snapshot shows that the actor exists.
     let reached = stream.index;
     stream.open({
       change(index, data) {
@@ -216,8 +221,9 @@ const LONGEST_WAIT_MS = 300_000;
 export type WaitQuery = { readonly [name in 'state' | 'tag' | 'status' | 'wait' | 'since']?: string };
 
 /**
- * Answers with the first snapshot that has the state, the tag and the status of a query. Without these, it waits for the end.
- * @throws HttpError 409 when the actor ends or fails otherwise, and 412 when the time has passed
+ * Long poll: answers with the first snapshot that matches the query's state, tag and status. Without any of these, it
+ * waits until the actor is done.
+ * @throws HttpError 409 when the actor ends or fails without a match, and 412 on timeout
  */
 export async function waitFor(
   caller: Caller,
@@ -233,7 +239,7 @@ export async function waitFor(
   const present = await readActor(caller, type, checkKey(id, 'id'), null);
   const isMet = conditionOf(caller.actors.types.get(type) as ActorType, query);
   let last: ReturnType<typeof headOf> | null = null;
-  /** Whether the wait is over with this snapshot. */
+  /** Returns true, and sets the response headers, if this snapshot meets the condition. */
   const take = (index: number, text: string): boolean => {
     last = headIn(text);
     if (isMet(last)) {
@@ -248,7 +254,7 @@ export async function waitFor(
     throw new HttpError(409, ERROR.abort, problem, {}, last);
   };
   const { text, written } = present;
-  // After `since`, the actor may have passed through the state already.
+  // Use the current snapshot only if there was no step after `since`. Otherwise an earlier step may be the first match.
   if (text !== null && written <= (since ?? written) && take(written, text)) return text;
   const stream = await prepareActor(caller, type, id, since ?? present.index);
   const timers = new NamedTimers();
@@ -284,7 +290,7 @@ export async function waitFor(
   });
 }
 
-/** @throws HttpError 400 for a state or a tag that the machine lacks, for which a client would wait in vain */
+/** @throws HttpError 400 if the machine has no such state or tag, because the wait could never succeed */
 function conditionOf(
   { name, machine }: ActorType,
   query: WaitQuery,

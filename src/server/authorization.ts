@@ -14,7 +14,7 @@ export type AuthorizedSnapshot = {
   readonly context: AnyEventObject['context'];
 };
 
-/** What a client wants to do. */
+/** The action that a client requests, which the hook allows or denies. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
       | { readonly action: 'read' | 'history' | 'delete' | 'retry' | 'pause' | 'resume' | 'replace' | 'fire' }
@@ -28,12 +28,12 @@ export type Question =
 /** The argument of the hook. Only the fields of its `action` are set. */
 export type AccessRequest = {
   readonly action: Question['action'];
-  /** The type of the actor, or of the list. */
+  /** The type of the actor, or of the actors to list or count. */
   readonly type?: string;
   readonly id?: string;
   /** For `send`: the event as the machine will get it, after its schema. */
   readonly event?: AnyEventObject;
-  /** For `create`: the input, likewise. */
+  /** For `create`: the input as the machine will get it, after its schema. */
   readonly input?: unknown;
   /** The key; for `kv.list`, the prefix. */
   readonly key?: string;
@@ -46,18 +46,19 @@ export type AccessRequest = {
   snapshot(): Promise<AuthorizedSnapshot | undefined>;
 };
 
-/** A client may see only a part of an actor. */
+/** A verdict that lets the client see only a part of an actor. */
 export type Limited = {
-  /** Returns the part of a context that the client sees. It gets a copy. */
+  /** Returns the part of the context that the client may see. Its argument is a copy. */
   readonly context: (context: AuthorizedSnapshot['context']) => unknown;
   /**
-   * Other fields may hold values of the context, so the client gets only those that are named here. `emitted` and `events`
-   * (of the history) otherwise have only their types. `details` are the texts of errors, timers and invocations.
+   * The further fields that the client may see. They are hidden by default, because they may reveal the context. Unless
+   * listed, `emitted` and `events` (in the history) show only event types. `details` covers error messages, timers and
+   * invocations.
    */
   readonly show?: readonly ('output' | 'emitted' | 'events' | 'details')[];
 };
 
-/** `true` allows the request, and `Limited` allows it with a part of the actor. All else refuses it. */
+/** `true` allows the request, and `Limited` allows it for a part of the actor. Any other value denies it. */
 export type Verdict =
   | boolean
   | undefined
@@ -74,25 +75,28 @@ export type Verdict =
  */
 export type Authorize = (request: AccessRequest) => Verdict | Promise<Verdict>;
 
-/** The permission for one question. */
+/** The result of the hook when it allows an action. */
 export type Grant = {
-  /** Null if the client sees all. */
+  /** Null if the client may see the whole actor. */
   readonly limited: Limited | null;
-  /** The hook has looked at the actor, so its next step may change the verdict. */
+  /** The hook called `snapshot()`, so its verdict may change with the actor's next step. */
   readonly dependsOnActor: boolean;
 };
 
 /**
  * Asks the hook on behalf of one client.
- * @param snapshot takes the place of the actor's present state
+ * @param snapshot what the hook's `snapshot()` returns instead of the actor's current state
  * @throws HttpError 401 or 403 when the hook refuses, and 500 when it fails
  */
 export type Ask = (question: Question, snapshot?: AuthorizedSnapshot) => Promise<Grant>;
 
-/** The answers to these cannot be limited: they have stored records, or no actor at all. */
+/** A `Limited` verdict denies these actions, because their responses cannot be filtered by actor context. */
 const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
 
-/** @param read gives the present state of an actor */
+/**
+ * Binds the hook to one client's request.
+ * @param read reads the current state of an actor
+ */
 export function askerOf(
   hook: Authorize,
   client: Pick<AccessRequest, 'request' | 'token'>,
@@ -113,7 +117,7 @@ export function askerOf(
     if (verdict === true) return { limited: null, dependsOnActor };
     if (isFields(verdict) && 'deny' in verdict) throw denied(String(verdict.deny), verdict.status);
     if (isFields(verdict)) {
-      // A misspelled limit must not show everything.
+      // Fail closed: an object with a misspelled `context` must not grant full access.
       if (typeof verdict.context !== 'function')
         throw hookFailed(
           'its result must be true, false, { context } or { deny }',
@@ -130,7 +134,7 @@ function denied(text: string, status: unknown = 403): HttpError {
   return new HttpError(401, ERROR.abort, text, { 'www-authenticate': 'Bearer' });
 }
 
-/** The client gets no details. The log has them, as the stack of this error. */
+/** Builds the 500 error for a failed hook. The cause goes into `stack`, which is logged but not sent to the client. */
 export function hookFailed(error: unknown, code: number): HttpError {
   const failure = new HttpError(
     500,
@@ -141,7 +145,7 @@ export function hookFailed(error: unknown, code: number): HttpError {
   return failure;
 }
 
-/** Whether the hook has refused, and not failed. */
+/** Whether the error is a denial by the hook, as opposed to a failure. */
 export function isDenial(error: unknown): boolean {
   return error instanceof HttpError && (error.status === 401 || error.status === 403);
 }

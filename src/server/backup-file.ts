@@ -4,13 +4,16 @@ import type { BackupPages } from '../actors/backup-store.ts';
 import { isFields } from '../protocol/values.ts';
 
 /**
- * A backup: the whole state at one index, as lines of JSON. The first line names the format. Each further one is a
- * `BackupRecord`. The last one has the SHA-256 of all bytes before it.
+ * The backup format: the whole state at one index, as JSON Lines. The first line is a header. Each further line is a
+ * `BackupRecord`. The last line has the SHA-256 of all bytes before it.
  */
 
 const FORMAT = { format: 'actorum-backup', version: 2 } as const;
 
-/** The text of a backup, in pieces. @param pages the records as JSON */
+/**
+ * Yields the text of a backup in chunks.
+ * @param pages the records, each as JSON
+ */
 export async function* backupText(
   header: { readonly cluster: string; readonly index: number; readonly time: number },
   pages: BackupPages,
@@ -26,7 +29,7 @@ export async function* backupText(
   yield `${JSON.stringify({ sha256: sum.digest('hex') })}\n`;
 }
 
-/** What a backup holds. `index` is the one at which it was taken. */
+/** The summary of a backup: the index at which it was taken, its size, its record counts and its checksum. */
 export type BackupContent = {
   index: number;
   bytes: number;
@@ -39,9 +42,9 @@ export type BackupContent = {
 
 const COUNTED = { key: 'keys', actor: 'actors', history: 'steps', message: 'messages' } as const;
 
-/** Reads and verifies a backup, piece by piece. */
+/** Parses and verifies a backup incrementally. */
 export class BackupReader {
-  /** What it has read so far. */
+  /** The summary of the bytes read so far. */
   readonly content: BackupContent = {
     index: 0,
     bytes: 0,
@@ -57,15 +60,15 @@ export class BackupReader {
   #hasEnded = false;
 
   /**
-   * Takes the next bytes.
-   * @returns the records that they complete, as JSON. These are verified only when `end` has returned
+   * Consumes the next chunk of the file.
+   * @returns the records that this chunk completes, as JSON. They are unverified until `end` has returned
    * @throws Error when the file is no backup, or is damaged
    */
   take(bytes: Buffer): readonly string[] {
     const records: string[] = [];
     this.content.bytes += bytes.length;
     let start = 0;
-    // Values may contain other characters that some readers take for the end of a line.
+    // Split only at `\n`. Values may contain U+2028 and other characters that line readers treat as line breaks.
     for (let end = bytes.indexOf('\n'); end >= 0; end = bytes.indexOf('\n', start)) {
       const record = this.#line(
         Buffer.concat([...this.#unfinished.splice(0), bytes.subarray(start, end + 1)]),

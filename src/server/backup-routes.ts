@@ -13,11 +13,14 @@ import { failure } from './route-helpers.ts';
 
 /** `/backup` and `/restore`, which `actorum backup` and `actorum restore` use. */
 
-/** The disk keeps the state of each open backup. Administrators have so many, and all other clients as many again. */
+/**
+ * Limits concurrent backups, because each one pins a snapshot on disk. Administrators and other clients are counted
+ * separately.
+ */
 const MAX_BACKUPS = 4;
-/** A backup ends if its client reads nothing for so long. */
+/** A backup is aborted if its client reads nothing for this long. */
 const IDLE_MS = 60_000;
-/** A part of a restore must fit into one message between nodes. It may hold the largest actor, with escapes. */
+/** One restore request must fit into a message between nodes, and must hold the largest actor as escaped JSON. */
 const MAX_PART_BYTES = 15 * 1024 * 1024;
 const INDEX_GAP = 2 ** 32;
 
@@ -60,7 +63,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
       try {
         await sent;
       } catch (error) {
-        // After a later error the connection is closed, and the client misses the checksum.
+        // Once the headers are sent, an error can only close the connection. The client notices the missing checksum.
         if (!reply.sent) throw error;
       } finally {
         open[kind] -= 1;
@@ -86,9 +89,10 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
 }
 
 /**
- * Indexes jump at a restore, so that none of the old cluster names a write of the new one. They go on at the microseconds
- * since 1970, which also passes all that earlier restores have reached. If the clock is behind the backup, they go on far
- * above that. `join_cluster` of stores/postgres/schema.ts has the same rule.
+ * Chooses the index at which a restored cluster continues, so that it reuses no index of the old cluster. This is the
+ * current time in microseconds, which also exceeds the indexes after earlier restores. If the clock is behind the
+ * backup's index, it adds at least `INDEX_GAP` to that index. `join_cluster` in stores/postgres/schema.ts has the same
+ * rule.
  */
 function indexAfter(used: number): number {
   const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);

@@ -13,11 +13,11 @@ import { addClientResource, type Handler, type Method, type RouteContext } from 
  */
 
 export const MAX_CALLS = 256;
-/** The answers of a batch have at most so many characters. The calls with further ones must be repeated alone. */
+/** The answers of a batch total at most this many characters. The client must repeat the remaining calls one by one. */
 const MAX_LENGTH = 8 * 1024 * 1024;
-/** An actor may have 12 MB. So a batch reads so many at a time, and no more once its answers are too long. */
+/** A batch reads this many actors at a time, and stops at `MAX_LENGTH`, because one actor may take 12 MB. */
 const ACTOR_READS = 16;
-/** The headers that belong to a call. All others, such as the client's credentials, are those of the batch. */
+/** The headers that each call may set. All others, such as credentials, come from the batch request. */
 export const CALL_HEADERS: readonly string[] = [
   'idempotency-key',
   'idempotency-floor',
@@ -29,18 +29,18 @@ export const CALL_HEADERS: readonly string[] = [
   'traceparent',
 ];
 const METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE'] satisfies Method[];
-/** What HTTP allows in a path and in a header. */
+/** These two patterns accept only the characters that HTTP allows in a path and in a header value. */
 const PATH = /^\/(?:kv|actors\/([^/]+))\/[!-~]*$/;
 const HEADER = /^[\t -~\x80-\xff]*$/;
 const NO_QUERY = Object.freeze({});
 
 export type BatchPorts = {
-  /** @throws HttpError 429 when the node takes no further request of this client */
+  /** @throws HttpError 429 when the node is overloaded, or the client exceeds its rate limit */
   admit(request: FastifyRequest): void;
   answered(method: string, route: string, status: number, seconds: number): void;
 };
 
-/** The part of a reply that the handlers of single keys and actors use. */
+/** Collects the response to one call. It implements the methods of `FastifyReply` that the route handlers use. */
 class CallReply {
   status = 200;
   headers = '';
@@ -121,7 +121,7 @@ function tooLong(): never {
   throw new HttpError(504, ERROR.timeout, 'the answers of this batch are too long; repeat this call alone');
 }
 
-/** Runs so many tasks at once. The next group begins after they have ended, and the node has done its other work. */
+/** Returns a function that runs tasks in groups of `size`. Between two groups it yields to the event loop. */
 function inGroupsOf(size: number): (task: () => Promise<unknown>) => Promise<unknown> {
   let before: Promise<void> | null = null;
   const group: Promise<unknown>[] = [];
@@ -141,7 +141,7 @@ function callsIn({ body }: FastifyRequest): readonly unknown[] {
   );
 }
 
-/** A call as a request, and its route. */
+/** Validates one call of a batch, converts it to a request, and finds its route handler. */
 function routed({ clientRoutes }: RouteContext, batch: FastifyRequest, given: unknown) {
   const { method, path, headers = NO_QUERY, body } = isFields(given) ? given : ({} as never);
   const match = typeof path === 'string' && !/[?#]/.test(path) ? PATH.exec(path) : null;

@@ -20,11 +20,11 @@ import type { NodeStatus, ServedNode } from '../stores/raft/served-node.ts';
 /** Where the changes come from: the keys of a node, or its actors. */
 export type ChangeSource = Pick<ServedNode, 'changes'> & {
   status(): Pick<NodeStatus, 'revision' | 'restoredAt' | 'leader'>;
-  /** All changes of a key after an index, from the disk; null if they are not all known. */
+  /** Reads from disk all changes of a key after an index; null if some of them are no longer stored. */
   past(key: string, after: number): Iterable<RecordedChange> | null;
 };
 
-/** The keys of a node. Their earlier values are not stored, so their past is known only if nothing has happened. */
+/** The change source for keys. Old values are not stored, so `past` succeeds only if the key has not changed. */
 export function keySource(node: Pick<ServedNode, 'changes' | 'status' | 'get'>): ChangeSource {
   return {
     changes: node.changes,
@@ -33,7 +33,7 @@ export function keySource(node: Pick<ServedNode, 'changes' | 'status' | 'get'>):
   };
 }
 
-/** The actors of a node. Their past is in their histories. */
+/** The change source for actors. `past` reads the actor's stored history. */
 export function actorSource(node: Pick<ServedNode, 'actors' | 'status'>): ChangeSource {
   const { actors } = node;
   return {
@@ -59,10 +59,10 @@ export type EventSink = {
 
 type Options = {
   readonly timers: Timers;
-  /** The memory for recent changes. */
+  /** The memory limit for the buffer of recent changes. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
-  /** The text of an event. The name of the key is only given to clients that watch several. */
+  /** Formats the data of an event. `key` is null for a client that watches a single key. */
   readonly dataOf?: (change: RecordedChange, key: string | null) => string;
 };
 
@@ -75,7 +75,7 @@ export function asEvents(response: EventSink): ChangeSink {
   const write = (text: string) => response.destroyed || response.writableEnded || response.write(text);
   return {
     change: (index, data) => write(`id: ${index}\ndata: ${data}\n\n`),
-    // An event without data is not shown to the application. It tells a browser from where to resume.
+    // Browsers do not dispatch an event without data, but they remember its id and resume from there.
     progress(index) {
       const first = hasBegun ? ': keep-alive' : `retry: ${RECONNECT_MS}`;
       hasBegun = true;
@@ -88,9 +88,8 @@ export function asEvents(response: EventSink): ChangeSink {
 }
 
 /**
- * Sends changes of keys to clients. A client that reads slowly gets the changes from the common
- * history when it is ready for more, so it needs no memory of its own. If the history no longer has its next change,
- * the connection is closed.
+ * Streams changes of keys to clients. A slow client has no buffer of its own: when it is ready again, it catches up
+ * from the shared `ChangeHistory`. If the history has already dropped its next change, its connection is closed.
  */
 export class ChangeStreams {
   readonly #node: ChangeSource;
@@ -98,10 +97,10 @@ export class ChangeStreams {
   readonly #history: ChangeHistory;
   /** Every change, for the streams that watch a prefix. */
   readonly #changes = new Subject<RecordedChange>();
-  /** The changes of each watched key. A change costs nothing for the streams of other keys. */
+  /** The changes of each watched key, so that a change does not visit the streams of other keys. */
   readonly #changesByKey = new Map<string, Subject<RecordedChange>>();
   readonly #keepAlives = new Subject<void>();
-  /** Ends the streams that are open. */
+  /** Emits to end all open streams. */
   readonly #ends = new Subject<void>();
   readonly #subscription: Subscription;
   #size = 0;
@@ -116,8 +115,8 @@ export class ChangeStreams {
       this.#changesByKey.get(change.key)?.next(recorded);
       this.#changes.next(recorded);
     });
-    // A keep-alive shows the clients that their connections work, and finds those that are dead. A node that has had no
-    // leader since the last one ends its streams, because other nodes may have changes that it does not get.
+    // Keep-alives let both sides detect dead connections. If this node has no leader at two keep-alives in a row, it
+    // ends its streams, because it may be missing changes that other nodes have.
     const name = `keep ${options.dataOf === undefined ? 'keys' : 'actors'} alive`;
     const leadership = timerOf(options.timers, name, options.keepAliveMs).pipe(
       repeat(),
@@ -130,7 +129,7 @@ export class ChangeStreams {
     );
   }
 
-  /** The number of clients that watch. */
+  /** The number of open streams. */
   get size(): number {
     return this.#size;
   }
@@ -146,7 +145,7 @@ export class ChangeStreams {
 
   /**
    * Sends all changes after `index` until the client disconnects.
-   * @param index one from which `reachesBack`
+   * @param index an index for which `reachesBack` is true
    */
   open(response: ChangeSink, watched: Watched, index: number): void {
     const stream = new ChangeStream(
@@ -177,18 +176,18 @@ export class ChangeStreams {
   }
 
   #past(watched: Watched, after: number): Iterable<RecordedChange> | null {
-    // The client may have seen writes that the backup lacks.
+    // An index from before a restore cannot be resumed: the client may have seen writes that the backup lacks.
     const isLost = after < this.#node.status().restoredAt;
     return 'key' in watched && !isLost ? this.#node.past(watched.key, after) : null;
   }
 
-  /** After a snapshot of the leader, the changes that it contains are unknown. */
+  /** Ends all streams after a snapshot has replaced the state, because the changes within it are unknown. */
   #restart(): void {
     this.#history.reset(this.#node.status().revision);
     this.#ends.next();
   }
 
-  /** The changes that may concern a stream. */
+  /** The changes of the watched key. For a prefix these are all changes, and the stream filters them. */
   #changesOf(watched: Watched): Observable<RecordedChange> {
     if (!('key' in watched)) return this.#changes;
     const changes = this.#changesByKey.get(watched.key) ?? new Subject();
@@ -209,9 +208,9 @@ class ChangeStream {
   readonly #watched: Watched;
   readonly #past: (after: number) => Iterable<RecordedChange> | null;
   readonly #dataOf: NonNullable<Options['dataOf']>;
-  /** The client has every change up to this index, and if it is not behind, all later ones. */
+  /** All watched changes up to this index have been sent to the client. */
   #index: number;
-  /** The client must read before it gets more. */
+  /** The response buffer is full, so the stream waits for `drain`. */
   #isBehind = false;
   /** The client has read nothing since the last keep-alive. */
   #isStuck = false;
@@ -242,7 +241,7 @@ class ChangeStream {
     if (!this.#isBehind) this.#catchUp();
   }
 
-  /** Takes a new change. */
+  /** Sends a new change, unless the stream is waiting for `drain` or does not watch its key. */
   offer(change: RecordedChange): void {
     if (!this.#isBehind && change.index > this.#index && this.#isWatched(change.key)) this.#send(change);
   }
@@ -253,20 +252,20 @@ class ChangeStream {
       this.#isStuck = true;
       return;
     }
-    // With this index, the client can resume later, even if its own keys have not changed for long.
+    // Advance the client's index, so that it can resume later even if its own keys rarely change.
     this.#index = Math.max(this.#index, this.#history.latest);
     this.#isBehind = !this.#response.progress(this.#index);
   }
 
   end(): void {
-    // A client that does not read would never see the end.
+    // A graceful end would wait forever for a client that does not read.
     if (this.#isBehind) this.#response.destroy();
     else this.#response.end();
   }
 
-  /** Sends changes from the history until there are no more, or the client must read first. */
+  /** Sends missed changes until the client is up to date, or the response buffer is full. */
   #catchUp(): void {
-    // The past of one key costs less than a walk through the changes of all keys, for each of a client's many actors.
+    // Prefer the key's own stored changes. Scanning the shared history for each of many watched actors costs more.
     const past = this.#index < this.#history.latest ? this.#past(this.#index) : null;
     if (past === null && this.#index < this.#history.floor) return void this.#response.destroy();
     if (past !== null) {

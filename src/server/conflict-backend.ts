@@ -28,7 +28,7 @@ const REFUSED_ROUTES = {
 
 const refusing = (text: string) => () => Promise.reject(notSupported(text));
 
-/** A node of the conflict store, behind the HTTP interface. */
+/** Adapts a node of the conflict store to the HTTP server. */
 export function conflictBackend(node: ConflictNode): OpenBackend {
   const refuse = refusing(NO_ACTORS);
   const actors: ActorService = {

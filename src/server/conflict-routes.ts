@@ -31,7 +31,7 @@ const REFUSED_HEADERS = [
 }));
 
 export function addConflictRoutes(routes: RouteContext, node: ConflictNode): void {
-  /** A handler that first checks the headers, and asks the hook. */
+  /** Wraps a handler with the header checks and the `authorize` hook. */
   const checked =
     (
       action: `kv.${'read' | 'write' | 'list'}`,
@@ -106,7 +106,7 @@ function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
   return whenDurable(node, prefix, { items, next: hasMore ? items.at(-1)?.key : null });
 }
 
-/** The context also covers the versions that were replaced or deleted. Another node may still show those. */
+/** Reads a key's siblings. The context also covers replaced and deleted versions, which other nodes may still hold. */
 function readSiblings(node: ConflictNode, key: string) {
   const versions = node.versions(key);
   const values = read(versions).map(({ value }) => value);
@@ -128,7 +128,7 @@ function describeRegister(node: ConflictNode, key: string): Register {
   return { chart: 'siblings-register', state, versions, context: readSiblings(node, key).context };
 }
 
-/** Resolves with something that was read from the node's state, as soon as no crash can undo that state. */
+/** Resolves with `state`, which the caller has just read, once all changes behind it are on disk. */
 async function whenDurable<T>(node: ConflictNode, key: string, state: T): Promise<T> {
   const outcome = await node.request({ type: 'kv_read', key }, ENVELOPE_BYTES);
   if (outcome.type === 'error' && outcome.code !== ERROR.keyDoesNotExist) throw failure(outcome);
@@ -141,11 +141,11 @@ async function change(node: ConflictNode, op: StoreOperation & { readonly key: s
   if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };
   const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
   if (!isRefused || outcome === OVERLOADED || node.failure !== null) throw failure(outcome);
-  // The key has too many siblings. A repetition would fail, too, so the status is not 503.
+  // The key has too many siblings. A retry would fail too, so do not answer with 503.
   throw operationFailed({ code: ERROR.abort, text: outcome.text });
 }
 
-/** The versions that a change replaces; none without `Actorum-Context`. */
+/** Decodes `Actorum-Context` into the versions that a change replaces; empty without that header. */
 function parseContext(node: ConflictNode, key: string, { headers }: FastifyRequest): VersionVector {
   const context = headers['actorum-context'];
   if (context === undefined) return [];

@@ -10,13 +10,14 @@ import { consolePageFile } from '../host/package.ts';
 import { modelOf } from '../runtime/introspection/model.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
-/** `/ui/`, the page of the console, and `/charts`, the charts that it draws. */
+/** Serves the web console at `/ui/`, and the statecharts that it draws at `/charts`. */
 
 export function addConsoleRoutes(routes: RouteContext): void {
   const { types } = routes.actors;
-  // The page contains no data. It asks for a token, which a browser cannot send when it loads a page.
+  // The page is public, because a browser cannot send a token when it navigates. It has no data, and asks for the
+  // token.
   const everybody = { GET: null } as const;
-  // A relative address also works below a prefix.
+  // A relative redirect also works when the node is mounted under a path prefix.
   addResource(routes, '/ui', { GET: (_request, reply) => reply.redirect('ui/') }, everybody);
   addResource(routes, '/ui/', { GET: sendPage }, everybody);
   addResource(routes, '/charts', {
@@ -42,7 +43,7 @@ export function addConsoleRoutes(routes: RouteContext): void {
 
 const charts = new WeakMap<ActorType, { readonly text: string; readonly hash: string }>();
 
-/** The model of a machine as JSON. It lacks the initial context, inputs and `meta`, which may hold secrets. */
+/** Serializes a machine's chart as JSON. It omits the initial context, inputs and `meta`, which may hold secrets. */
 function chartOf(type: ActorType) {
   const known = charts.get(type);
   if (known !== undefined) return known;
@@ -65,7 +66,7 @@ async function sendPage({ headers }: FastifyRequest, reply: FastifyReply): Promi
   );
   reply.type('text/html; charset=utf-8').headers({
     'cache-control': 'no-cache',
-    // The page has the rest of its policy. This part works only as a header.
+    // The page sets the rest of its policy in a meta tag, where browsers ignore `frame-ancestors`.
     'content-security-policy': "frame-ancestors 'none'",
     'referrer-policy': 'no-referrer',
     etag: page.etag,

@@ -4,7 +4,7 @@ import type { IdempotencyKey } from '../../machines/operations.ts';
 import { malformed } from '../actors/errors.ts';
 import { inexactNumber, isPlainlyStorable, nestsTooDeep, storageFault } from '../protocol/values.ts';
 
-/** Reads the parts of a request. Every function throws an `HttpError` that names what is wrong. */
+/** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
 
 /** The longest key, in bytes of UTF-8. */
 export const KEY_LIMIT_BYTES = 1024;
@@ -27,7 +27,7 @@ export function keyIn(request: FastifyRequest, prefix: string, suffix = ''): str
   return checkKey(key, 'key');
 }
 
-/** @param name what the error calls the key */
+/** @param name the word for the key in error messages, such as `id` */
 export function checkKey(key: string, name: string): string {
   if (key === '') throw malformed(`the ${name} is empty; it must have 1 to ${KEY_LIMIT_BYTES} bytes`);
   if (key === '.' || key === '..') {
@@ -35,14 +35,14 @@ export function checkKey(key: string, name: string): string {
       `the ${name} is ${JSON.stringify(key)}, which clients remove from addresses; choose another one`,
     );
   }
-  // A code unit takes at most three bytes.
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so short keys need no byte count.
   if (3 * key.length <= KEY_LIMIT_BYTES) return key;
   const bytes = Buffer.byteLength(key);
   if (bytes <= KEY_LIMIT_BYTES) return key;
   throw malformed(`the ${name} has ${bytes} bytes; at most ${KEY_LIMIT_BYTES} are allowed`);
 }
 
-/** The body as JSON that can be stored unchanged. */
+/** Parses the JSON body, and refuses values that would not survive storage unchanged. */
 export function jsonIn({ body }: FastifyRequest): Json {
   if (typeof body !== 'string' || body === '') throw malformed('the body is empty; it must be a JSON value');
   if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
@@ -65,7 +65,9 @@ export function jsonIn({ body }: FastifyRequest): Json {
   return value as Json;
 }
 
-/** The parameters of the query. A misspelled filter must not select everything, so all others are refused. */
+/**
+ * Returns the query parameters. It refuses those not in `names`, so that a misspelled filter cannot select everything.
+ */
 export function queryIn<const Name extends string>(
   { query, url }: FastifyRequest,
   names: readonly Name[],
@@ -82,7 +84,7 @@ export function queryIn<const Name extends string>(
   return query as never;
 }
 
-/** The index in a header or a parameter; null if it is not given. */
+/** Parses a log index from a header or a query parameter; null if it is absent. */
 export function indexIn(text: unknown, name: string): number | null {
   if (text === undefined || text === '') return null;
   const index = typeof text === 'string' && /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
@@ -93,10 +95,10 @@ export function indexIn(text: unknown, name: string): number | null {
 }
 
 /**
- * The name of a request that the client may repeat (`Idempotency-Key`); null if it has none.
+ * Parses `Idempotency-Key`; null if the request has none.
  *
- * A client with many requests numbers them: `Idempotency-Key: CLIENT-17`. With `Idempotency-Floor: 12` it says that it
- * never repeats one before 12, so that the cluster can forget those at once, and not only after an hour.
+ * A client with many requests numbers them: `Idempotency-Key: CLIENT-17`. With `Idempotency-Floor: 12` it promises
+ * never to retry a number below 12. The cluster can then drop those results at once instead of after an hour.
  */
 export function parseIdempotencyHeaders({ headers }: FastifyRequest): IdempotencyKey | null {
   const name = headers['idempotency-key'];
@@ -120,14 +122,14 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
 }
 
 /**
- * The idempotency key of a client that is not trusted with all keys and actors. A numbered key otherwise has one record
- * for all of them, and a client that guesses the name of another one could disturb its requests.
+ * Scopes a numbered idempotency key to one actor or key, for a client that the hook restricts. Otherwise one record
+ * would cover all targets, and a client that guesses another client's id could disturb its requests.
  */
 export function ownedBy(target: string, key: IdempotencyKey): IdempotencyKey {
   return key.number === 0 && key.ackedBelow === 0 ? key : { ...key, clientId: `${target}\n${key.clientId}` };
 }
 
-/** The indexes in a list of ETags; `*` for any version. A proxy that compresses answers marks ETags with `W/`. */
+/** Parses a list of ETags into indexes, or `*`. It accepts `W/`, which a compressing proxy adds to ETags. */
 export function versionsIn(header: string | undefined, name: string): readonly number[] | '*' | null {
   if (header === undefined) return null;
   const text = header.trim();

@@ -2,14 +2,14 @@ import type { Metric, Registry } from 'prom-client';
 
 type Labels = { readonly [name: string]: string };
 
-/** Counts one duration, in seconds. */
+/** Records one duration, in seconds. */
 export type Observe = (seconds: number) => void;
 
 /**
- * Adds a histogram of Prometheus. That of prom-client validates and hashes the labels of each observation, which took 4 % of
- * a node's time. Here the caller keeps the function for its labels.
- * @param buckets their upper ends, ascending
- * @returns gives the function for the values of the labels
+ * Registers a Prometheus histogram. The one in prom-client validates and hashes the labels of every observation, which
+ * costs 4 % of a node's CPU time. Here the caller resolves the labels once, and keeps the returned function.
+ * @param buckets the upper bounds, ascending
+ * @returns a function that maps label values to their `Observe`
  */
 export function addHistogram(
   registry: Registry,

@@ -34,36 +34,36 @@ export type HttpOptions = {
   readonly log: Logger;
   /** Certificate and key in PEM; null for HTTP without TLS. */
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | null;
-  /** The tokens of clients (`readClientTokens`); null lets everybody in. */
+  /** The tokens that clients may use (`readClientTokens`); null if clients need none. */
   readonly tokens?: AccessOptions['tokens'];
   /** Names under which clients reach this node. IP addresses and names without a dot are always accepted. */
   readonly hosts?: readonly string[];
-  /** The origins of other pages that may use this node. */
+  /** The origins of other web pages that may call this node. */
   readonly origins?: readonly string[];
-  /** Takes the place of the hook that the modules of the actors export. */
+  /** Overrides the `authorize` hook that the actor modules export. */
   readonly authorize?: Authorize | undefined;
   readonly limits?: Partial<Limits>;
 };
 
 export type Limits = {
-  /** The longest body of a request. */
+  /** The maximum size of a request body. */
   readonly bodyBytes: number;
-  /** Requests that have no answer yet. Further ones get 429. */
+  /** The maximum number of unanswered requests. Further ones get 429. */
   readonly openRequests: number;
-  /** The memory for answers that clients have not read. Beyond it, the connection with the oldest one is closed. */
+  /** The memory limit for unread responses. Above it, the connection with the oldest one is closed. */
   readonly unreadBytes: number;
-  /** Requests from one address. Further ones get 429. */
+  /** The rate limit for each client address. Further requests get 429. */
   readonly requestsPerSecond: number;
   readonly connections: number;
   /** A client must send the headers, and the whole request, within these times. */
   readonly headersMs: number;
   readonly requestMs: number;
-  /** The memory for recent changes, from which watching clients resume. */
+  /** The memory limit for the buffer of recent changes, from which watching clients resume. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
-  /** Requests that take longer are logged. */
+  /** Requests that take longer than this are logged. */
   readonly slowMs: number;
-  /** When the node closes, clients have this time to use their connections once more, and learn that they end. */
+  /** At shutdown, open connections are served for this long, so that clients get `Connection: close` and move on. */
   readonly drainMs: number;
 };
 
@@ -87,7 +87,7 @@ export type HttpServer = {
   readonly actors: ActorService;
   /** Answers a request that another server has received. Its URL must begin with the path of a route. */
   handle(request: IncomingMessage, response: ServerResponse): void;
-  /** All routes, with the placeholders of the router. */
+  /** All routes, as URL patterns such as `/actors/:type`. */
   readonly routes: readonly { readonly method: string; readonly url: string }[];
   /** Stops accepting connections, and finishes all requests that are under way. */
   close(): Promise<void>;
@@ -121,7 +121,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(HEADERS);
     if (checkOrigin(request, reply)) return;
-    // Node still parses the requests that it has read from a closed connection.
+    // Node.js still dispatches buffered requests after their connection has closed.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
     admit(request);
     if (request.headers.accept === RICH_JSON && backend.forwards?.())
@@ -135,7 +135,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   });
   app.addHook('onResponse', (request, reply, done) => {
     const { elapsedTime: ms, statusCode: status } = reply;
-    // A stream is open for as long as the client wants.
+    // Keep streams out of the latency metrics, because the client decides how long they stay open.
     if (!wantsEvents(request) || status !== 200) {
       metrics.answered(request.method, request.routeOptions.url ?? 'unknown', status, ms / 1000);
       if (status < 500 && ms > limits.slowMs && !isWait(request))
@@ -186,13 +186,13 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   };
 }
 
-/** Closes the server, after the requests that are under way. */
+/** Closes the server gracefully: open requests finish first. */
 async function drain(app: FastifyInstance, openResponses: OpenResponses, limits: Limits): Promise<void> {
   await until(async () => (await countConnections(app)) === 0, limits.drainMs);
   const closed = app.close();
-  // A connection may be so new that its request is still on its way.
+  // Wait briefly for the first request on connections that have just been accepted.
   await until(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
-  // Then only connections without a request are left, and clients that do not read their answer.
+  // Wait for open requests. After that, only idle connections and clients that do not read are left.
   await until(() => openResponses.count === 0, limits.requestMs);
   app.server.closeAllConnections();
   await closed;
@@ -217,11 +217,11 @@ function checksOf(
   };
 }
 
-/** Adds routes, and the OpenAPI document about them. Returns them all. */
+/** Runs `add`, then adds `/openapi.json`, which describes the added routes. Returns all routes. */
 function addRoutes(routes: RouteContext, backend: Backend, add: () => void): HttpServer['routes'] {
   const all: HttpServer['routes'][number][] = [];
   routes.app.addHook('onRoute', ({ method, url }) => {
-    // A list of methods belongs to the answer 405.
+    // Skip routes with an array of methods: they only answer 405.
     if (typeof method === 'string' && method !== 'HEAD') all.push({ method, url });
   });
   add();
@@ -231,7 +231,7 @@ function addRoutes(routes: RouteContext, backend: Backend, add: () => void): Htt
   return all;
 }
 
-/** Returns a function that gives the answer to an error, and logs the faults of the node. */
+/** Returns a function that converts any error to an `HttpError`, and logs those with a 5xx status. */
 function failureLogger(requestLog: RequestLog) {
   return (error: unknown, request: FastifyRequest, reply: FastifyReply): HttpError => {
     const failure =
@@ -239,21 +239,21 @@ function failureLogger(requestLog: RequestLog) {
         ? error
         : frameworkError(error as FastifyError, request.routeOptions.bodyLimit);
     const reason = failure.status === 500 ? ((error as Error).stack ?? String(error)) : failure.message;
-    // Load balancers ask again and again. The log has the changes of the leader.
+    // Do not log failed health probes. Load balancers repeat them constantly, and leader changes are logged anyway.
     const isProbe = request.url === '/ready' || request.url === '/health';
     if (failure.status >= 500 && !isProbe) requestLog.add(request, reply, failure.status, reason);
     return failure;
   };
 }
 
-/** Whether a request waits for an actor, and so may take its time. */
+/** Whether the request is a long poll for an actor, which is expected to be slow. */
 function isWait({ url, routeOptions }: FastifyRequest): boolean {
   return routeOptions.url === '/actors/:type/*' && /[?&](?:wait|state|tag|status)=/.test(url);
 }
 
-/** Lets the routes answer a request of another server. */
+/** Passes a request that the application's own server has received to this node's routes. */
 function handOver({ server }: FastifyInstance, request: IncomingMessage, response: ServerResponse): void {
-  // Fastify would wait in vain for a body that a middleware has read.
+  // Fastify would wait forever for a body that a middleware has already consumed.
   const isRead = request.readableEnded && request.method !== 'GET' && request.method !== 'HEAD';
   if (server.listening && !isRead) return void server.emit('request', request, response);
   const { status, headers, body } = server.listening
@@ -282,13 +282,13 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
   };
   const options = {
     bodyLimit: limits.bodyBytes,
-    // The type of an actor is the id of its machine.
+    // Actor types appear in paths, and a machine id can exceed Fastify's default of 100 characters.
     routerOptions: { maxParamLength: 4096 },
     requestTimeout: limits.requestMs,
     forceCloseConnections: 'idle',
     // Requests on open connections are still served while the node closes.
     return503OnClosing: false,
-    // The routes have no JSON schemas. Fastify would load its compilers for them, which takes 60 ms.
+    // No route has a JSON schema, so skip Fastify's schema compilers, which take 60 ms to load.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: refuseConnection,
     frameworkErrors: (error: FastifyError, _request: FastifyRequest, reply: FastifyReply) => {
@@ -300,9 +300,9 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
       ? Fastify({ ...options, http: server })
       : Fastify({ ...options, https: { ...server, ...tls } })
   ) as FastifyInstance;
-  // All bodies are JSON, whatever their type: curl names another one by default.
+  // Treat every body as JSON, whatever its content type, because curl sends a form type by default.
   app.removeAllContentTypeParsers();
-  // Fastify remembers the parser only for a type that is named.
+  // List the common types beside `*`, because Fastify caches its parser lookup only for explicit types.
   for (const type of ['*', 'application/json', RICH_JSON])
     app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => done(null, body));
   return app;
@@ -323,7 +323,7 @@ function frameworkError({ statusCode = 500, message }: FastifyError, bodyLimit: 
   return new HttpError(500, ERROR.crash, 'an internal error; the log of the node has the details');
 }
 
-/** Answers a client whose request cannot be read, and closes the connection. */
+/** Answers a request that the HTTP parser has rejected, and closes the connection. */
 function refuseConnection(error: NodeJS.ErrnoException, socket: Socket): void {
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy();
@@ -345,7 +345,7 @@ function countConnections({ server }: FastifyInstance): Promise<number> {
   return new Promise((resolve) => server.getConnections((_, count) => resolve(count)));
 }
 
-/** Resolves when this holds, and at the latest after `timeoutMs`. */
+/** Polls until `holds` returns true, or `timeoutMs` has passed. */
 async function until(holds: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
   const endMs = monotonicMs() + timeoutMs;
   while (!(await holds()) && monotonicMs() < endMs) await pause(POLL_MS);

@@ -32,31 +32,31 @@ export type { ActorSnapshot, NodeOptions, PostgresPool };
  */
 
 type Machines = NonNullable<NodeOptions['actors']>;
-/** The machine of a type; of several versions, any. */
+/** The machine of actor type `T`; a union if the type has several versions. */
 type MachineOf<A extends Machines, T extends keyof A> = Extract<
   A[T] extends readonly (infer M)[] ? M : A[T],
   AnyStateMachine
 >;
 
 export type CallOptions = {
-  /** A call that is repeated with the same key within an hour is applied once, and answered alike. */
+  /** A call that is repeated with the same key within an hour is applied once, and gets the same answer. */
   readonly idempotencyKey?: string;
-  /** Only if the actor's latest step has this index. Otherwise the call fails with status 412. */
+  /** Applies the call only if the actor's latest step has this index. Otherwise the call fails with status 412. */
   readonly ifIndex?: number;
 };
 
-/** A call that has failed. It has the status and the fields that HTTP would give (docs/http.md). */
+/** The error of a failed call. It has the same status and fields as the HTTP response (docs/http.md). */
 export class ActorCallFailed extends Error {
   override readonly name = 'ActorCallFailed';
   readonly status: number;
   /** One of the codes of docs/protocol.md. */
   readonly code: number;
-  /** False: the call has not happened and never will. `unknown`: it may have; repeat it with its idempotency key. */
+  /** False: the call was not applied and never will be. `unknown`: it may have been; retry with its idempotency key. */
   readonly applied: false | 'unknown';
-  /** When an actor does not take an event: its state, and the types of events that it takes. */
+  /** Set when the actor rejects an event: its state value, and in `takes` the event types that it accepts. */
   readonly value?: unknown;
   readonly takes?: readonly string[];
-  /** When an event or an input does not fit its schema: what is wrong. */
+  /** Set when an event or an input violates its schema: the violations. */
   readonly issues?: readonly Issue[];
 
   constructor(error: Pick<HttpError, 'message' | 'status' | 'code' | 'applied' | 'details'>) {
@@ -75,12 +75,15 @@ type Repair<A extends Machines> = <T extends keyof A & string>(
   options?: CallOptions,
 ) => Promise<ActorSnapshot<MachineOf<A, T>>>;
 
-/** Each call goes to whichever node owns the actor, and rejects with `ActorCallFailed`. Schemas apply; `authorize` does not. */
+/**
+ * A running node. Each call is routed to the node that owns the actor, and rejects with `ActorCallFailed` on failure.
+ * Calls are validated against the schemas, but skip the `authorize` hook.
+ */
 export type EmbeddedNode<A extends Machines = Machines> = {
   readonly id: string;
   /** The address of the HTTP interface, for `connect` of `actorum/client`. */
   readonly url: string;
-  /** Sends an event to an actor. It may hold dates, maps and all other values that a context can. */
+  /** Sends an event to an actor. The event may contain dates, maps and any other value that a context can store. */
   send<T extends keyof A & string>(
     type: T,
     id: string,
@@ -93,11 +96,11 @@ export type EmbeddedNode<A extends Machines = Machines> = {
     id: string,
     options?: CallOptions & { readonly input?: InputFrom<MachineOf<A, T>> },
   ): Promise<ActorSnapshot<MachineOf<A, T>>>;
-  /** Lets a suspended actor go on. */
+  /** Restarts an actor that an error has suspended. */
   readonly retry: Repair<A>;
-  /** Stops an actor: it refuses events, and its timers, invocations and messages wait. */
+  /** Pauses an actor: it refuses events, and its timers, invocations and messages wait. */
   readonly pause: Repair<A>;
-  /** Lets a paused actor go on. */
+  /** Resumes a paused actor. */
   readonly resume: Repair<A>;
   /** Gives an actor another state value, another context, or both. No action runs. */
   replace<T extends keyof A & string>(
@@ -116,7 +119,7 @@ export type EmbeddedNode<A extends Machines = Machines> = {
    * app.use('/api', node.handler()); // Express removes the prefix itself
    */
   handler(prefix?: string): (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
-  /** Hands the leadership over, finishes the open requests, and stops. */
+  /** Transfers leadership to another node, finishes the open requests, and stops. */
   stop(): Promise<void>;
 };
 

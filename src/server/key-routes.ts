@@ -52,7 +52,7 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ch
   const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
     watch(routes, request, reply, (after) => prepareStream(node, streams, watched, after));
 
-  /** Runs a function as soon as the hook, if there is one, has allowed the request. */
+  /** Calls `run` once the hook, if there is one, has allowed the request. */
   const allowed = <T>(
     request: FastifyRequest,
     action: `kv.${'read' | 'write' | 'list'}`,
@@ -129,7 +129,10 @@ async function read(
   return reply.type('application/json').send(JSON.stringify(value));
 }
 
-/** Carries out a write or a deletion. @param isChecked a hook limits what this client may do */
+/**
+ * Runs a write or a deletion.
+ * @param isChecked whether the `authorize` hook restricts this client
+ */
 async function change(
   node: ServedNode,
   op: WriteOperation | DeleteOperation,
@@ -158,7 +161,7 @@ async function change(
   return `{"index":${index}}`;
 }
 
-/** A page of the keys with a prefix, as the node has them. */
+/** Answers with a page of the keys that start with `prefix`, from this node's state once it has caught up. */
 async function list(
   node: ServedNode,
   prefix: string,
@@ -193,7 +196,7 @@ export async function prepareStream(
   watched: Watched,
   after: number | null,
 ): Promise<PreparedStream> {
-  // A node that is cut off from the cluster would send nothing, and the client would notice nothing.
+  // Contact a quorum first. A partitioned node would otherwise open a stream that stays silent without any error.
   const latest = await latestIndex(node);
   const index = after ?? latest;
   await catchUp(node, index);
@@ -202,14 +205,17 @@ export async function prepareStream(
   return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, watched, index)) };
 }
 
-/** The index that the cluster has reached now, confirmed by a majority. */
+/** Returns the cluster's current index, by a linearizable read. */
 export async function latestIndex(node: ServedNode): Promise<number> {
   const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
   if (index === null || outcome.type === 'error') throw failure(outcome);
   return index;
 }
 
-/** Waits until this node has applied `index`. @throws HttpError 503 when it does not in time */
+/**
+ * Waits until this node has applied `index`.
+ * @throws HttpError 503 on timeout, or during a restore
+ */
 export async function catchUp(node: ServedNode, index: number): Promise<void> {
   if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
     throw unavailable(`this node has not reached index ${index} yet`);

@@ -9,8 +9,8 @@ import { inWords, UsageError } from '../util/usage.ts';
 export type Exports = Readonly<Record<string, unknown>>;
 
 /**
- * The machines that these modules export, each with the `authorize` hook that one of the modules may export.
- * @throws UsageError when a module has neither, or cannot be loaded
+ * Loads the machines that these modules export. If a module exports `authorize`, every machine gets that hook.
+ * @throws UsageError when a module exports neither a machine nor the hook, or cannot be loaded
  */
 export async function loadMachines(
   files: readonly string[],
@@ -19,7 +19,7 @@ export async function loadMachines(
   const hooks = new Map<unknown, string>();
   for (const file of files) {
     const exported = await loadWatching(file);
-    // A hook that is overlooked would leave the node open. CommonJS has its exports in `default`.
+    // CommonJS modules have their exports in `default`. Missing the hook there would leave the node unprotected.
     const hook = exported.authorize ?? (exported.default as Exports | null | undefined)?.authorize;
     const isHook = hook !== undefined && machinesIn({ hook }, file).length === 0;
     if (isHook && typeof hook !== 'function')
@@ -40,15 +40,15 @@ export async function loadMachines(
 }
 
 /**
- * Loads a module, and tells its machines of all machines that it has created. `spawn(child)` within a function shows no
- * name, and with this list a restarted node finds the child by its id.
+ * Loads a module, and attaches to each of its machines the list of all machines that the module has created. A child
+ * that is spawned inline has no registered name, so a restarted node looks it up in this list by its id.
  */
 export async function loadWatching(file: string): Promise<Exports> {
   let watch: ReturnType<typeof watchMachines> | null = null;
   try {
     watch = watchMachines(createRequire(resolve(file))('xstate'));
   } catch {
-    // The module has no XState 5. Loading it gives the better message.
+    // XState 5 cannot be resolved from the module. `loadModule` reports that with a better message.
   }
   const exported = await loadModule(file).finally(() => watch?.stop());
   for (const machine of watch?.machines ?? [])
@@ -56,7 +56,10 @@ export async function loadWatching(file: string): Promise<Exports> {
   return exported;
 }
 
-/** The machines among the exports of a module. @throws UsageError when there is none */
+/**
+ * Returns the machines among the exports of a module.
+ * @throws UsageError when there is none
+ */
 export function machinesOf(exported: Exports, file: string): readonly Exported[] {
   const found = machinesIn(exported, basename(file).replace(/\..*$/, ''));
   if (found.length > 0) return found;

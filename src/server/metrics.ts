@@ -7,27 +7,31 @@ import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
 import { addHistogram, type Observe } from './histogram.ts';
 
-/** The upper ends of the buckets for latencies, in seconds: from a local read to the timeout of a write. */
+/** The upper bounds of the latency buckets, in seconds. They range from a local read to a write that times out. */
 const LATENCY_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 const STEP_BUCKETS = [0.0001, 0.00025, ...LATENCY_BUCKETS.slice(0, -3)];
-/** For times that depend on other services, or on an outage. */
+/** Buckets for longer durations, such as calls to other services, or timers delayed by an outage. */
 const DELAY_BUCKETS = [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 const STATUSES = ['active', 'paused', 'done', 'error'];
 
 export type Metrics = {
-  /** The metrics as Prometheus reads them. */
+  /** Renders all metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
-  /** Counts an answered request. `route` has placeholders instead of keys, so that there are few of them. */
+  /** Records an answered request. `route` is the URL pattern, not the URL, to keep label cardinality low. */
   answered(method: string, route: string, status: number, seconds: number): void;
 };
 
-/** The metrics of the process and of HTTP. @param addOthers adds those of the store */
+/**
+ * Creates the metrics of the process and of HTTP.
+ * @param addOthers registers the metrics of the store
+ */
 export function createMetrics(addOthers: (registry: Registry) => void): Metrics {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
-  // These gauges have the suffix of counters, which promtool refuses. Others have the same values by type.
+  // promtool rejects these gauges, because `_total` is reserved for counters. Other metrics give the same values by
+  // type.
   for (const what of ['handles', 'requests', 'resources'])
     registry.removeSingleMetric(`nodejs_active_${what}_total`);
   addOthers(registry);
@@ -69,7 +73,7 @@ export function createMetrics(addOthers: (registry: Registry) => void): Metrics 
   };
 }
 
-/** Adds metrics without labels. */
+/** Returns helpers that register gauges, counters and latency histograms without labels. */
 export function metricsIn(registry: Registry) {
   const reading =
     (Kind: typeof Gauge | typeof Counter) => (name: string, help: string, value: () => number) =>
@@ -134,13 +138,13 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
   );
 }
 
-/** @param matchOf left out without Raft */
+/** @param matchOf returns the Raft match index of a peer; omitted by the other stores */
 export function addPeerMetrics(
   registry: Registry,
   peers: () => readonly PeerState[],
   matchOf?: (peer: PeerState) => number,
 ): void {
-  /** A value of each connection to another node: one that goes up and down, or a count since the start. */
+  /** Registers a gauge or a counter with one value for each peer. */
   const ofPeers = (
     Kind: typeof Gauge | typeof Counter,
     name: string,
@@ -176,12 +180,12 @@ export function addPeerMetrics(
 
 type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
   readonly types: ActorTypes;
-  /** Null, or a rejection, while the store cannot tell. */
+  /** Counts the actors of a type. Resolves with null, or rejects, while the store is unavailable. */
   counts(type: string): Promise<readonly ActorCount[] | null>;
   backlog(): Backlog | null;
 };
 
-/** Every node counts all stored actors. All else comes from the owner, which runs them. */
+/** Every node reports the number of stored actors. Only the node that runs the actors reports the other metrics. */
 export function addActorMetrics(
   registry: Registry,
   { types, counts, backlog, notices, measurements }: ActorFigures,

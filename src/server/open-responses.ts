@@ -3,24 +3,24 @@ import type { Socket } from 'node:net';
 import { TransientMap } from '../util/transient-map.ts';
 import type { EventSink } from './change-streams.ts';
 
-/** The most open requests of one connection, so that it leaves room for other clients. */
+/** One connection may pipeline at most this many requests, so that it cannot starve other clients. */
 const MAX_PIPELINED = 1000;
 
-/** Follows each request until its answer is sent or its connection is closed, and bounds what waits in memory. */
+/** Tracks each request until it is answered or its connection closes, and limits the memory of unread responses. */
 export class OpenResponses {
   /** The number of open requests, including the one that is being handled. */
   count = 0;
   readonly #connections = new WeakMap<Socket, ServerResponse[]>();
   /** The sizes of the answers that the operating system has not accepted yet, oldest first. */
   readonly #unread = new TransientMap<ServerResponse, number>();
-  /** Connections with an endless answer. A request behind it would stay open for ever. */
+  /** Connections that carry a stream. A request pipelined behind a stream would never be answered. */
   readonly #streaming = new WeakSet<Socket>();
-  /** How many of the open requests have an endless answer. */
+  /** How many of the open requests are streams. */
   streams = 0;
   #latest = { text: '', bytes: Buffer.alloc(0) };
   #freeBytes: number;
 
-  /** @param unreadBytes the memory for the unread answers of all connections */
+  /** @param unreadBytes the memory limit for the unread responses of all connections together */
   constructor(server: Server, unreadBytes: number) {
     this.#freeBytes = unreadBytes;
     server.prependListener('request', ({ socket }, response) => {
@@ -36,7 +36,7 @@ export class OpenResponses {
     });
   }
 
-  /** Makes room for an answer: closes the connections with the oldest unread answers, as far as that is needed. */
+  /** Reserves memory for a response. If there is too little, it closes the connections with the oldest unread ones. */
   reserve(response: ServerResponse, bytes: number): void {
     if (response.req.socket.destroyed) return;
     this.#release(response);
@@ -51,8 +51,8 @@ export class OpenResponses {
   }
 
   /**
-   * Begins an endless answer, which must be the last one of its connection.
-   * @returns a sink whose unread bytes count for the limit; null if the connection is closed
+   * Starts a streaming response, which must be the last response on its connection.
+   * @returns a sink whose unread bytes count towards the memory limit; null if the connection is closed
    */
   stream(response: ServerResponse): EventSink | null {
     const { socket } = response.req;
@@ -73,7 +73,8 @@ export class OpenResponses {
       },
       write: (text) => {
         if (response.write(this.#bytesOf(text))) return true;
-        // Node delays writes until the next tick. Bytes that the operating system accepts now need no room.
+        // Node.js buffers writes until the next tick. Flush now, so that only bytes that the kernel refuses are
+        // counted.
         socket.uncork();
         if (response.writableLength > 0) this.reserve(response, response.writableLength);
         return false;
@@ -84,7 +85,7 @@ export class OpenResponses {
     };
   }
 
-  /** Node reserves three bytes for each character of an unsent string. Streams with the same event share one buffer. */
+  /** Encodes an event once for all streams that send it. An unsent string would take three bytes per character. */
   #bytesOf(text: string): Buffer {
     if (text !== this.#latest.text) this.#latest = { text, bytes: Buffer.from(text) };
     return this.#latest.bytes;
@@ -101,7 +102,8 @@ export class OpenResponses {
     const open: ServerResponse[] = [];
     this.#connections.set(socket, open);
     socket.once('close', () => {
-      // Node does not close a response that waits behind another one. Streams need this event, too.
+      // Node.js emits no `close` for a pipelined response that is still queued. Emit it, so that its listeners clean
+      // up.
       for (const response of [...open]) if (response.socket === null) response.destroy().emit('close');
     });
     return open;

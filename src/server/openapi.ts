@@ -14,7 +14,7 @@ import {
   type Schema,
 } from './route-schemas.ts';
 
-/** The OpenAPI 3.1 document of a node: the routes that it has, with the events and inputs of its machines. */
+/** Builds the OpenAPI 3.1 document of a node: its routes, with the events and inputs of its machines. */
 export function documentOf(
   routes: readonly { readonly method: string; readonly url: string }[],
   types: ActorTypes,
@@ -31,7 +31,7 @@ export function documentOf(
     for (const operation of operations[`${method} ${url}`] ?? []) {
       add(path + (operation.suffix ?? ''), method, operation);
       if (url !== '/actors/:type/*') continue;
-      // OpenAPI prefers a concrete path to one with a placeholder, so each type needs all its operations.
+      // In OpenAPI a concrete path hides a templated one, so each actor type must repeat all operations.
       for (const [position, type] of types.all.entries()) {
         const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${position}`;
         const body = bodyOf(operation.id, type, (part, schema) =>
@@ -45,7 +45,7 @@ export function documentOf(
   return {
     openapi: '3.1.0',
     info: { title: 'Actorum', version: packageVersion() },
-    // The node may be mounted under a prefix.
+    // The URL is relative, because the node may be mounted under a path prefix.
     servers: [{ url: '.' }],
     security: [{}, { token: [] }],
     paths,
@@ -89,7 +89,7 @@ function described(path: string, operation: Operation): object {
   };
 }
 
-/** The body of an operation for one type; undefined if the machine says nothing about it. */
+/** Builds the request body schema of an operation for one actor type; undefined if the generic schema applies. */
 function bodyOf(
   operation: string,
   { machine, schemas }: ActorType,
@@ -118,7 +118,9 @@ function bodyOf(
   return anyOf.length === 0 ? undefined : { anyOf };
 }
 
-/** Adds a schema to the components, and returns the reference. Its own references then begin at its new place. */
+/**
+ * Adds a schema to the components, rewrites its internal `$ref`s to the new location, and returns a reference to it.
+ */
 function component(
   schemas: { [name: string]: Schema },
   name: string,
@@ -131,7 +133,7 @@ function component(
   return { $ref };
 }
 
-/** What a schema takes, as far as its library can say that in JSON Schema. */
+/** Converts a Standard Schema's input type to JSON Schema. Returns `{}` if its library cannot do that. */
 function jsonSchemaOf(schema: StandardSchemaV1): Schema {
   const { vendor, jsonSchema } = schema['~standard'] as StandardSchemaV1.Props &
     Partial<StandardJSONSchemaV1.Props>;
@@ -142,7 +144,7 @@ function jsonSchemaOf(schema: StandardSchemaV1): Schema {
     if (vendor === 'valibot')
       return toJsonSchema(schema as never, { target, typeMode: 'input', errorMode: 'ignore' }) as Schema;
   } catch {
-    // The node still checks the value.
+    // The document then allows any value. The node still validates requests with the original schema.
   }
   return {};
 }

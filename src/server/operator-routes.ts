@@ -10,7 +10,7 @@ import { jsonIn } from './headers.ts';
 import { latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
-/** What operators and their programs ask: health, readiness, members and the leader. */
+/** The routes for operators of the Raft store: health, readiness, members and the leader. */
 
 const REQUEST_BYTES = 1024;
 const READY_MS = 1000;
@@ -35,7 +35,8 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
         const status = wellNode();
         if (closing.aborted) throw unavailable('this node is shutting down');
         if (status.leader === null) throw unavailable('this node knows no leader');
-        // Only a leader that a majority confirms can tell the index. Load balancers do not wait for long.
+        // A linearizable read shows that the leader has a quorum. Its timeout is short, because load balancers give up
+        // early.
         const index = await Promise.race([latestIndex(node), pause(READY_MS)]);
         if (index === undefined) throw unavailable(`the leader has not answered within ${READY_MS} ms`);
         return { ...status, index };
@@ -85,7 +86,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
 }
 
 /**
- * Sends a request of an operator, as docs/protocol.md describes it.
+ * Validates and runs an admin operation (docs/protocol.md).
  * @returns the fields of the reply without its type
  */
 async function ask(

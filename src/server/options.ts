@@ -26,11 +26,11 @@ export type NodeOptions = {
   readonly store?: string | PostgresPool | undefined;
   /** The schema for the tables in PostgreSQL; `actorum` by default. */
   readonly storeSchema?: string | undefined;
-  /** Other workers take the actors of one that has not reached PostgreSQL for so long; 3,000 by default. */
+  /** Other workers take over the actors of a worker that has not reached PostgreSQL for this long; 3,000 by default. */
   readonly leaseMs?: number | undefined;
-  /** Where other workers on PostgreSQL reach this one, if that is not `listen`. */
+  /** The address at which other PostgreSQL workers reach this one, if it differs from `listen`. */
   readonly advertise?: string | undefined;
-  /** All first members, and where other nodes reach them: `{ n1: '10.0.0.1:7071' }`. Default: this node alone. */
+  /** The initial members and their peer addresses: `{ n1: '10.0.0.1:7071' }`. Default: this node alone. */
   readonly cluster?: { readonly [node: string]: string } | undefined;
   /** Become a member of a running cluster, through the HTTP address of any member. */
   readonly join?: string | undefined;
@@ -42,42 +42,44 @@ export type NodeOptions = {
   readonly clockOffsetMs?: number | undefined;
   /** The interval between comparisons with each other node of the conflict store; 500 by default. */
   readonly gossipIntervalMs?: number | undefined;
-  /** The shortest time for which the conflict store remembers a deletion; an hour by default. */
+  /** The conflict store keeps the tombstone of a deleted key for at least this long; an hour by default. */
   readonly tombstoneGraceMs?: number | undefined;
   /** The directory for durable state; `actorum-data/<id>` by default. */
   readonly dataDir?: string | undefined;
-  /** The machines that the cluster runs, by the names of their types. A list has several versions of one type. */
+  /** The machines that the cluster runs, by actor type. Give an array to run several versions of one type. */
   readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] } | undefined;
   /** The address of the HTTP interface; `127.0.0.1:7070` by default. Port 0 takes any free port. */
   readonly http?: string | undefined;
-  /** The address for other nodes. Default: the one in `cluster`, or the port after that of `http`. */
+  /** The address on which this node listens for peers. Default: the one in `cluster`, or the port of `http` plus 1. */
   readonly listen?: string | undefined;
-  /** Only nodes with the same name connect to each other; `actorum` by default. */
+  /** Nodes connect only to peers with the same cluster name; `actorum` by default. */
   readonly clusterName?: string | undefined;
   /** PEM files: the certificate and the key of this node, and the CA that has signed the certificates of all nodes. */
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string } | undefined;
-  /** A file with tokens for clients, one a line, each followed by read, write or admin. */
+  /** A file with client tokens, one per line, each followed by `read`, `write` or `admin`. */
   readonly tokenFile?: string | undefined;
-  /** Origins of pages that may use this node, such as `https://app.example.com`; `*` for all, without cookies. */
+  /**
+   * Origins of web pages that may call this node, such as `https://app.example.com`. `*` allows all, without cookies.
+   */
   readonly allowOrigin?: string | readonly string[] | undefined;
   /** Names under which clients reach this node, such as that of a proxy. IP addresses and `localhost` always work. */
   readonly allowHost?: string | readonly string[] | undefined;
   /** Decides each request of the HTTP interface (docs/access.md). For `actorum serve`, a module of `--actors` exports it. */
   readonly authorize?: Authorize | undefined;
-  /** Allow other machines without TLS. */
+  /** Allows listening on an address other than loopback without TLS. */
   readonly insecure?: boolean | undefined;
-  /** Requests a second that one address may send; no limit by default. */
+  /** The maximum number of requests per second from one client address; no limit by default. */
   readonly rateLimit?: number | undefined;
-  /** What goes to stderr; `warn` by default. */
+  /** The lowest level that is logged to stderr; `warn` by default. */
   readonly logLevel?: LogLevel | undefined;
   readonly logFormat?: LogFormat | undefined;
-  /** The shortest time without a leader before an election; 400 by default. */
+  /** A follower waits at least this long without hearing from a leader before it starts an election; 400 by default. */
   readonly electionTimeoutMs?: number | undefined;
   /** The interval between heartbeats of the leader; 80 by default. It must be below the election timeout. */
   readonly heartbeatMs?: number | undefined;
   /** The deadline of one step of an actor: at most 3/4 of the election timeout, and 5/8 of it by default. */
   readonly stepTimeoutMs?: number | undefined;
-  /** The most promises of actors that this node runs at once, while it leads; 1,024 by default. */
+  /** The maximum number of invoked promises that this node runs at once; 1,024 by default. */
   readonly maxPromises?: number | undefined;
 };
 
@@ -99,7 +101,7 @@ export const DEFAULTS = {
 
 const YEAR_MS = 365 * 24 * 60 * 60 * 1000;
 
-/** The message of each schema says what the option takes. */
+/** A string schema. `takes` describes the allowed values, and completes the error message "it takes …". */
 const text = (takes: string, fits = (given: string) => given !== '') =>
   v.pipe(v.string(takes), v.check(fits, takes));
 const file = text('the path of a file');
@@ -148,7 +150,7 @@ const FIELDS = {
   join: v.optional(text('the HTTP address of a node, such as http://127.0.0.1:7070', isHttpUrl)),
   workload: v.optional(v.literal('lww-kv', 'lww-kv; leave it out for the Raft store')),
   mode: v.optional(v.picklist(MODES, inWords(MODES))),
-  // A timestamp before 1970 is not valid.
+  // A larger negative offset could give timestamps before 1970, which are invalid.
   clockOffsetMs: v.optional(wholeNumber(50 * YEAR_MS, -50 * YEAR_MS)),
   gossipIntervalMs: v.optional(wholeNumber(3_600_000)),
   tombstoneGraceMs: v.optional(wholeNumber(YEAR_MS, 0)),
@@ -180,10 +182,10 @@ const FIELDS = {
 const SCHEMA = v.object(FIELDS, 'an object');
 type Fields = v.InferOutput<typeof SCHEMA> & { readonly id: string };
 
-/** What errors call a field: `tls.cert` for a caller of `startNode`, and `--tls-cert` on the command line. */
+/** Returns an option's name for error messages: `tls.cert` in `startNode`, and `--tls-cert` on the command line. */
 export type NameOf = (field: keyof NodeOptions | `tls.${'cert' | 'key' | 'ca'}`) => string;
 
-/** The options of a node, checked and with their files read. */
+/** The validated options of a node, with the contents of the certificate and token files. */
 export type ServeOptions = ReturnType<typeof checkOptions>;
 
 /** @throws UsageError that names the option, its value and what is allowed */
@@ -216,8 +218,8 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
   const postgres = postgresOf(given, nameOf);
   const members = membersOf(given, nameOf);
   const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
-  // Other machines can reach the node where its clients do.
-  // The database tells workers each other's ports.
+  // By default the node listens for peers on its HTTP host, at the next port. A PostgreSQL worker on loopback takes any
+  // free port, because workers publish their addresses in the database.
   const hasAnyPort = http.port === 0 || (postgres !== null && isLoopback(given.http));
   const usual = formatHostAndPort({ ...http, port: hasAnyPort ? 0 : http.port + 1 });
   const listen = given.listen ?? members[id] ?? usual;
@@ -225,7 +227,7 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
   const pem = (part: 'cert' | 'key' | 'ca') => read(`tls.${part}`, given.tls?.[part] ?? '', textIn);
   const tls = given.tls === undefined ? null : { cert: pem('cert'), key: pem('key'), ca: pem('ca') };
   const tokens = given.tokenFile === undefined ? null : read('tokenFile', given.tokenFile, readClientTokens);
-  // With TLS the certificates identify the nodes.
+  // Without TLS, peers authenticate with the admin tokens. With TLS, they use their certificates.
   const secrets =
     tokens === null || tls !== null
       ? null
@@ -250,24 +252,24 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     maxPromises: given.maxPromises,
     http,
     listen,
-    /** Another port is as good. */
+    /** Whether the node may fall back to any free port if `listen` is taken. */
     isAnyPort: listen === usual && isLoopback(given.http),
     clusterName: given.clusterName,
     tls,
     tokens,
     access: accessOf(given),
-    /** Other nodes must know one of these; null if they need none. */
+    /** Peers must know one of these secrets; null if they use certificates, or do not authenticate. */
     secrets,
     isOpen,
     rateLimit: given.rateLimit,
     logLevel: given.logLevel,
     logFormat: given.logFormat,
     settings: {
-      // The changes since a checkpoint are in memory, and a start applies them again. Keys that change often need fewer
-      // writes if checkpoints are rare.
+      // Frequent checkpoints rewrite hot keys often. Rare ones hold more changes in memory, and lengthen the replay at
+      // start-up.
       checkpointEntries: 50_000,
       checkpointBytes: 6 * 1024 * 1024,
-      // The log must last while a follower receives a large state.
+      // Keep enough of the log that a follower can still catch up after a long snapshot transfer.
       retention: 16,
       electionTimeoutMs,
       heartbeatMs,
@@ -275,11 +277,12 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
   };
 }
 
-/** Who may reach the node, as `openHttp` takes it. */
+/** Normalizes the access options for `openHttp`. */
 function accessOf({ allowHost, allowOrigin, authorize }: Fields) {
   return {
     hosts: allowHost.map((name) => name.replace(/:\d+$/, '')),
-    // Browsers write origins in lower case, and without a default port. Apps have schemes such as `capacitor:`.
+    // Match what browsers send: lower case, and no default port. Other schemes, such as `capacitor:`, keep their
+    // spelling.
     origins: allowOrigin.map((origin) =>
       /^http/i.test(origin) ? new URL(origin).origin : origin.replace(/\/$/, ''),
     ),
@@ -291,13 +294,13 @@ function isOrigin(given: string): boolean {
   return given === '*' || (/^[a-z][\w+.-]*:\/\/[^/*?#@]+\/?$/i.test(given) && URL.canParse(given));
 }
 
-/** Checks each field alone, and adds the defaults. */
+/** Validates each option on its own, and fills in the defaults. */
 function fieldsOf(options: NodeOptions, nameOf: NameOf): Fields {
   const result = v.safeParse(SCHEMA, options, { abortEarly: true });
   if (!result.success) {
     const [issue] = result.issues;
     const path = (v.getDotPath(issue)?.replace(/\.\d+$/, '') ?? null) as keyof NodeOptions | null;
-    // A URL may have a password.
+    // Do not print the value of `store`, because the URL may contain a password.
     const shown =
       issue.input === undefined ? 'missing' : path === 'store' ? 'not for PostgreSQL' : issue.received;
     throw new UsageError(
@@ -345,7 +348,10 @@ function checkConflictStore(given: Fields, nameOf: NameOf): ConflictSettings | n
   };
 }
 
-/** @throws UsageError for an option that belongs to the other store */
+/**
+ * @returns null unless `store` is set
+ * @throws UsageError for an option that belongs to another store
+ */
 function postgresOf(given: Fields, nameOf: NameOf) {
   const { store, storeSchema: schema = DEFAULTS.storeSchema, leaseMs = DEFAULTS.leaseMs, advertise } = given;
   if (store === undefined) {
@@ -384,10 +390,13 @@ function checkExposure({ http, tls, insecure }: Fields, listen: string, nameOf: 
   );
 }
 
-/** A leader sends no heartbeat during a step. If that deposed it, the step would block one leader after the other. */
+/**
+ * Returns the step timeout, which must be shorter than the election timeout. A step blocks the leader's heartbeats, so
+ * a longer one would depose the leader, and then each successor that retries it.
+ */
 function stepTimeoutOf(given: Fields, nameOf: NameOf): number {
   const { stepTimeoutMs: ms, electionTimeoutMs, store, leaseMs = DEFAULTS.leaseMs } = given;
-  // Nor does a worker renew its lease.
+  // On PostgreSQL a step blocks the renewal of the lease, so the lease is the limit.
   if (store !== undefined) {
     if (ms === undefined || 2 * ms <= leaseMs) return ms ?? Math.min(250, Math.floor(leaseMs / 2));
     throw new UsageError(
@@ -404,7 +413,7 @@ function stepTimeoutOf(given: Fields, nameOf: NameOf): number {
   );
 }
 
-/** The first members and their addresses. */
+/** Validates `cluster`, and returns the initial members with their addresses. */
 function membersOf({ cluster, id }: Fields, nameOf: NameOf): { readonly [node: string]: string } {
   if (cluster === undefined) return {};
   for (const [name, place] of Object.entries(cluster)) {
@@ -427,7 +436,7 @@ function isRecord(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** @param place a host and a port */
+/** @param place an address such as `127.0.0.1:7070` */
 function isLoopback(place: string): boolean {
   const host = readHostAndPort(place)?.host ?? '';
   return host === 'localhost' || host === '::1' || /^127\./.test(host);

@@ -28,13 +28,13 @@ import type { ServeOptions } from './options.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 import { logNotice, openInterface, type Serving } from './running-node.ts';
 
-/** A worker that has left still answers for so long, until the others have heard of it. */
+/** A worker that has left keeps serving for this long, so that the others can learn of its departure. */
 const LINGER_MS = 100;
 const READY_POLL_MS = 10;
 
 /**
  * Starts a worker of `actorum serve --store`.
- * @param ownsProcess false for a worker inside another program, whose own errors it must not handle
+ * @param ownsProcess false for a worker embedded in an application, whose uncaught errors it must leave alone
  * @throws UsageError when the database or an address cannot be used
  */
 export async function serveOnPostgres(
@@ -52,7 +52,7 @@ export async function serveOnPostgres(
       `give it at most ${MAX_TYPE_BYTES - 1} bytes`,
     );
   const database = new Database({ ...postgres, timeoutMs: leaseMs, option: options.nameOf('store'), log });
-  /** What `close` ends, the last one first. */
+  /** Cleanup functions, which `closeAll` runs in reverse order. */
   const opened: (() => unknown)[] = [() => database.close()];
   const closeAll = async () => {
     for (const close of opened.splice(0).reverse()) await close();
@@ -123,7 +123,7 @@ export async function serveOnPostgres(
     };
     const server = await openInterface(options, backendOf(parts), log);
     listening.next(true);
-    // First the partitions, so that their next owners serve what still arrives here.
+    // `leave` runs first, so that requests that still arrive here are forwarded to the partitions' new owners.
     opened.push(server.close, leave);
     let isClosed = false;
     return {
@@ -149,7 +149,10 @@ export async function serveOnPostgres(
   }
 }
 
-/** Workers authenticate each other as nodes do. Without certificates and tokens, they use a secret in the database. */
+/**
+ * Opens the transport between workers. Without certificates or tokens, they authenticate with a secret from the
+ * database.
+ */
 function openTransport(
   { listen, tls, secrets, postgres, nameOf }: ServeOptions,
   secret: string,
@@ -168,7 +171,7 @@ function openTransport(
   });
 }
 
-/** An address for a port on all interfaces: that of the first one to a network. */
+/** Replaces a wildcard host, such as `0.0.0.0`, with this machine's first external IPv4 address. */
 function reachable(address: string): string {
   const { host, port } = readHostAndPort(address) as HostAndPort;
   if (host !== '0.0.0.0' && host !== '::') return address;

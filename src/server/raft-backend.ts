@@ -14,13 +14,13 @@ import type { OpenBackend } from './route-context.ts';
 import { ENVELOPE_BYTES } from './route-helpers.ts';
 import { addTraceRoute } from './trace-route.ts';
 
-/** A node of the Raft store, behind the HTTP interface. */
+/** Adapts a node of the Raft store to the HTTP server. */
 export function raftBackend(node: ServedNode): OpenBackend {
   return (options) => {
     const streams = new ChangeStreams(keySource(node), options);
     const actorStreams = new ChangeStreams(actorSource(node), {
       ...options,
-      // Older steps are in the histories of the actors.
+      // A smaller buffer is enough for actors, because streams can read older steps from their stored histories.
       historyBytes: options.historyBytes / 8,
       dataOf: ({ value }) => value ?? 'null',
     });
@@ -61,7 +61,7 @@ function backupStoreOf(node: ServedNode): BackupStore {
 
 function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
   const { actors } = node;
-  /** Waits until this node has all that the client has seen, or by default all that is committed. */
+  /** Waits until this node has applied the index `seen`, or without one, everything committed so far. */
   const reach = async (seen: number | null) => catchUp(node, seen ?? (await latestIndex(node)));
   const revision = () => node.status().revision;
   return {
@@ -69,7 +69,7 @@ function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
     request: (op, bytes) => node.request(op, bytes),
     async read(actor, id, seen) {
       if (seen !== null) await catchUp(node, seen);
-      // Only the owner runs migrations.
+      // The local read returns null if the actor needs a migration. The request then goes to the leader, which runs it.
       const outcome = seen === null ? null : actors.readActor(actor, id);
       if (outcome !== null) return { outcome, index: revision() };
       return node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES);

@@ -2,7 +2,7 @@ import type { Json } from '../../machines/json.ts';
 import { keyIn, queryIn } from './headers.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
 
-/** A key as a statechart. The console shows it. */
+/** The state of one key as a statechart, for the console. */
 export type Register = {
   readonly chart: 'linear-register' | 'lww-register' | 'siblings-register';
   /** The active state of that chart. */
@@ -19,7 +19,7 @@ export type Register = {
 
 const PREFIX = '/registers/';
 
-/** `/registers/{key}`. It needs the rights of a read of that key. */
+/** Adds `/registers/{key}`, which needs the same rights as a read of that key. */
 export function addRegisterRoute(routes: RouteContext, describe: (key: string) => Promise<Register>): void {
   addClientResource(routes, `${PREFIX}*`, {
     GET: async (request) => {

@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { monotonicMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 
-/** How many requests are logged in one second. When the cluster has no leader, all requests fail. */
+/** At most this many requests are logged per second. Otherwise an outage would flood the log. */
 const LINES_A_SECOND = 10;
 
 /** Logs requests that fail or take long. */
@@ -17,7 +17,7 @@ export class RequestLog {
     this.#nowMs = nowMs;
   }
 
-  /** @param reason why it is logged */
+  /** @param reason the error message, or a note that the request was slow */
   add(request: FastifyRequest, reply: FastifyReply, status: number, reason: string): void {
     const second = Math.floor(this.#nowMs() / 1000);
     if (second !== this.#second) {

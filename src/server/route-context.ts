@@ -9,7 +9,7 @@ import type { Ask, Question } from './authorization.ts';
 import type { OpenResponses } from './open-responses.ts';
 import type { Operations } from './route-schemas.ts';
 
-/** What the routes of a resource need. */
+/** The services and checks that all route handlers share. */
 export type RouteContext = {
   readonly app: FastifyInstance;
   readonly actors: ActorService;
@@ -18,25 +18,25 @@ export type RouteContext = {
   readonly closing: AbortSignal;
   /** @throws HttpError 401 or 403 unless the client has these rights */
   readonly authorize: (request: FastifyRequest, rights: Rights) => void;
-  /** The same, but a client without a token passes if a hook decides on it. */
+  /** Like `authorize`, but a client without a known token passes if the application has a hook to decide. */
   readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
-  /** Asks the application's hook for this client. Null without a hook, and for an administrator. */
+  /** Binds the application's hook to this request. Null without a hook, and for an admin token. */
   readonly askerOf: (request: FastifyRequest) => Ask | null;
-  /** The answer to an error. It logs those of the node. */
+  /** Converts any error to an `HttpError`, and logs it if its status is 5xx. */
   readonly failureOf: (error: unknown, request: FastifyRequest, reply: FastifyReply) => HttpError;
-  /** The handlers of `addClientResource`, by their URLs. */
+  /** The handlers that `addClientResource` has registered, by URL pattern. `/batch` dispatches to them. */
   readonly clientRoutes: Map<string, Handlers>;
 };
 
 /** The part of the HTTP interface that depends on the store. */
 export type Backend = {
   readonly actors: ActorService;
-  /** What OpenAPI says about the routes that differ from those of the Raft store. */
+  /** The OpenAPI operations of the routes that differ from those of the Raft store. */
   readonly operations?: Operations;
-  /** Adds all but the console, `/batch` and `/metrics`. */
+  /** Adds the store's routes. The server adds the console, `/batch`, `/metrics` and `/openapi.json` itself. */
   addRoutes(routes: RouteContext): void;
   addMetrics(registry: Registry): void;
-  /** Whether this node passes changes on to another one, which a client could ask directly. */
+  /** Whether this node forwards writes to another node, which the client could contact directly. */
   forwards?(): boolean;
   /** Ends all streams, and opens no more. */
   closeStreams(): void;
@@ -44,7 +44,7 @@ export type Backend = {
 
 export type OpenBackend = (streams: {
   readonly timers: Timers;
-  /** The memory for recent changes. */
+  /** The memory limit for the buffer of recent changes. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
 }) => Backend;
@@ -57,7 +57,7 @@ export type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
 type Handlers = { readonly [method in Method]?: Handler };
 type NeededRights = { readonly [method in Method]?: Rights | null };
 
-/** What the hook is asked about a resource of operators; `operate` for all others. */
+/** The `action` that the hook gets for each operator route. Routes that are not listed use `operate`. */
 const ACTIONS: {
   readonly [url: string]: Extract<Question['action'], 'types' | 'metrics' | 'backup' | 'trace'>;
 } = {
@@ -70,10 +70,10 @@ const ACTIONS: {
 };
 
 /**
- * Adds a resource with its methods. All other methods get 405 and the list of these. The hook of the application decides
- * on each request as a whole, so no resource can forget it.
- * @param rights what a client must be allowed; null for everybody. By default, `read` for GET and `write` for others
- * @param bodyLimit in bytes, in place of the node's
+ * Adds the routes of one URL. Other methods get 405 with an `Allow` header. The application's hook runs before the
+ * handler, so a handler cannot forget it.
+ * @param rights the rights that each method needs; null makes it public. Default: `read` for GET, otherwise `write`
+ * @param bodyLimit in bytes; overrides the node's limit
  */
 export function addResource(
   routes: RouteContext,
@@ -88,7 +88,7 @@ export function addResource(
   });
 }
 
-/** Adds a resource of keys or actors. Its handlers must ask the hook about each one themselves. @see addResource */
+/** Like `addResource`, for keys and actors. Each handler must call the hook itself, with the key or the actor. */
 export function addClientResource(
   routes: RouteContext,
   url: string,

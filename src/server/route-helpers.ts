@@ -15,12 +15,12 @@ import type { RouteContext } from './route-context.ts';
 
 const DEFAULT_PAGE = 100;
 const MAX_PAGE = 1000;
-/** The bytes that an operation takes besides its key and value. */
+/** The estimated size of an operation without its key and value. */
 export const ENVELOPE_BYTES = 100;
 
 type Query = { readonly [name: string]: string | undefined };
 
-/** Adds the fields that are given to a new operation. A copy by spread would take several times as long. */
+/** Sets `ifIndex` and the idempotency key on `op`. It mutates `op`, because a spread is several times slower. */
 export function withConditions<Op extends object>(
   op: Op,
   ifIndex: number | null,
@@ -32,7 +32,10 @@ export function withConditions<Op extends object>(
   return op;
 }
 
-/** The index at which the key must have been written last; 0 if it must not exist, null without a condition. */
+/**
+ * Parses `If-Match` and `If-None-Match` into the index that the target's last write must have. Returns 0 if the target
+ * must not exist, and null without a condition.
+ */
 export function conditionIn({ headers }: FastifyRequest): number | null {
   const expected = versionsIn(headers['if-match'], 'If-Match');
   const known = versionsIn(headers['if-none-match'], 'If-None-Match');
@@ -45,15 +48,15 @@ export function conditionIn({ headers }: FastifyRequest): number | null {
   if (expected.length !== 1 || version === undefined) {
     throw malformed('If-Match must be one ETag for a change, such as "17"');
   }
-  // No key was written at index 0, and the node takes it for a key that does not exist.
+  // Internally, index 0 means "must not exist". No write has that index, so this ETag can never match.
   if (version === 0) throw preconditionFailed('no key was last written at index 0');
   return version;
 }
 
 /**
- * The body of a page.
- * @param items as JSON
- * @param more further JSON fields, each after a comma
+ * Sets the headers of a paginated response, and returns its JSON body.
+ * @param items each as JSON
+ * @param more further JSON fields, each preceded by a comma
  */
 export function pageText(
   reply: FastifyReply,
@@ -66,7 +69,7 @@ export function pageText(
   return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${index}}`;
 }
 
-/** The page that a client wants: how many items, and after which one. */
+/** Parses the pagination parameters: the page size `limit`, and the cursor `after`. */
 export function pageOf(request: FastifyRequest): { readonly limit: number; readonly after: string | null } {
   const { limit: wanted, after } = request.query as Query;
   const limit = wanted === undefined ? DEFAULT_PAGE : Number(wanted);
@@ -103,7 +106,7 @@ export function beginEvents(
   if (sink === null) return null;
   reply.raw.writeHead(200, {
     'content-type': 'text/event-stream; charset=utf-8',
-    // Compression in a proxy or a middleware would hold events back.
+    // `no-transform` forbids compression by proxies and middleware, which would buffer the events.
     'cache-control': 'no-store, no-transform',
     connection: 'close',
     'x-accel-buffering': 'no',
@@ -112,7 +115,7 @@ export function beginEvents(
   return sink;
 }
 
-/** The HTTP error for an outcome that is not the expected one. */
+/** Converts an error outcome, or an outcome of an unexpected type, to an `HttpError`. */
 export function failure(outcome: Answer['outcome']): HttpError {
   return operationFailed(
     outcome.type === 'error' ? outcome : { code: ERROR.crash, text: `unexpected outcome ${outcome.type}` },

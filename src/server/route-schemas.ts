@@ -1,8 +1,8 @@
 import type { Mode } from '../../machines/conflict-store/operations.ts';
 
 /**
- * The schemas of the routes, in JSON Schema 2020-12 and the terms of OpenAPI 3.1. The routes take the names of their
- * parameters from here, and `openapi.ts` makes the document.
+ * Describes the routes with JSON Schema 2020-12 and OpenAPI 3.1. The handlers take their allowed query parameters from
+ * here, and `openapi.ts` builds the document from it.
  */
 
 export type Schema = { readonly [keyword: string]: unknown };
@@ -17,7 +17,7 @@ const orNull = (schema: Schema) => ({ anyOf: [schema, { type: 'null' }] });
 const listOf = (items: Schema) => ({ type: 'array', items });
 const named = (name: string) => ({ $ref: `#/components/schemas/${name}` });
 
-/** An object with all fields of `required`, and any of `optional`. */
+/** The schema of an object with these required and optional properties. */
 export function fields(
   required: { [name: string]: Schema },
   optional: { [name: string]: Schema } = {},
@@ -33,7 +33,7 @@ export function fields(
 const pageOf = (item: Schema, next: Schema, more = {}) =>
   fields({ items: listOf(item), next: orNull(next), index: INDEX, ...more });
 
-/** The parameters of queries. */
+/** The description and the schema of each query parameter. */
 export const PARAMETERS = {
   prefix: ['Only keys that begin with this text', TEXT],
   limit: ['The most items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
@@ -121,18 +121,18 @@ export const COMPONENTS = {
 };
 
 export type Operation = {
-  /** Its `operationId`. */
+  /** The `operationId` in OpenAPI. */
   readonly id: string;
   readonly summary: string;
-  /** What follows the path of its route. */
+  /** Appended to the route's path, such as `/history`. */
   readonly suffix?: string;
   readonly query?: readonly Parameter[];
   readonly headers?: readonly (keyof typeof HEADERS)[];
   readonly body?: Schema;
-  /** The JSON of a success, and its status if that is not 200. */
+  /** The schema of a successful JSON response. `status` is its HTTP status, 200 by default. */
   readonly answer?: Schema;
   readonly status?: number;
-  /** Another media type of a success. */
+  /** The media type of a successful response that is not JSON, such as an event stream. */
   readonly media?: string;
 };
 

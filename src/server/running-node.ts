@@ -8,20 +8,20 @@ import { type HttpServer, openHttp } from './http.ts';
 import type { ServeOptions } from './options.ts';
 import type { OpenBackend } from './route-context.ts';
 
-/** What the nodes of all stores have in common. */
+/** The start-up code and types that all three stores share. */
 
 /** A node with its HTTP server. */
 export type Serving = Omit<HttpServer, 'close'> & {
   readonly id: string;
-  /** Where it keeps its data, for people. */
+  /** Where the node keeps its data, as text for messages: a directory or a database. */
   readonly store: string;
-  /** Only in the Raft store. */
+  /** Set only for the Raft store. */
   readonly node?: NetworkNode;
-  /** Emits why the node cannot go on. */
+  /** Emits the reason when the node fails permanently. */
   readonly failures: Observable<string>;
   /** Resolves with null when the node can serve requests, or with the reason why it never will. */
   ready(): Promise<string | null>;
-  /** Hands its actors over, finishes the open requests, and stops. */
+  /** Hands the node's actors over to other nodes, finishes the open requests, and stops. */
   close(): Promise<void>;
 };
 

@@ -24,12 +24,12 @@ import { logNotice, openInterface, type Serving } from './running-node.ts';
 
 /** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
 const FILE = 'addresses.json';
-/** Longer than a member needs to connect again, and a leader to send a heartbeat. */
+/** How long a starting node listens for existing members. It exceeds their reconnect delay plus one heartbeat. */
 const LISTENING_MS = 1000;
 
 /**
  * Starts a node of `actorum serve`.
- * @param ownsProcess false for a node inside another program, whose own errors it must not handle
+ * @param ownsProcess false for a node embedded in an application, whose uncaught errors it must leave alone
  * @returns null if the data is damaged or belongs to another node; the log says what to do
  * @throws UsageError when an address or the directory cannot be used
  */
@@ -52,7 +52,7 @@ export async function serve(
   if (storage === null) return null;
   const { id, members, joinUrl, tls, tokens, settings, nameOf } = options;
   const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
-  // A node that has run before knows its cluster.
+  // Only a new node needs an invitation. A restarted one reads its cluster from the data directory.
   const isNew = storage.identity === null;
   const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, nameOf);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
@@ -130,7 +130,7 @@ export async function serve(
       (error: Error) => {
         const text = `${nameOf('join')} ${joinUrl}: ${error.message}`;
         if (stopping.signal.aborted) return;
-        // A learner goes on, because its leader needs no address.
+        // Halt only if the node was never added. A learner can keep running, because the leader contacts it.
         if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
         else log.error(text);
       },
@@ -144,7 +144,7 @@ export async function serve(
     failures: running.failures,
     ready: () => running.ready().then(() => running.failure),
     async close() {
-      // First the leadership, so that the next leader serves what still arrives here.
+      // Transfer leadership first, so that requests that still arrive here are forwarded to the new leader.
       await new Promise<void>((resolve) => running.handOver(resolve));
       await httpServer.close();
       await stop();
@@ -164,12 +164,12 @@ async function serveConflictStore(
     refusesAtOnce: true,
   });
   if (storage === null) return null;
-  // Members cannot change. So the directory refuses other ones, and supplies its own if the options name none.
+  // Membership is fixed. The data directory supplies it if the options name no members, and refuses different ones.
   const nodes =
     Object.keys(members).length === 0 ? (storage.identity?.cluster ?? [id]) : namesOf(members, id);
   const disk = await open(storage, id, nodes, log);
   if (disk === null) return null;
-  // The transport refuses a peer with another name, and logs both names.
+  // Put the mode and the members into the cluster name, so that the transport refuses a peer that disagrees on them.
   const clusterName = `${options.clusterName} (lww-kv in mode ${settings.mode} on ${nodes.toSorted().join(', ')})`;
   let node: ConflictNode | null = null;
   const transport = await openTransport(options, members, {
@@ -210,8 +210,8 @@ async function serveConflictStore(
 }
 
 /**
- * Whether a running node calls a node that would start a cluster alone. Then the node was its first
- * member and has lost its directory. Alone, it would acknowledge writes that the others never get.
+ * Whether an existing cluster connects to this node, which is about to found a new cluster alone. If so, the node is a
+ * member that has lost its data directory. It must rejoin, or it would acknowledge writes that the others never get.
  */
 async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
   const { id, members, clusterName, listen } = options;
@@ -224,22 +224,23 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
     onWarning: log.warn,
   });
   await pause(LISTENING_MS);
-  // Members connect also while they have nothing to send.
+  // Members connect even when they have nothing to send, so waiting is enough to detect them.
   const isCalled = transport.peers().some(({ silentMs }) => silentMs !== null);
   await transport.close();
   return isCalled;
 }
 
 /**
- * Watches a node whose options mean "start a cluster alone". With an empty directory and no caller, it cannot know whether
- * it is new. So it stops when a cluster calls that a node of its name has founded, unless its own has ever had other members.
+ * Guards against split brain on a node that has founded a cluster alone. The node may have lost its directory while its
+ * old cluster was unreachable. If a cluster founded under the same node name contacts it later, the node halts, unless
+ * its own membership has changed since.
  */
 async function guardFounder(
   node: NetworkNode,
   { id, dataDir, nameOf }: ServeOptions,
   log: Logger,
 ): Promise<void> {
-  // `admin recover` changes the members, too.
+  // True while the membership is still the initial one. `admin recover` also counts as a change.
   const isAlone = () => node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0;
   node.notices.subscribe(({ stranger }) => {
     if (stranger?.cluster.split('.')[0] !== identityOf([id]) || !isAlone()) return;
@@ -258,7 +259,8 @@ async function guardFounder(
           `add ${nameOf('join')} with the address of another member to its options`,
       ),
     );
-  // A node that has stopped for this reason knows its callers.
+  // Stored peer addresses suggest that the node has halted here before. Give those peers time to connect before
+  // serving.
   if (isAlone() && Object.keys(invitationIn(dataDir)?.addresses ?? {}).length > 0) await sleep(LISTENING_MS);
 }
 
@@ -307,7 +309,7 @@ async function openTransport(
   }
 }
 
-/** What the node knew of its cluster when it ran last; null if it knew nothing. Others tell it the addresses again. */
+/** Reads the cluster name and peer addresses saved by the last run; null if the file is missing or unreadable. */
 function invitationIn(dataDir: string): Invitation | null {
   try {
     return JSON.parse(readFileSync(join(dataDir, FILE), 'utf8')) as Invitation;
@@ -316,7 +318,7 @@ function invitationIn(dataDir: string): Invitation | null {
   }
 }
 
-/** @returns null if the directory belongs to another node or cluster, or has failed. It is closed then */
+/** @returns null, after closing the storage, if the directory has failed or belongs to another node or cluster */
 function open(
   storage: NodeStorage,
   id: string,

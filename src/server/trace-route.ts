@@ -5,7 +5,7 @@ import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from 
 import { Tracer } from '../trace/tracer.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
-/** If more bytes than this wait for a reader, further records are dropped, and counted. */
+/** While more than this many bytes are unread, trace records are dropped. The client is told how many. */
 const UNREAD_LIMIT_BYTES = 4 * 1024 * 1024;
 
 /**
@@ -69,7 +69,7 @@ export function addTraceRoute(
         return reply;
       },
     },
-    // It shows everything that clients send.
+    // A trace reveals all data that clients send, so it needs admin rights.
     { GET: 'admin' },
   );
 }
