@@ -2,19 +2,19 @@ import type { Json } from '../../machines/json.ts';
 import { hash } from '../util/hash.ts';
 
 type Body = { readonly [name: string]: Json };
-/** The fields of a message between nodes that show its cluster. */
+/** The fields of a peer message that `ClusterIdentity` checks. */
 type Message = { readonly type: string; readonly cluster?: string };
 
-/** Only a leader sends these, and only to members. */
+/** The message types that only a leader sends. A node learns its cluster's id only from these. */
 const FROM_LEADER: readonly string[] = ['append.request', 'snapshot.request'];
 
 /**
- * The name of the cluster that a node belongs to. Every message between nodes has it, so that no client and no node of
- * another cluster is taken for a member.
+ * The id of the cluster that a node belongs to. Every peer message carries it, so that neither a client nor a node of
+ * another cluster is mistaken for a member.
  *
- * It begins as a hash of the names of the first members, as in etcd. When the first entry of the log is committed, a random
- * part is added, so that two clusters whose nodes have the same names differ, too: `2680df10.1x9k2m4`. A node that does not
- * know that part yet is one that starts, or that has lost its disk. It learns the part from the first leader that it hears.
+ * The id starts as a hash of the initial members' names, as in etcd. When the first log entry is committed, a random
+ * suffix is added: `2680df10.1x9k2m4`. This tells apart two clusters whose nodes have the same names. A new node, or
+ * one that has lost its disk, learns the suffix from the first leader that contacts it.
  */
 export class ClusterIdentity {
   #id: string | null;
@@ -22,7 +22,7 @@ export class ClusterIdentity {
 
   /**
    * @param id null for a node that joins a cluster: it learns the identity from the first message of a leader
-   * @param onLearnt makes the identity durable
+   * @param onLearnt persists the identity
    */
   constructor(id: string | null, onLearnt: (id: string) => void) {
     this.#id = id;
@@ -47,7 +47,7 @@ export class ClusterIdentity {
     return isLonger || this.#id.startsWith(`${cluster}.`);
   }
 
-  /** The first entry of the log is committed: its number is the random part. */
+  /** Adds the random suffix. Called when the first log entry is committed, with that entry's `number`. */
   complete(number: number): void {
     if (number !== 0 && this.#id?.includes('.') === false) this.#learn(withRandomPart(this.#id, number));
   }
@@ -63,7 +63,7 @@ export class ClusterIdentity {
   }
 }
 
-/** The identity of the cluster that begins with these members: 8 hexadecimal digits, until it has a random part. */
+/** Hashes the initial members' names to a cluster id: 8 hexadecimal digits, without the random suffix. */
 export function identityOf(members: readonly string[]): string {
   return hash(0, JSON.stringify(members.toSorted())).toString(16).padStart(8, '0');
 }

@@ -20,14 +20,14 @@ import type { RegisterStore, RegisterType } from './register-type.ts';
  */
 export type WorkloadHandler<R = JsonEvent> = LogHandler<R> | LeaderlessHandler<R>;
 
-/** Each request becomes an entry of the Raft log. */
+/** A handler that replicates through Raft: each request becomes a log entry. */
 export type LogHandler<R = JsonEvent> = {
   readonly replication: 'log';
   /** Applies a committed request. Every node calls it once, in the order of the log, so it must be deterministic. */
   apply(request: R, state: Values, charts: Charts): CallOutcome;
 };
 
-/** Each node answers from its own state. */
+/** A handler without a leader: each node answers from its own state. */
 export type LeaderlessHandler<R = JsonEvent> = {
   /**
    * - `gossip`: the node pushes its own changes to all others, and compares its state with theirs regularly.
@@ -40,9 +40,9 @@ export type LeaderlessHandler<R = JsonEvent> = {
 };
 
 export type Callbacks<R = JsonEvent> = {
-  /** The reply leaves when all changes so far are durable. */
+  /** Handles a request. The node sends the reply once all changes so far are durable. */
   answer(request: R): CallOutcome;
-  /** Takes a value from the state of the node `from`. It may be old, repeated or malformed. */
+  /** Merges a value received from the node `from`. The value may be stale, duplicated or malformed. */
   merge?(name: string, value: Json, from: string): void;
 };
 
@@ -52,18 +52,18 @@ export type Values = {
   set(name: string, value: Json): void;
 };
 
-/** What a leaderless handler can use. */
+/** The services that a node offers to a leaderless handler. */
 export type LeaderlessNode = {
   readonly id: string;
   /** All nodes, this one included. */
   readonly cluster: readonly string[];
-  /** A name that no other node has, and no other start of this node. */
+  /** A name that is unique to this start of this node. */
   readonly incarnation: string;
   readonly charts: Charts;
   readonly state: Values & { entries(): readonly (readonly [name: string, value: Json])[] };
   /** Sends these values of the state to another node, without an acknowledgement. */
   push(to: string, names: readonly string[]): void;
-  /** Sets the one timer of the handler. */
+  /** Sets the handler's only timer, replacing any earlier one. */
   setTimer(ms: number, fire: () => void): void;
 };
 
@@ -75,7 +75,7 @@ export function reply(body: JsonEvent): CallOutcome {
 /** The prefix of a handler's values in the replicated state. */
 export const VALUE = 'value/';
 
-/** Applies the calls in the log by a handler. */
+/** Adapts a `LogHandler` to the replicated state machine, which passes it the committed `call` entries. */
 export function handlerActors(
   handler: WorkloadHandler | undefined,
   store: RegisterStore,
@@ -101,7 +101,7 @@ export type RunningChart<M extends AnyStateMachine> = {
   send(event: EventFromLogic<M>): readonly EmittedFrom<M>[];
 };
 
-/** The stepper of each chart, and a snapshot for each state. Both are created on first use, so a node starts faster. */
+/** The cached stepper of a chart, and a snapshot for each of its states. Both are built lazily to speed up start-up. */
 type Prepared<M extends AnyStateMachine> = {
   readonly stepper: Stepper<M>;
   readonly states: Map<string, SnapshotFrom<M>>;
@@ -121,13 +121,13 @@ export class Charts {
     this.#steps = steps;
   }
 
-  /** Starts a chart whose first state emits nothing. Observers see it under its id. */
+  /** Starts a chart, whose initial state must emit no effects. Traces show it under the machine's id. */
   start<M extends AnyStateMachine>(machine: M, input: InputFrom<M>): RunningChart<M> {
     const { stepper } = prepare(machine);
     return this.#run(machine.id, stepper, stepper.start(input).snapshot);
   }
 
-  /** Creates a virtual actor from its stored state and context. Observers see it under `actor`. */
+  /** Creates a virtual actor from its stored state and context. Traces show it under the name `actor`. */
   resume<M extends AnyStateMachine>(
     actor: string,
     machine: M,

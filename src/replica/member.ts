@@ -22,7 +22,7 @@ export class Member implements NodeCore {
 
   /**
    * Creates the replica of the workload.
-   * @param ids the names of the first members
+   * @param ids the names of the initial members
    */
   constructor(
     id: string,
@@ -55,7 +55,7 @@ export class Member implements NodeCore {
     });
   }
 
-  /** Starts the replica. Its streams must have their listeners. */
+  /** Starts the replica. Subscribe to its streams first. */
   start(): void {
     this.replica.start();
   }
@@ -72,7 +72,7 @@ export class Member implements NodeCore {
     this.replica.endTurn();
   }
 
-  /** Takes messages of other nodes, except those of another cluster. */
+  /** Passes peer messages to the replica, and drops those from another cluster. */
   deliver(messages: readonly NodeMessage[]): void {
     const replica: Replica = this.replica;
     replica.deliver(messages.filter((message) => this.#isOfCluster(message)));
@@ -80,7 +80,8 @@ export class Member implements NodeCore {
 
   #isOfCluster(message: NodeMessage & { readonly cluster?: string }): boolean {
     if (this.#identity.includes(message)) return true;
-    // One log line for each such sender is enough. A node that joins ignores all messages until a leader adds it.
+    // Warn once for consecutive messages from one sender. A joining node does not warn, because it has no cluster id
+    // yet.
     if (this.#identity.isKnown && message.from !== this.#stranger) {
       this.#stranger = message.from;
       emit(this.#streams.notices, strangerNotice(message.from, message.cluster));

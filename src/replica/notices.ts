@@ -5,7 +5,7 @@ import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
 import type { Notice } from '../protocol/notice.ts';
 
-/** `node` has lost log entries that it had acknowledged, or has them again. */
+/** The notice that `node` has lost acknowledged log entries or, with `isOver`, has recovered them. */
 export function recoveryNotice(node: string, isOver: boolean): Notice {
   if (isOver)
     return { kind: 'log restored', text: `${node} has all log entries again, and votes and counts again` };
@@ -17,17 +17,17 @@ export function recoveryNotice(node: string, isOver: boolean): Notice {
   };
 }
 
-/** The notice for a node with an empty disk that learns of a leader: it has probably lost log entries. */
+/** Returns a warning if a node with an empty disk finds an established leader: it has probably lost log entries. */
 export function lossNotices(context: RaftContext): readonly Notice[] {
   const { leader, term, membership, settings } = context;
-  // In the first term of a cluster, this node has probably only started later than the others.
+  // In term 1, an empty log more likely means that this node started later than the others.
   const isLoss = isRecovering(context) && leader !== null && term > 1 && isVoter(membership, settings.id);
   return isLoss ? [recoveryNotice(settings.id, false)] : [];
 }
 
 /**
- * The part of a timeout's error text that names the nodes which have lost log entries; empty if there are none. A node
- * with an empty log does not know whether it has lost entries, or whether the cluster is new.
+ * A suffix for timeout errors that names the nodes which have lost log entries. It is empty if there are none, or if
+ * this node's log is empty, because the cluster may then simply be new.
  */
 export function recoveryHint(context: RaftContext): string {
   if (lastIndex(context.log) === 0) return '';

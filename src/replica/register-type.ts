@@ -1,14 +1,14 @@
 import type { Json } from '../../machines/json.ts';
 import type { LoggedOperation, Outcome, UnloggedOperation } from '../../machines/operations.ts';
 
-/** A register between two operations. */
+/** The persistent state of a register. */
 export type StoredRegister = {
   /** The index of the log entry that last changed it. */
   readonly written: number;
   readonly value: Json;
 };
 
-/** A `StoredRegister` as checkpoints and snapshots hold it. */
+/** The encoding of a `StoredRegister` in checkpoints and snapshots. */
 export type RegisterItem = readonly [written: number, value: Json];
 
 export function encodeRegister({ written, value }: StoredRegister): RegisterItem {

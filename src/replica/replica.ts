@@ -13,7 +13,7 @@ import type { RequestsSettings } from './raft/requests.ts';
 
 /** The options of a node of the conflict store. */
 export type StoreOptions = {
-  /** The mode of plain requests until a client sets another one. */
+  /** The initial mode for `kv_` requests. A client can change it with `set_mode`. */
   readonly mode: Mode;
   /** A new name for this node in version vectors. A node that finds an earlier name on its disk keeps that one. */
   readonly incarnationId: string;
@@ -25,11 +25,11 @@ export type StoreOptions = {
   readonly tombstoneGraceMs: number;
 };
 
-/** The disk of a node, and what was on it. */
+/** A node's disk, and the state that was read from it at start-up. */
 export type OpenedDisk = {
   readonly disk: Disk;
   readonly restored: Restored;
-  /** The disk outlives the process. Otherwise the conflict store writes nothing to it. */
+  /** True if the disk outlives the process. If false, the conflict store does not write to it. */
   readonly isDurable: boolean;
 };
 
@@ -37,17 +37,15 @@ export type OpenedDisk = {
 export type ReplicaOptions = {
   /** Selects the requests that the node accepts, and the fields of its replies. */
   readonly workload: Workload;
-  /** Serves the workload, unless that is a key-value store. */
+  /** The handler of the workload; omitted for the key-value workloads. */
   readonly handler?: WorkloadHandler | undefined;
-  /** Only for workloads without a log. */
+  /** Used only by leaderless workloads. */
   readonly store: StoreOptions;
-  /** How long a follower that is behind the token of a read waits before it passes the read to the leader. */
+  /** How long a follower waits to catch up with a read-your-writes token before it forwards the read to the leader. */
   readonly rywWaitMs: number;
   /** The limits of open requests; the defaults suit the clients of Maelstrom. */
   readonly requests?: Partial<RequestsSettings>;
-  /**
-   * The seed of the election timeouts. All nodes may have the same seed, because the name of the node is added to it.
-   */
+  /** Seeds the election timeouts. Nodes may share a seed, because each one mixes in its own name. */
   readonly seed: number;
   /**
    * An unsigned 32-bit integer, which should be different at each start. It marks the requests of this node in the log,
@@ -59,8 +57,8 @@ export type ReplicaOptions = {
   /** The node ignores the members in `init`, and waits until a leader adds it to a cluster. */
   readonly joins?: boolean;
   /**
-   * This node has never run before. Only a simulator can know that; any other node with an empty disk may have lost
-   * its data.
+   * True if this node has never run before. Only the simulator can know that: a real node with an empty disk may have
+   * lost its data.
    */
   readonly isNew?: boolean;
   /** Replaces the raft chart. The simulator plants bugs in this way. */
@@ -69,17 +67,17 @@ export type ReplicaOptions = {
   readonly settings?: RaftInput['settings'];
 };
 
-/** A node behind the I/O chart: a `Member`, or the node of `actorum serve` with its durable actors. */
+/** What the Maelstrom I/O chart drives: a `Member`, or a `ClusterNode`, which adds durable actors. */
 export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'deliver' | 'endTurn'> & {
   readonly replica: Replica;
-  /** Prepares a planned stop, and calls back. */
+  /** Prepares a graceful stop by transferring leadership, and then calls `done`. */
   handOver?(done: () => void): void;
   /** Called when the node exits. */
   stop?(): void;
 };
 
 export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
-  /** Counts the deploys of changed machines in a simulation. */
+  /** In a simulation, the number of deploys so far. It selects the version of the machines that the node runs. */
   readonly build?: number;
   /** Creates the core of a node with durable actors. */
   readonly createCore?:
@@ -105,23 +103,23 @@ export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
   ) => void;
 };
 
-/** A node has learnt of another leader. */
+/** Emitted when a node's known leader changes. */
 export type LeaderChange = {
-  /** The node that has learnt it. */
+  /** The node that has observed the change. */
   readonly node: string;
-  /** Null while it knows of none. */
+  /** The new leader; null if the node knows none. */
   readonly leader: string | null;
   readonly term: number;
 };
 
-/** The state of a node has reached a later index of the log. */
+/** Emitted when a node has applied the log up to `index`. */
 export type Applied = {
   readonly index: number;
-  /** The entries up to `index` that were applied now; none when a snapshot has replaced the state. */
+  /** The newly applied entries; empty when a snapshot has replaced the state. */
   readonly entries: readonly Entry[];
 };
 
-/** The subjects behind the streams of a node (`node.ts`), which its actors emit on. */
+/** The event streams of a node. Its components emit on them, and traces, logs and metrics subscribe. */
 export class Streams {
   readonly steps = new Subject<ActorStep>();
   readonly leaderChanges = new Subject<LeaderChange>();
@@ -129,28 +127,27 @@ export class Streams {
   readonly failures = new Subject<DiskFailure>();
   readonly notices = new Subject<Notice>();
 
-  /** The node exits. */
+  /** Completes all streams when the node exits. */
   complete(): void {
     const { steps, leaderChanges, applied, failures, notices } = this;
     for (const subject of [steps, leaderChanges, applied, failures, notices]) subject.complete();
   }
 }
 
-/** The part of a node that serves one workload. It exists as soon as `init` has named the node. */
+/** The part of a node that serves one workload. It is created once the node knows its name. */
 export type Replica = {
-  /** Answers to clients. */
   readonly answers: Subject<readonly ClientAnswer[]>;
-  /** Emits once, if the disk fails. All open requests have been answered, and the replica does nothing more. */
+  /** Emits once, if the disk fails. By then all open requests are answered, and the replica has stopped. */
   readonly failures: Subject<DiskFailure>;
-  /** The cluster has no other node. */
+  /** True in a single-node cluster. */
   readonly isAlone: boolean;
   start(): void;
-  /** Takes requests of clients. */
+  /** Accepts client requests. Their answers are emitted on `answers`. */
   submit(requests: readonly ClientRequest[]): void;
-  /** Takes messages of other nodes, in the order of their arrival. */
+  /** Accepts messages from other nodes, in the order of their arrival. */
   deliver(messages: readonly NodeMessage[]): void;
-  /** Ends the turn: sends everything that the events since the last turn have caused. */
+  /** Ends the turn (one batch of input): sends all messages and disk writes that the batch has caused. */
   endTurn(): void;
-  /** Calls back when all requests are answered that need no further message. */
+  /** Calls back once every request that can finish without another peer message has been answered. */
   drain(completed: () => void): void;
 };

@@ -167,7 +167,7 @@ export async function watchMany(
       return !isFull;
     };
     // The store keeps no record of deleted actors, so a watch of a missing actor can resume only from a recent index.
-    // The client therefore gets progress updates until a snapshot shows that the actor exists.
+    // The client therefore gets progress updates while the actor may be missing.
     let reached = stream.index;
     stream.open({
       change(index, data) {

@@ -27,12 +27,12 @@ export class PeerWire {
 
   send(src: string, to: string, body: { readonly [name: string]: Json }): void {
     for (const tracer of this.tracers) tracer.sent(src, to, body as { readonly type: string });
-    // A heartbeat must not overtake entries, and a short copy must not overtake its chunk.
+    // Keep these in order: a heartbeat must not overtake entries, nor a shortened resend its snapshot chunk.
     const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
     this.#transport.send(to, encodeForPipe(src, to, body), isOrdered);
   }
 
-  /** Returns the valid messages among lines that have arrived together from another node. */
+  /** Parses a batch of lines from another node, and returns the valid messages. */
   decode(lines: readonly Line[], from: string): NodeMessage[] {
     const messages: NodeMessage[] = [];
     for (const { text, bytes, strings } of lines) {
@@ -61,7 +61,7 @@ export class PeerWire {
     };
   }
 
-  /** The sender repeats such a message without end, so each sender and type is logged once. */
+  /** Warns once for each sender and message type, because the sender retries an unreadable message forever. */
   #reportUnreadable(type: string, from: string): void {
     const [what, sender] = [type === 'snapshot.request' ? 'a snapshot' : type, JSON.stringify(from)];
     const text =

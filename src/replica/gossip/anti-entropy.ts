@@ -8,33 +8,32 @@ import { formatLanes, hashItem } from './digest-trie.ts';
 import { type Items, readItem } from './items.ts';
 
 /**
- * Finds the items in which two nodes differ, without sending a list of all items. One node sends the digest of
- * everything. If the other has another digest, it answers with the digests of sixteen parts. The two continue with
- * the parts that differ, until a part is small enough for a list of its items. With the list, a node knows which
- * items to send and which to request.
+ * Anti-entropy with a Merkle tree: finds the items in which two nodes differ, without listing all items. One node sends
+ * its root digest. If the peer's differs, the peer answers with the digests of sixteen subranges. Both descend into the
+ * ranges that differ, until a range is small enough to list its items. From that list, a node knows which items to send
+ * and which to request.
  *
- * An answer depends only on the question and on the items, so the answering node keeps no state.
+ * A reply depends only on the request and on the items, so the replying node keeps no state.
  */
 
 /** A range with at most this many items is listed instead of divided. */
 const LIST_MAX = 16;
-/** The most items in one list. Only ranges of colliding hashes have more items. */
+/** The maximum number of items in one list. A range exceeds it only if many ids have the same hash. */
 const LIST_PART = 512;
-/** The approximate limit of a message. A single item that is larger still gets a message of its own. */
+/** The approximate size limit of a message. A single larger item is sent in a message of its own. */
 export const MESSAGE_BYTES = 256 * 1024;
 
 const UTF8_WORST = 3;
 
-/** The first question of a comparison. */
+/** The first message of a comparison: the root digest. */
 export function opening(items: Items): Findings {
   return { ...NOTHING, ranges: [['', [items.shared.digest('')]]] };
 }
 
 /**
- * Answers one step of a comparison. The items of the question must have been merged before.
+ * Computes the reply to one step of a comparison. The caller must first merge the items in `asked`.
  *
- * @param round selects where the answer begins, so that successive rounds leave out different items if a message is
- *   full
+ * @param round rotates the order of the ranges, so that a full message does not omit the same items in every round
  */
 export function answer(items: Items, asked: Findings, round: number): Findings {
   const draft = new Draft(items);
@@ -58,7 +57,7 @@ class Draft {
     this.#items = items;
   }
 
-  /** Whether something of this size still fits. An empty message accepts any size. */
+  /** Reserves this many bytes, or returns false if they do not fit. An empty message accepts any size. */
   #hasRoom(bytes: number): boolean {
     if (this.#bytes > 0 && this.#bytes + bytes > MESSAGE_BYTES) {
       this.#cut = true;
@@ -68,7 +67,7 @@ class Draft {
     return true;
   }
 
-  /** @returns false if the message is full */
+  /** Adds an item to the message. Returns false if the message is full. */
   ship(id: string): boolean {
     const text = this.#items.shared.get(id);
     if (text === null || this.#shipped.has(id)) return true;
@@ -123,7 +122,7 @@ function compareRange(items: Items, [range, digests]: RangeDigests, round: numbe
   }));
   for (const { part, digest } of turned(parts, round)) {
     if (items.shared.digest(part) === digest) continue;
-    // The digits of the hashes are used up, so this range cannot be divided.
+    // An empty digest means that the peer has no items in this range. A range with all 8 hash digits cannot be divided.
     if (digest === '') draft.shipAll(part);
     else if (items.shared.count(part) <= LIST_MAX || part.length === 8) draft.list(part);
     else draft.divide(part);
@@ -139,7 +138,6 @@ function compareList(items: Items, { range, from, until, entries }: RangeList, d
   for (const [id, hash] of entries) if (items.hash(id) !== hash) draft.want(id);
 }
 
-/** The same elements, rotated. */
 function turned<T>(list: readonly T[], by: number): readonly T[] {
   const at = list.length === 0 ? 0 : by % list.length;
   return [...list.slice(at), ...list.slice(0, at)];
@@ -150,7 +148,7 @@ export function itemBytes(id: string, text: string): number {
   return 64 + textBytes(id) + textBytes(text);
 }
 
-/** An upper bound for the JSON text of a string: escaped quotes take twice the space. */
+/** Estimates the size of a string as JSON in UTF-8. Quotes and backslashes count twice, because they are escaped. */
 function textBytes(text: string): number {
   let bytes = 0;
   for (let at = 0; at < text.length; at += 1) {

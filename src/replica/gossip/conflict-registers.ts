@@ -50,17 +50,17 @@ export class ConflictRegisters {
   readonly siblings: Registers<Siblings>;
   readonly #gossip: Gossip;
   readonly #keepFloor: (floor: number) => void;
-  /** The effects of the latest event of each kind of register. */
+  /** The effects that the latest event produced, one list for each kind of register. */
   #lwwEffects: LwwEffect[] = [];
   #siblingsEffects: SiblingsEffect[] = [];
   #owner: Owner;
-  /** The random state for the gaps between event numbers. */
+  /** The state of the random generator that picks the gaps between event numbers. */
   #random: number;
 
   /**
-   * @param gossip stores the values, by the canonical texts of their keys
-   * @param keepFloor stores the highest event number that was used. New events must have higher numbers (owner.ts)
-   * @param seed of the gaps between event numbers
+   * @param gossip stores the value of each key, under the key's canonical JSON
+   * @param keepFloor persists the highest event number used so far. New events must get higher numbers (owner.ts)
+   * @param seed seeds the random gaps between event numbers
    */
   constructor(
     gossip: Gossip,
@@ -87,7 +87,7 @@ export class ConflictRegisters {
     listen(this.siblings.outlet, ({ cause, effect }) => this.#takeSiblingsEffect(cause.name, effect));
   }
 
-  /** Writes or deletes for a client of this node. */
+  /** Applies a client's write or deletion to a last-writer-wins register. */
   put(name: string, entry: LwwEntry): LwwOutcome {
     return answerOf(this.#stepEntry(name, { type: 'entry.put', entry }));
   }
@@ -105,7 +105,7 @@ export class ConflictRegisters {
   }
 
   /**
-   * Writes for a client.
+   * Applies a client's write to a register with version vectors.
    * @returns the version vector of the write
    */
   write(name: string, value: Json, context: VersionVector, client: string): VersionVector {
@@ -113,7 +113,7 @@ export class ConflictRegisters {
   }
 
   /**
-   * Deletes for a client.
+   * Applies a client's deletion to a register with version vectors.
    * @returns the version vector of the deletion
    */
   remove(name: string, context: VersionVector, client: string): VersionVector {
@@ -135,8 +135,8 @@ export class ConflictRegisters {
   }
 
   /**
-   * Handles the removal of a tombstone. A single node numbers events by key, so it must continue above the removed
-   * ones.
+   * Called when a tombstone is removed. A single-node cluster numbers events per key, so it raises the floor to avoid
+   * reusing the tombstone's numbers.
    */
   forget(item: Item): void {
     if (item.kind !== 'vv' || !isAlone(this.#owner)) return;
@@ -149,14 +149,14 @@ export class ConflictRegisters {
     return outcome.vc;
   }
 
-  /** Sends an event to a register with timestamps. @returns its effects */
+  /** Sends an event to a last-writer-wins register, and returns its effects. */
   #stepEntry(name: string, event: EventFromLogic<Lww>): readonly LwwEffect[] {
     this.#lwwEffects = [];
     emit(this.lww.inbox, { name, event });
     return this.#lwwEffects;
   }
 
-  /** Sends an event to a register with version vectors. @returns its effects */
+  /** Sends an event to a register with version vectors, and returns its effects. */
   #stepVersions(name: string, event: EventFromLogic<Siblings>): readonly SiblingsEffect[] {
     this.#siblingsEffects = [];
     emit(this.siblings.inbox, { name, event });
@@ -175,7 +175,7 @@ export class ConflictRegisters {
     else if (effect.type === 'number.spent') this.#spend();
   }
 
-  /** Raises the floor after a new event. Not on a single node: it numbers the events of each key separately. */
+  /** Raises the floor after an event number was used. A single-node cluster skips this: it numbers events per key. */
   #spend(): void {
     if (isAlone(this.#owner)) return;
     const { floor, random } = raisedFloor(this.#owner.floor, this.#random);

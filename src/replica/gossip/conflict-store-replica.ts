@@ -15,13 +15,13 @@ import { contextRefusalOf, refusalOf } from './siblings-limit.ts';
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
 type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 
-/** The replica of lww-kv: registers with timestamps or version vectors. */
+/** The replica of the conflict store (`lww-kv`). Its registers use timestamps or version vectors. */
 export class ConflictStoreReplica extends LeaderlessReplica {
   readonly #ports: Ports;
   /** The size of the cluster. */
   readonly #nodes: number;
   readonly #registers: ConflictRegisters;
-  /** The mode of plain requests. */
+  /** The mode for `kv_read`, `kv_write` and `kv_delete`. The `vv_` operations always use version vectors. */
   #mode: Mode;
   readonly #timestamps: Timestamps;
 
@@ -44,12 +44,12 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     this.journal?.count('life', counters.life);
   }
 
-  /** The entry of a key with timestamps. For checks and tools. */
+  /** Reads a key's entry in mode lww, without waiting for the disk. */
   entry(name: string): LwwEntry | null {
     return this.gossip.items.entry(name);
   }
 
-  /** The versions of a key with version vectors. For checks and tools. */
+  /** Reads a key's versions in mode vv, without waiting for the disk. */
   versions(name: string): Versions {
     return this.gossip.items.versions(name);
   }
@@ -64,7 +64,7 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     return this.gossip.items.size;
   }
 
-  /** The canonical texts of the keys of one mode, in no particular order. Some have only a tombstone. */
+  /** The keys of one mode as canonical JSON, in no particular order. Includes keys that have only a tombstone. */
   names(mode: Mode): Generator<string, void> {
     return this.gossip.items.names(mode);
   }

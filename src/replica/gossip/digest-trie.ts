@@ -7,10 +7,10 @@ import { fmix32, hash } from '../../util/hash.ts';
  * trust each other, and does not protect against intended collisions.
  */
 
-/** A hash, or the sum of several hashes in each lane. */
+/** A 64-bit hash as two 32-bit lanes. A digest is the lane-wise sum of such hashes. */
 type Lanes = readonly [high: number, low: number];
 
-/** Separates the id from the text. It is no UTF-16 code unit. */
+/** Hashed between the id and the text. It lies outside the range of UTF-16 code units, so neither can contain it. */
 const SEPARATOR = 0x10000;
 
 /** The hash of an item, from its id and its text. */
@@ -34,18 +34,18 @@ export function hashItem(id: string, text: string): Lanes {
   return [b | 0, a | 0];
 }
 
-/** Maps an id to 32 bits. The highest four bits are its first digit in the trie. */
+/** Hashes an id to its 32-bit position in the trie. The highest four bits select the child of the root. */
 export function placeOf(id: string): number {
   // FNV-1a gives similar short strings the same high bits. The finalizer spreads them.
   return fmix32(hash(0, id));
 }
 
-/** 16 hexadecimal digits. */
+/** Formats a hash as 16 hexadecimal digits. */
 export function formatLanes([high, low]: Lanes): string {
   return formatLane(high) + formatLane(low);
 }
 
-/** The two digits of each byte. `toString(16)` is slow for numbers of 32 bits. */
+/** A lookup table from bytes to hexadecimal, because `toString(16)` is slow for 32-bit numbers. */
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 function formatLane(lane: number): string {
@@ -53,28 +53,28 @@ function formatLane(lane: number): string {
 }
 
 /**
- * The items of a node, in a trie over the hashes of their ids. Each node of the trie has the sum of the hashes below
- * it, which is the digest of a range. Sums do not depend on the order of insertion or on the shape of the trie. So
- * two nodes with the same items have the same digests.
+ * A Merkle trie of a replica's items, keyed by the hashes of their ids. Each trie node stores the sum of the item
+ * hashes below it, which is the digest of that range. Sums depend neither on insertion order nor on the trie's shape,
+ * so replicas with the same items have the same digests.
  *
- * To save memory, a leaf keeps up to LEAF_MAX items in one plain array: place, id and text in turn.
+ * To save memory, a leaf keeps up to `LEAF_MAX` items in one flat array: position, id, text, position, id, text.
  */
 
-/** A leaf with more items is divided into sixteen. A branch with half as many becomes a leaf again. */
+/** A leaf with more items than this splits into sixteen. A branch that shrinks to half of this becomes a leaf again. */
 const LEAF_MAX = 32;
 const JOIN_AT = LEAF_MAX / 2;
-/** The slots of an item in a leaf: its place, its id and its text. */
+/** Each item takes three slots of a leaf's array: its position, its id and its text. */
 const WIDTH = 3;
 const ID = 1;
 const TEXT = 2;
-/** How many hexadecimal digits a place has. */
+/** A position has eight hexadecimal digits, one for each level of the trie. */
 const MAX_DEPTH = 8;
 
 type Leaf = {
   readonly isLeaf: true;
   high: number;
   low: number;
-  /** The place, the id and the text of each item. */
+  /** The position, the id and the text of each item. */
   readonly slots: (number | string)[];
 };
 
@@ -88,10 +88,10 @@ type Branch = {
 
 type TrieNode = Leaf | Branch;
 
-/** The difference that a change makes to the digests above it. */
+/** What an insertion or a removal adds to the digest and the count of each ancestor. */
 type Delta = { high: number; low: number; count: number };
 
-/** One item with its place. */
+/** One item with its position in the trie. */
 type Entry = readonly [position: number, id: string, text: string];
 
 export class DigestTrie {
@@ -151,7 +151,7 @@ export class DigestTrie {
     for (const [, id, text] of this.#within(range)) yield [id, text];
   }
 
-  /** The trie node of a range, or the leaf that contains the range with others; null if the range is empty. */
+  /** Finds the trie node of a range, or the leaf whose wider range contains it; null if there is neither. */
   #find(range: string): Found | null {
     let node = this.#root;
     let rest = range;
@@ -175,7 +175,7 @@ export class DigestTrie {
   }
 }
 
-/** @param rest the digits of the range below its leaf */
+/** `rest` holds the digits of the range that were left when the search reached a leaf; empty for an exact match. */
 type Found = { readonly node: TrieNode; readonly rest: string };
 
 function isWhole({ rest }: Found): boolean {
@@ -191,7 +191,7 @@ function countOf(node: TrieNode | null): number {
   return node.isLeaf ? node.slots.length / WIDTH : node.count;
 }
 
-/** The first slot of an item; -1 if it is not in this leaf. */
+/** Returns the index of an item's first slot; -1 if the item is not in this leaf. */
 function indexIn({ slots }: Leaf, position: number, id: string): number {
   for (let at = 0; at < slots.length; at += WIDTH) {
     if (slots[at] === position && slots[at + ID] === id) return at;
@@ -203,7 +203,7 @@ function textAt({ slots }: Leaf, at: number): string {
   return slots[at + TEXT] as string;
 }
 
-/** Puts an item below a trie node. `delta` contains the new item, and afterwards the difference. */
+/** Inserts or replaces an item. `delta` starts as the new item's hash; the hash of a replaced item is subtracted. */
 function put(node: TrieNode | null, depth: number, entry: Entry, delta: Delta): TrieNode {
   if (node === null) return createLeaf([entry]);
   if (node.isLeaf) {
@@ -275,7 +275,7 @@ function divide(leaf: Leaf, depth: number): Branch {
   for (const entry of entriesOf(leaf)) parts[digitOf(entry[0], depth)]?.push(entry);
   const children = parts.map((part) => {
     if (part.length === 0) return null;
-    // Items whose hashes begin alike are divided again, until no digit is left.
+    // If many positions share the next digit too, split again, down to `MAX_DEPTH`.
     const child = createLeaf(part);
     return part.length > LEAF_MAX && depth + 1 < MAX_DEPTH ? divide(child, depth + 1) : child;
   });

@@ -14,10 +14,10 @@ import { Tombstones } from './tombstones.ts';
 
 const stepper = createStepper(gossipMachine);
 
-/** The time that a peer has to start before the first message to it. */
+/** The delay before the first message to a peer, which gives the peer time to start. */
 const START_DELAY_MS = 500;
 
-/** The ports of `Gossip`. */
+/** The settings and callbacks that `Gossip` needs from its replica. */
 export type GossipHost = {
   readonly id: string;
   /** All nodes of the cluster, this one included. */
@@ -38,15 +38,15 @@ export type GossipHost = {
   nowMs(): number;
   /** Milliseconds since 1970 by the clock of this node. */
   wallMs(): number;
-  /** Merges an item of a peer. Changes come back through `keep`. */
+  /** Merges an item from a peer into its register. The register calls `Gossip.keep` if it changes. */
   merge(item: Item, from: string): void;
-  /** An item has this new text. */
+  /** Called when an item changes, with its new serialized text. */
   onChange(id: string, text: string): void;
-  /** A tombstone was removed. Its event numbers must not be used again. */
+  /** Called when a tombstone is removed. Its event numbers must not be used again. */
   onDrop(item: Item): void;
-  /** This incarnation has a new, higher number. */
+  /** Called when this node raises its epoch, which must then be persisted. */
   onEpoch(epoch: number): void;
-  /** Ends the turn after a timeout. */
+  /** Ends the replica's turn after a timer has fired, so that the resulting messages are sent. */
   endTurn(): void;
 };
 
@@ -59,8 +59,8 @@ type Peer = {
 };
 
 /**
- * The items of a replica, and the exchange with its peers. Changes are sent at the end of each turn. Comparisons find
- * what was lost on the way. Tombstones are removed when all nodes have them.
+ * Holds a replica's items, and replicates them to its peers. Changes are pushed at the end of each turn. Periodic
+ * comparisons (anti-entropy) repair lost messages. Tombstones are removed when all nodes have them.
  */
 export class Gossip {
   readonly items = new Items();
@@ -72,10 +72,10 @@ export class Gossip {
   readonly #host: GossipHost;
   readonly #peers = new Map<string, Peer>();
   readonly #tombstones: Tombstones;
-  /** The changes of this turn. */
+  /** The items that this node has changed in this turn, by id. `endTurn` pushes them. */
   readonly #changed = new Map<string, Item>();
   #epoch: number;
-  /** The changes at this moment come from a peer, so this node does not send them to others. */
+  /** True while items from a peer are merged. Such changes are not pushed on to other peers. */
   #isMerging = false;
   #sweeps = false;
   /** The disk has failed: this node sends nothing more. */
@@ -130,7 +130,7 @@ export class Gossip {
     }
   }
 
-  /** Stores a changed item. @returns whether the change is this node's own */
+  /** Stores a changed item. Returns whether this node itself has changed it in this turn. */
   keep(item: Item): boolean {
     const id = idOf(item);
     const text = serializeItem(item);
@@ -154,7 +154,7 @@ export class Gossip {
     }
   }
 
-  /** Sends items of a CRDT to one peer, even before its first message. */
+  /** Sends CRDT items to one peer, even if this node has not heard from that peer yet. */
   push(to: string, ids: readonly string[]): void {
     const found = ids.map((id) => [id, readItem(id, this.items.text(id) as string)] as const);
     const peer = this.#peers.get(to) as Peer;
@@ -187,7 +187,8 @@ export class Gossip {
     if (outlivedBy !== null || isNewIncarnation) this.#tombstones.startOver();
     if (isNewIncarnation) peer.actor.inbox.next({ type: 'peer.met' });
     if (needsHello) this.#send(peer, { type: 'gossip.hello' });
-    // Epochs protect the removal of tombstones. A CRDT has none, so its items are valid at any time.
+    // The epoch checks only protect the removal of tombstones. CRDTs have no tombstones, so their items are always
+    // merged.
     const isCrdt = message.type === 'gossip.push' && message.items[0]?.kind === 'crdt';
     if (taken || isCrdt) this.#take(peer, message);
     else this.passedOver += 1;
@@ -280,7 +281,7 @@ export class Gossip {
     }
   }
 
-  /** Sends statements about tombstones, if both nodes know the same epochs. */
+  /** Sends the pending tombstone statements to a peer, once both agree on the epochs of all nodes. */
   #tell(peer: Peer): void {
     const view = this.#view();
     if (!isComplete(view) || !isSameView(view, peer.view)) return;
@@ -306,8 +307,8 @@ export class Gossip {
   #isPast(item: Item): boolean {
     if (item.kind === 'lww') return this.#host.wallMs() / 1000 > item.entry.ts;
     if (item.kind === 'crdt') return false;
-    // A single node continues above the event numbers of removed tombstones. Beyond this limit it could run out of
-    // numbers.
+    // A single-node cluster continues counting above a removed tombstone's event numbers. So it keeps tombstones with
+    // huge numbers, or it could run out of numbers.
     return this.#peers.size > 0 || item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
   }
 
@@ -324,7 +325,7 @@ export class Gossip {
   }
 }
 
-/** A single node keeps tombstones whose events have higher numbers. */
+/** A single-node cluster never removes a tombstone that has an event number above this. */
 const MAX_DROPPED_COUNT = 2 ** 40;
 
 function isComplete(view: readonly number[]): boolean {

@@ -12,10 +12,10 @@ import { LeaderlessReplica } from './leaderless-replica.ts';
 /** With more peers than this, a node compares less often with each. Otherwise messages would grow quadratically. */
 const PEERS_PER_INTERVAL = 4;
 
-/** The replica of a leaderless handler. The values of its state are the items of `Gossip`. */
+/** The replica for a leaderless workload handler. Each value of the handler's state is one `Gossip` item. */
 export class HandlerReplica extends LeaderlessReplica {
   readonly #handlers: Callbacks;
-  /** The nodes that get every change of this one. */
+  /** The nodes to which this node pushes each of its changes. */
   readonly #receivers: readonly string[];
   /** The ids of the items that this node has changed in this turn. */
   readonly #changed = new Set<string>();
@@ -34,7 +34,8 @@ export class HandlerReplica extends LeaderlessReplica {
     this.#handlers = handler.start({
       id,
       cluster,
-      // The number increases as long as the node has its disk. The random name covers a lost disk with a wrong clock.
+      // `incarnation` grows while the disk survives. The random id keeps the name unique if the disk is lost and the
+      // clock is set back.
       incarnation: `${id}-${Math.floor(incarnation).toString(36)}-${store.incarnationId}`,
       charts: new Charts(streams.steps),
       state: this.#state(),

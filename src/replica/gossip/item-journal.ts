@@ -6,9 +6,9 @@ import type { DiskWrite, Restored } from '../../runtime/ports.ts';
 
 /** The counters of the conflict store that must survive a restart, beside its items. */
 export type StoreCounters = {
-  /** `Owner.incarnationId`, under its name on disk. It stays the same as long as the node has its disk. */
+  /** `Owner.incarnationId`; `life` is its name on disk. It stays the same as long as the node keeps its disk. */
   readonly life: string;
-  /** New events have higher numbers than this (owner.ts). */
+  /** New events in version vectors get numbers above this (owner.ts). */
   readonly floor: number;
   /** The latest timestamp of this node's own writes, in seconds; null before the first. */
   readonly lastTs: number | null;
@@ -33,8 +33,8 @@ export class ItemJournal {
   }
 
   /**
-   * The sync that makes the latest change durable; 0 before the first change. The write may happen later, when the
-   * turn ends.
+   * The number of the disk sync that will make the latest change durable; 0 before the first change. The change itself
+   * may not be written until the turn ends.
    */
   get latestSync(): number {
     return this.#latestSync;
@@ -71,10 +71,10 @@ export class ItemJournal {
 }
 
 /**
- * The counters with which a node starts.
+ * Returns the counters with which a node starts: the stored ones, with a new epoch.
  *
- * @param restored what the node has found on its disk; null for nothing
- * @param incarnationId a new name for version vectors, if the disk has none
+ * @param restored what the node has found on its disk; null if the disk was empty
+ * @param incarnationId the node's name in version vectors, used only if the disk has none
  * @param incarnation the number of this incarnation, higher than all earlier ones that the node knows of
  */
 export function resumeCounting(
@@ -88,12 +88,12 @@ export function resumeCounting(
     floor: counters.floor ?? 0,
     lastTs: counters.lastTs ?? null,
     removedTs: counters.removedTs ?? null,
-    // The earlier incarnation may have raised its epoch because of a peer (link.ts).
+    // The stored epoch can exceed `incarnation`, because a peer's report may have raised it (link.ts).
     epoch: Math.max(incarnation, (counters.epoch ?? 0) + 1),
   };
 }
 
-/** If the clock steps back by more than this, in seconds, it was wrong before the step. */
+/** A clock that steps back by more than this many seconds is assumed to have been wrong before the step. */
 const WRONG_CLOCK_S = 60;
 
 /**
@@ -102,8 +102,8 @@ const WRONG_CLOCK_S = 60;
  * increase only for each key. So a clock that was far ahead for a moment affects only the keys that were written
  * then.
  *
- * The node does not store its last timestamp for each key. That timestamp is at most the one of the key's current
- * entry, and at most the latest that the node has given out.
+ * The node stores no last timestamp per key. It uses an upper bound instead: the timestamp of the key's current
+ * entry, or the latest one that the node has issued, whichever is lower.
  */
 export class Timestamps {
   /** The latest timestamp that this node has given out, for any key; null before the first. */

@@ -6,9 +6,8 @@ import { NO_VERSIONS, read, type Slot, type Versions } from '../../../machines/r
 import { DigestTrie, formatLanes, hashItem } from './digest-trie.ts';
 
 /**
- * The text of an item: its content as canonical JSON without field names. Items are stored as texts, because a
- * million objects would take several times as much memory. Equal items have equal texts, so the texts are also what
- * is hashed.
+ * Serializes an item as canonical JSON without field names. Items are stored as text, because a million objects
+ * would take several times as much memory. Equal items have equal texts, so digests hash the text.
  *
  * - with timestamps: `[ts,value]`, or `[ts]` for a deletion
  * - with version vectors: for each actor `[actor,count,value,vector]`, or `[actor,count]` if its version was replaced
@@ -27,7 +26,6 @@ export function readItem(id: string, text: string): Item {
   return { kind: 'vv', name, versions: readVersions(text) };
 }
 
-/** The id of an item (`itemId`). */
 export function idOf({ kind, name }: Item): string {
   return itemId(kind, name);
 }
@@ -69,8 +67,8 @@ export function readVersions(text: string): Versions {
 }
 
 /**
- * All items of a node. Most are in the trie that is compared with other nodes. A tombstone that is about to be
- * removed is set aside: it is in no digest and in no message, but still rejects the writes that it has deleted.
+ * All items of a node. Most are in the trie that is compared with other nodes. A tombstone that is about to be removed
+ * is set aside: digests and messages omit it, but it still rejects late copies of the writes that it deleted.
  */
 export class Items {
   /** The items that are compared with other nodes. */
@@ -140,10 +138,10 @@ export class Items {
   }
 }
 
-/** Whether the text of an item is a tombstone. Faster than `isTombstone`, for the many items at the start of a node. */
+/** Like `isTombstone`, but skips parsing where it can, because start-up checks every item. */
 export function isTombstoneText(id: string, text: string): boolean {
   const isEntry = id.startsWith('l');
-  // The text of a deletion has only a timestamp.
+  // An lww tombstone is serialized as `[ts]`, so it has no comma.
   return isEntry ? !text.includes(',') : isTombstone(readItem(id, text));
 }
 

@@ -12,7 +12,7 @@ import { Gossip } from './gossip.ts';
 import { ItemJournal, resumeCounting, type StoreCounters } from './item-journal.ts';
 import { idOf } from './items.ts';
 
-/** How long a comparison waits for an answer, in intervals. */
+/** How long a comparison waits for a reply, as a multiple of the gossip interval. */
 const REPLY_TIMEOUT_INTERVALS = 4;
 /** How many answers may wait for the disk. Further requests are refused before they have any effect. */
 const MAX_HELD_BACK = 10_000;
@@ -31,8 +31,8 @@ type Output =
  * A replica without a leader. It answers each request from its own state, and sends changes to the other nodes at the end
  * of the turn.
  *
- * With a disk, all outputs wait until the changes before them are durable. That includes messages, because the other
- * nodes remove a tombstone once this node says that it has it.
+ * With a disk, every output waits until the changes before it are durable. This includes messages, because peers
+ * remove a tombstone once this node confirms that it has stored it.
  */
 export abstract class LeaderlessReplica implements Replica {
   readonly answers = new Subject<readonly ClientAnswer[]>();
@@ -41,12 +41,12 @@ export abstract class LeaderlessReplica implements Replica {
   readonly #ports: Ports;
   protected readonly gossip: Gossip;
   readonly #queue: PersistFirst<Output>;
-  /** Null without a disk: then no output waits. */
+  /** Null if the node has no disk. Outputs are then sent without waiting. */
   protected readonly journal: ItemJournal | null;
   #onDrained: (() => void) | null = null;
   /** How many answers wait for the disk. */
   #heldBack = 0;
-  /** The counters at the start. */
+  /** The counters as they were when this node started. */
   protected readonly counters: StoreCounters;
 
   /** @param intervalMs the interval between comparisons with each other node */
@@ -130,7 +130,7 @@ export abstract class LeaderlessReplica implements Replica {
     if (this.#queue.isClear) this.#finishDraining();
   }
 
-  /** Calls back when all answers are durable and sent. No request waits for another node. */
+  /** Calls back when all pending answers are durable and sent. This never waits for another node. */
   drain(completed: () => void): void {
     this.#onDrained = completed;
     this.endTurn();
@@ -166,7 +166,9 @@ export abstract class LeaderlessReplica implements Replica {
     } else this.#ports.wire.send(id, output.to, output.body);
   }
 
-  /** The changes behind the waiting answers may be on the disk or not, so the outcome of these requests is unknown. */
+  /**
+   * Fails the waiting requests with an indefinite error, because their changes may or may not have reached the disk.
+   */
   #fail(failure: DiskFailure, waiting: readonly Output[]): void {
     this.gossip.stop();
     const outcome = { type: 'error', code: ERROR.crash, text: failure.text } as const;

@@ -1,29 +1,30 @@
 import type { LinkFields } from '../../../machines/gossip/messages.ts';
 
-/** What to do with a message. */
+/** The decision of `Link.receive` about an incoming message. */
 export type Arrival = {
-  /** The node handles the message. */
+  /** True if the node should process the message; false if it is stale. */
   readonly taken: boolean;
-  /** It is the first message of this incarnation of the peer. */
+  /** True for the first message from a new incarnation of the peer. */
   readonly isNewIncarnation: boolean;
-  /** The node answers with a hello, because the peer does not know the current incarnations. */
+  /** True if the node must reply with a hello, because the message carries an outdated epoch. */
   readonly needsHello: boolean;
-  /** The epoch that the peer knows for this node, if it is higher than the current one; otherwise null. */
+  /** Set if the peer knows a higher epoch for this node than its current one. The node must then raise its epoch. */
   readonly outlivedBy: number | null;
 };
 
 /**
- * One end of the link between two nodes. Messages may be lost, duplicated and reordered, with two exceptions, on
- * which the removal of tombstones depends. After the node has taken a statement of the peer, it takes no message that
- * the peer sent before. And it takes no message that was sent to an earlier incarnation of itself.
+ * One end of the link between two nodes. Messages may be lost, duplicated and reordered, but the link gives two
+ * guarantees that the removal of tombstones needs:
+ * - After it accepts a tombstone statement (tombstone.machine.ts), it rejects all messages that the peer sent earlier.
+ * - It rejects messages that were sent to an earlier incarnation of this node.
  *
- * An epoch is the number of an incarnation: the wall clock at its start. If a clock was turned back, a new epoch can
- * be lower than an earlier one. A peer that knows the earlier one reports it, and the node then raises its epoch.
+ * An epoch is the number of an incarnation: the wall clock at its start. If a clock was turned back, a new epoch can be
+ * lower than an earlier one. A peer that knows the earlier one reports it, and the node then raises its epoch.
  */
 export class Link {
   /** The latest epoch of the peer; 0 before its first message. */
   #theirEpoch = 0;
-  /** The number of the latest statement that was taken from this incarnation of the peer. */
+  /** The highest fence accepted from this incarnation of the peer. Messages with a lower fence are rejected. */
   #theirFence = 0;
   #fence = 0;
 
@@ -36,7 +37,7 @@ export class Link {
     return { epoch, to: this.#theirEpoch, fence: this.#fence };
   }
 
-  /** Starts a new statement: all later messages are marked as sent after it. */
+  /** Called before sending tombstone statements. Once the peer accepts them, it rejects all earlier messages. */
   raiseFence(): void {
     this.#fence += 1;
   }

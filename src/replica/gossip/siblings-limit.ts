@@ -3,27 +3,24 @@ import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
 import { read, type Versions } from '../../../machines/register/versions.ts';
 
 /**
- * The limits for the versions of one key. A write beyond them is refused, and no version is ever dropped.
+ * The limits for the versions of one key. A write that exceeds them is refused; no version is ever dropped.
  *
- * - Number: each write costs time for every version of its key, and so does each later write, because the version
- *   vector keeps an entry for each. Clients that write without a context would add versions for ever.
- * - Size: all versions of a key travel in one message, whose length is bounded. After a partition, a key holds what each
- *   node has written to it last. So each node may fill only its share of a message, and together the versions always fit.
+ * - Count: a write takes time for every version of its key, and the version vector keeps an entry for each. Clients
+ *   that write without a context would otherwise add versions forever.
+ * - Size: all versions of a key travel in one message of limited size. After a partition, a key holds the last writes
+ *   of every node. So each node may fill only its share of a message, and the merged versions always fit.
  */
 
-/** The most versions beside which a client may add another one. Riak has the same default (`object.siblings.maximum`). */
+/** A write may not add a sibling to a key that has this many. Riak has the same default (`object.siblings.maximum`). */
 export const MAX_SIBLINGS = 100;
 
-/** The most bytes for the versions of a key: a line of 16 MiB, less 64 KiB for the rest of the message. */
+/** The size limit for all versions of a key: the 16 MiB of a message, less 64 KiB for its other fields. */
 export const VERSIONS_LIMIT_BYTES = 16 * 1024 * 1024 - 64 * 1024;
 
-/**
- * The most actors in the version vectors of a key, including those that a context names. The key keeps an entry for
- * each.
- */
+/** The maximum number of actors in a key's version vectors, including those in the context of a write. */
 export const MAX_ACTORS = 1000;
 
-/** Smaller requests to keys with fewer versions always fit, so their sizes are not computed. */
+/** A request within `SMALL_BYTES` to a key with at most `FEW` versions skips the size check. */
 const SMALL_BYTES = 16 * 1024;
 const FEW = 64;
 
@@ -34,13 +31,13 @@ const ADVICE = 'read the key, and write with the context of that read';
 type Refusal = Extract<ClientOutcome, { type: 'error' }>;
 
 /**
- * Checks the context of a write or a deletion. It may name events that have not arrived at this node yet. Events that
- * do not exist would stay in the key's versions for ever.
+ * Limits the unknown actors in the context of a write or a deletion. A valid context may name events that have not
+ * reached this node yet, but invented ones would stay in the key's versions forever.
  *
  * @returns the error for the client; null if the context is acceptable
  */
 export function contextRefusalOf(versions: Versions, context: VersionVector, nodes: number): Refusal | null {
-  // A single node accepts few names from contexts (owner.ts).
+  // A single-node cluster already limits the actors that it takes from a context (owner.ts).
   if (nodes === 1 || versions.length + context.length <= MAX_ACTORS) return null;
   const known = new Set(versions.map(({ actor }) => actor));
   const unknown = context.filter(([actor]) => !known.has(actor)).length;
@@ -50,7 +47,7 @@ export function contextRefusalOf(versions: Versions, context: VersionVector, nod
 }
 
 /**
- * Checks that a write fits beside the versions that it does not replace.
+ * Checks that the key stays within its limits after a write.
  *
  * @param bytes the length of the request
  * @param context the versions that the write replaces
@@ -68,12 +65,12 @@ export function refusalOf(
   const seen = new Map(context);
   const isKept = ({ actor, count }: Versions[number]): boolean => count > (seen.get(actor) ?? 0);
   const alive = versions.length < MAX_SIBLINGS ? 0 : read(versions).length;
-  // A write that replaces a version does not add to them. After a partition there may be more than the limit.
+  // Allow a write that replaces a version, so that clients can shrink a key that a partition has pushed over the limit.
   if (alive >= MAX_SIBLINGS && versions.every((slot) => slot.version === null || isKept(slot))) {
     const text = `the key has ${alive} versions that "context" does not cover; the limit is ${MAX_SIBLINGS}; ${ADVICE}`;
     return { type: 'error', code: ERROR.temporarilyUnavailable, text };
   }
-  // A single node sends no versions to others.
+  // The size limit exists for messages, and a single-node cluster sends none.
   if (nodes === 1 || (bytes <= SMALL_BYTES && versions.length <= FEW)) return null;
   const limit = Math.floor(VERSIONS_LIMIT_BYTES / nodes);
   if (bytes > limit) {

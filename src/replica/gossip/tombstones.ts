@@ -10,17 +10,14 @@ import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { type Items, readItem } from './items.ts';
 
-/** The most statements in one message. */
+/** The maximum number of statements in one message. */
 const BATCH_MAX = 512;
-/**
- * The approximate limit for the ids in one message, in characters. A single longer id still gets a message of its
- * own.
- */
+/** The approximate limit for the total length of the ids in one message. A single longer id is sent alone. */
 const BATCH_CHARACTERS = 64 * 1024;
 
 /**
- * The statements about tombstones for one peer, until it has acknowledged them. Only the latest one of each tombstone
- * is kept.
+ * The tombstone statements that one peer has not acknowledged yet. Only the latest statement about each tombstone is
+ * kept.
  */
 class Outbox {
   readonly #waiting = new Map<string, Statement>();
@@ -32,7 +29,7 @@ class Outbox {
   }
 
   put(id: string, hash: string, stage: Stage): void {
-    // A repeated statement goes to the end, so that a refused one does not delay others.
+    // Move the statement to the end of the queue, so that one that the peer keeps refusing does not block the others.
     this.#waiting.delete(id);
     this.#waiting.set(id, [id, hash, stage]);
   }
@@ -45,7 +42,9 @@ class Outbox {
     this.#waiting.clear();
   }
 
-  /** The next batch of statements, which replaces the previous one; null if there are none. */
+  /**
+   * Returns the next batch to send; null if nothing is waiting. Acknowledgements of earlier batches are then ignored.
+   */
   next(): { readonly number: number; readonly statements: readonly Statement[] } | null {
     const statements: Statement[] = [];
     let characters = 0;
@@ -60,7 +59,7 @@ class Outbox {
     return { number: this.#number, statements };
   }
 
-  /** The peer has taken a batch, except for the refused ids. */
+  /** Removes the statements of an acknowledged batch, and queues the refused ones again. */
   acknowledge(number: number, refused: readonly string[]): void {
     if (number !== this.#number) return;
     const again = new Set(refused);
@@ -79,7 +78,7 @@ const stepper = createStepper(tombstoneMachine);
 /** How many tombstones one sweep checks. */
 const SWEEP_MAX = 4096;
 
-/** The ports of `Tombstones`. */
+/** The settings and callbacks that `Tombstones` needs from `Gossip`. */
 type TombstonesHost = {
   readonly peers: readonly string[];
   readonly items: Items;
@@ -88,21 +87,21 @@ type TombstonesHost = {
   nowMs(): number;
   /** Whether all later writes of this node will be newer than this tombstone. */
   isPast(item: Item): boolean;
-  /** The item was removed. */
+  /** Called after a tombstone was removed. */
   onDrop(item: Item): void;
   onStep(step: ActorStep): void;
 };
 
 type State = 'held' | 'ripe' | 'condemned';
-/** The state of a tombstone's chart as a plain value. New tombstones have none. */
+/** The saved state of one tombstone's chart. A tombstone has no record until its first event. */
 type Record = { readonly value: State; readonly context: TombstoneContext };
 
-/** The tombstones of a node, until they are removed. Each is a virtual actor (tombstone.machine.ts). */
+/** Garbage-collects a node's tombstones. Each one is a virtual actor; tombstone.machine.ts explains the protocol. */
 export class Tombstones {
   readonly #host: TombstonesHost;
   readonly #fresh: SnapshotFrom<typeof tombstoneMachine>;
   readonly #outboxes: ReadonlyMap<string, Outbox>;
-  /** The tombstones that are not old enough yet, with the time of their creation, oldest first. */
+  /** The tombstones that are still in their grace period, with the time at which it began, oldest first. */
   readonly #ageing = new Map<string, number>();
   readonly #records = new Map<string, Record>();
 
@@ -112,12 +111,12 @@ export class Tombstones {
     this.#outboxes = new Map(host.peers.map((peer) => [peer, new Outbox()]));
   }
 
-  /** How many tombstones are not old enough yet. */
+  /** How many tombstones are still in their grace period. */
   get ageing(): number {
     return this.#ageing.size;
   }
 
-  /** The statements for a peer. */
+  /** The statements that wait to be sent to a peer. */
   outbox(peer: string): Outbox {
     return this.#outboxes.get(peer) ?? new Outbox();
   }
@@ -130,7 +129,7 @@ export class Tombstones {
     if (isTombstone) this.#ageing.set(id, this.#host.nowMs());
   }
 
-  /** Starts the removal of tombstones that are old enough. */
+  /** Starts the removal of tombstones whose grace period has passed. */
   sweep(): void {
     const { graceMs, items, isPast } = this.#host;
     const nowMs = this.#host.nowMs();
@@ -147,8 +146,8 @@ export class Tombstones {
   }
 
   /**
-   * Takes statements of a peer.
-   * @returns the ids of those that are refused, because this node does not have these tombstones
+   * Records a peer's statements about tombstones.
+   * @returns the ids of the refused statements, for which this node does not have the same tombstone
    */
   take(from: string, statements: readonly Statement[]): string[] {
     const { items } = this.#host;
@@ -160,18 +159,18 @@ export class Tombstones {
       } else if (own !== null || stage === 'ripe') {
         refused.push(id);
       }
-      // The peer agrees to the removal of a tombstone, and this node has already removed it.
+      // Otherwise this node has already removed the condemned tombstone, so the statement needs no action.
     }
     return refused;
   }
 
-  /** A peer has sent a write that this tombstone had deleted, so the peer does not have the tombstone. */
+  /** Restarts the removal of a tombstone. A peer has sent a write that it deletes, so that peer does not have it. */
   doubt(id: string): void {
     this.#step(id, { type: 'doubted' });
     this.#ageing.set(id, this.#host.nowMs());
   }
 
-  /** A node has restarted, so all statements must be made again. */
+  /** Restarts the removal of all tombstones, because the restart of any node invalidates all statements. */
   startOver(): void {
     for (const outbox of this.#outboxes.values()) outbox.clear();
     for (const [id, { value }] of [...this.#records]) {

@@ -22,7 +22,7 @@ import { PeerWire } from '../peer-wire.ts';
 import { decodeContext, encodeContext } from './contexts.ts';
 
 export type ConflictSettings = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 'tombstoneGraceMs'> & {
-  /** Is added to the wall clock from which writes get their timestamps. */
+  /** An offset that is added to the wall clock when a write gets its timestamp. */
   readonly clockOffsetMs: number;
 };
 
@@ -30,13 +30,13 @@ export type ConflictNodeOptions = ConflictSettings & {
   readonly id: string;
   /** All nodes of the cluster, this one included. They never change. */
   readonly nodes: readonly string[];
-  /** The same text on all nodes of the cluster. Contexts are valid only under it. */
+  /** Must be the same on all nodes, because the checksum of a context includes it. */
   readonly clusterName: string;
   readonly storage: OpenedDisk;
   readonly transport: PeerTransport;
 };
 
-/** The name of this process's own requests. */
+/** The client name for requests that this process submits itself. */
 const CLIENT = 'application';
 
 /**
@@ -59,7 +59,7 @@ export class ConflictNode {
   readonly #streams = new Streams();
   readonly #timers = new NamedTimers();
   readonly #contextScope: string;
-  /** The requests without an answer, by their numbers. */
+  /** The callbacks of unanswered requests, by message id. */
   readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
   #lastId = 0;
   #isTurnDue = false;
@@ -88,7 +88,8 @@ export class ConflictNode {
       this.#streams,
     );
     this.#replica = replica;
-    // A single node counts from 1 again when it has lost its directory. An earlier context would cover new writes.
+    // A single-node cluster that loses its directory counts from 1 again, so an old context would cover new writes.
+    // Binding its contexts to the incarnation prevents that.
     this.#contextScope = replica.isAlone ? replica.incarnationId : clusterName;
     this.notices = this.#streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
@@ -133,25 +134,25 @@ export class ConflictNode {
     });
   }
 
-  /** The key in mode lww. It may not be on disk yet: a client may see it only after a later `request` has resolved. */
+  /** Reads a key in mode lww. The entry may not be on disk yet, so await a `request` before showing it to a client. */
   entry(key: string): LwwEntry | null {
     return this.#replica.entry(canonical(key));
   }
 
-  /** The key in mode vv. @see entry */
+  /** Reads a key in mode vv. As with `entry`, the result may not be on disk yet. */
   versions(key: string): Versions {
     return this.#replica.versions(canonical(key));
   }
 
   /**
-   * The first keys with a value, by their UTF-8 bytes. The replica orders keys by their hashes, so this visits all of them.
+   * Returns a page of live keys in UTF-8 order. It scans all keys, because the replica orders them by hash.
    * @param after the last key of the previous page; null for the first
    */
   listKeys(prefix: string, after: string | null, limit: number): string[] {
     const start = after === null ? '' : sortable(after);
     const found: { readonly key: string; readonly order: string }[] = [];
     const keepFirst = () => found.sort((a, b) => (a.order < b.order ? -1 : 1)).splice(limit);
-    /** The page is full without this key and all later ones. */
+    /** The first key known to fall beyond the page. Later keys are skipped. */
     let end: string | undefined;
     for (const name of this.#replica.names(this.mode)) {
       const key: unknown = JSON.parse(name);
@@ -179,7 +180,7 @@ export class ConflictNode {
     return decodeContext(this.#contextScope, key, context);
   }
 
-  /** Takes messages that have arrived together from another node. */
+  /** Delivers a batch of messages from another node to the replica. */
   receive(lines: readonly Line[], from: string): void {
     if (this.failure !== null) return;
     this.#replica.deliver(this.#wire.decode(lines, from));
@@ -214,7 +215,7 @@ export class ConflictNode {
     return this.versions(key).some(({ version }) => version !== null);
   }
 
-  /** Messages and requests that arrive in the same moment share one turn, and so one sync. */
+  /** Schedules the end of the turn, so that messages and requests that arrive together share one disk sync. */
   #endTurnSoon(): void {
     if (this.#isTurnDue) return;
     this.#isTurnDue = true;

@@ -1,35 +1,35 @@
 import type { Json } from '../../../machines/json.ts';
 
-/** The latest write to a key has changed or deleted it. */
+/** A committed write or deletion of a key. `value` is undefined for a deletion. */
 export type Change = {
   readonly key: string;
   readonly index: number;
   readonly value: Json | undefined;
-  /** The value as JSON, in place of `value`. */
+  /** The value as JSON text. If set, `value` is ignored. */
   readonly text?: string;
 };
 
 /** A change with its value as JSON text; null for a deletion. */
 export type RecordedChange = { readonly index: number; readonly key: string; readonly value: string | null };
 
-/** What a change counts towards the limit, besides its texts. */
+/** The estimated memory overhead of one change, added to the lengths of its key and value. */
 const ENTRY_BYTES = 100;
-/** A history has about so many blocks, and drops one at a time. */
+/** The history is split into about this many blocks, and evicts one whole block at a time. */
 const BLOCKS = 1024;
 
 type Block = {
   /** The index of its last change. */
   readonly last: number;
   readonly bytes: number;
-  /** As text, many small changes take a fifth of the memory, and the garbage collector does not have to visit them. */
+  /** A block of small changes is packed into one JSON string, which needs a fifth of the memory and less GC work. */
   readonly changes: readonly RecordedChange[] | string;
 };
 
-/** The recent changes of all keys, in the order of the log. Clients that reconnect get from it what they missed. */
+/** A bounded buffer of the recent changes of all keys, in log order. Reconnecting clients catch up from it. */
 export class ChangeHistory {
   readonly #limitBytes: number;
   #blocks: Block[] = [];
-  /** The changes after the last block, and their size. */
+  /** The changes that are not in a block yet, and their size. */
   #open: RecordedChange[] = [];
   #openBytes = 0;
   #bytes = 0;
@@ -66,7 +66,7 @@ export class ChangeHistory {
     return entry;
   }
 
-  /** Starts again at `index`, because changes before it are not known. */
+  /** Empties the history, which then begins at `index`. */
   reset(index: number): void {
     [this.#blocks, this.#open, this.#openBytes, this.#bytes] = [[], [], 0, 0];
     this.#floor = index;

@@ -4,13 +4,15 @@ import type { Ports } from '../../runtime/ports.ts';
 
 type Body = Parameters<Ports['wire']['send']>[2];
 
-/** A leader tells each follower its time so often. */
+/** A leader sends its wall-clock time to each follower at this interval. */
 const STAMP_MS = 500;
-/** A late message makes the leader's clock look slow. So the estimate is the highest of so many samples. */
+/** Network delay makes the leader's clock look slow, so the estimate is the maximum of this many samples. */
 const SAMPLES = 4;
 const WARNING_MS = 1000;
 
-/** Compares the wall clock of a follower with that of its leader. Timers of actors shift by the difference at a failover. */
+/**
+ * Estimates the skew between a follower's wall clock and its leader's. At a failover, actor timers shift by this skew.
+ */
 export class ClockSkew {
   /** How far the leader's clock is ahead of this node's, in milliseconds. */
   ms = 0;
@@ -26,7 +28,7 @@ export class ClockSkew {
     this.#notify = notify;
   }
 
-  /** Adds the time to some messages of a leader. */
+  /** Adds the leader's wall-clock time to an `append.request`, at most once per `STAMP_MS` for each follower. */
   stamp(to: string, body: Body): Body {
     if (body.type !== 'append.request') return body;
     const nowMs = this.#clock.nowMs();
@@ -41,7 +43,7 @@ export class ClockSkew {
     if (from !== this.#leader) this.#samples = [];
     this.#leader = from;
     const sample = { ms: wallMs - this.#clock.wallMs(), heardMs: this.#clock.nowMs() };
-    // After a pause, old messages arrive together. They count as one.
+    // After a pause, delayed messages arrive in a burst. Keep only the last sample of a burst.
     if (sample.heardMs < (this.#samples.at(-1)?.heardMs ?? -STAMP_MS) + STAMP_MS / 2) this.#samples.pop();
     this.#samples = [...this.#samples, sample].slice(-SAMPLES);
     if (this.#samples.length < SAMPLES) return;

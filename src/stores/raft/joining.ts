@@ -5,12 +5,12 @@ import { UsageError } from '../../util/usage.ts';
 import { changeMembers, everyone, fetchMembers, type Transport } from './admin/changes.ts';
 import type { Invitation } from './served-node.ts';
 
-/** How a node becomes a member of a running cluster: it asks any member for the addresses, and then to be added. */
+/** Joins a running cluster: the new node asks any member for the peer addresses, and then asks to be added. */
 
 type Access = Pick<JsonRequest, 'token' | 'ca'>;
 
 /**
- * Learns the addresses of all members.
+ * Fetches the cluster's name and the addresses of its members.
  * @param nameOf gives the name of an option as the user writes it, for errors
  * @throws UsageError when no node of a cluster answers at this address
  */
@@ -36,21 +36,21 @@ export async function fetchInvitation(
   throw new UsageError(`${join}: ${text}`, 'name the HTTP address of a running member');
 }
 
-/** The cluster has not answered at the address of `--join` for too long. */
+/** No leader has answered through the `--join` address within `ANSWER_MS`. */
 export class NoAnswer extends Error {}
 
 export type JoinOptions = {
   readonly id: string;
-  /** The node has entries of the log, so the cluster has added it before. */
+  /** True if the node already has log entries, which means that the cluster has added it before. */
   readonly wasAdded: boolean;
   readonly tell: (text: string) => void;
   /** Aborted when the node stops. */
   readonly signal: AbortSignal;
 };
 
-/** Longer than a restart or an election takes. */
+/** How long a joining node waits for a leader's answer. It must outlast a restart or an election. */
 const ANSWER_MS = 30_000;
-/** A learner may have to copy a large state. */
+/** The time limit for catching up is long, because a learner may have to copy a large state. */
 const CATCH_UP_MS = 24 * 60 * 60 * 1000;
 
 /**

@@ -35,12 +35,12 @@ export type NetworkNodeOptions = {
   readonly settings: Partial<RaftSettings>;
 };
 
-/** Requests wait for a new leader, so that clients notice no election. */
+/** The deadline of a request. It is long enough to outlast an election, so that clients do not notice one. */
 const REQUEST_MS = 5000;
-/** A node on a slow network waits up to 10 s for the end of a long message before it calls the others silent. */
+/** While a large message is in transfer, failure-detector timers are postponed up to this many times, by 10 ms each. */
 const LONGEST_TRANSFER_DELAYS = 1000;
 
-/** A node of `actorum serve`: the clocks of its process, its connections to the other nodes, and requests as promises. */
+/** The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. */
 export class NetworkNode extends ClusterNode implements ServedNode {
   readonly syncs: Observable<number>;
   readonly measurements: Observable<Measurement>;
@@ -115,7 +115,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     );
   }
 
-  /** Takes messages that have arrived together from another node. */
+  /** Delivers a batch of messages from another node to the replica. */
   receive(lines: readonly Line[], from: string): void {
     this.deliver(this.#wire.decode(lines, from));
   }
@@ -139,7 +139,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#options.transport.peers().filter(({ id, isConnected }) => isConnected || this.needs(id));
   }
 
-  /** Whether this node needs a connection to another one. Until it is a member, it cannot know which nodes are. */
+  /** Whether to keep a connection to `node`. A node that is not a member yet keeps all connections. */
   needs(node: string): boolean {
     const { membership } = this.replica.raft.snapshot.context;
     return isMember(membership, node) || !isMember(membership, this.id);
@@ -163,9 +163,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       await pause(100);
   }
 
-  /** Stops after the messages and requests that have arrived. */
+  /** Finishes the messages and requests that have already arrived, and stops. */
   async close(): Promise<void> {
-    // A node that has failed answers nothing more. Its disk may also fail during the last sync.
+    // Skip draining if the node has failed, and stop waiting if the disk fails during the last sync.
     if (this.failure === null) {
       await new Promise<void>((resolve) => {
         this.failures.subscribe(() => resolve());

@@ -15,10 +15,10 @@ import type { ActorGroup, ActorTables } from '../../replica/raft/actor-tables.ts
 import type { Change, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';
 
-/** The committed actors in the state of a node. Nothing here runs the user's code. */
+/** Reads the committed actors from a node's local state. It never runs user code. */
 export class NodeActors {
   readonly types: ActorTypes;
-  /** The steps of all actors, as `ServedNode.changes` for keys. A key is `type/id`, and a text is the answer to the step. */
+  /** Like `ServedNode.changes`, for actor steps. `key` is `type/id`, and `text` is the JSON answer to the step. */
   readonly changes: Observable<Change | null>;
   readonly #tables: ActorTables;
   readonly #durable: RaftActors;
@@ -35,12 +35,12 @@ export class NodeActors {
     this.changes = merge(steps, snapshots);
   }
 
-  /** Null unless this node is the owner. */
+  /** The pending invocations and outbox messages; null unless this node runs the actors. */
   get backlog(): RaftActors['backlog'] {
     return this.#durable.backlog;
   }
 
-  /** Null if only the owner can show the actor, because that takes a migration. */
+  /** Reads an actor locally. Returns null if it needs a migration, which only the leader may run. */
   readActor(type: string, id: string): Outcome | null {
     return this.#durable.readActor({ type: 'look', actor: type, id });
   }
@@ -62,7 +62,7 @@ export class NodeActors {
   }
 
   /**
-   * Actors of a type, by the UTF-8 bytes of their ids. With `beforeMs`, the oldest come first. Rows are read one at a time.
+   * Lists the actors of a type in UTF-8 order of their ids, or oldest first with `beforeMs`. Rows are read lazily.
    * @param after the `position` of the last actor of the previous page
    */
   *list(
@@ -85,14 +85,14 @@ export class NodeActors {
     }
   }
 
-  /** The number of actors for each state value, status and version. It takes time only for the number of these groups. */
+  /** Counts actors by state value, status and version. The cost depends on the number of groups, not of actors. */
   counts(type: string, filter: Omit<ActorFilter, 'beforeMs'> = {}): readonly ActorCount[] {
     return this.#groups(type, filter).map((group) => this.#countOf(group, group.count));
   }
 
   /**
-   * The same with `beforeMs`. It reads the index of each actor that counts.
-   * @param rest lets the node do its other work between two pages
+   * Like `counts`, but only for actors whose state value dates from `beforeMs` or earlier. It scans all of those.
+   * @param rest yields to the event loop between two pages
    */
   async countOlder(
     type: string,
@@ -123,10 +123,10 @@ export class NodeActors {
   }
 }
 
-/** How many actors a count reads at a time. */
+/** The page size of the scan in `countOlder`. */
 const COUNTED = 2000;
 
-/** A change as a client sees it: the actor after the step, and what it has emitted. */
+/** Formats a change for clients: the actor after the step, and the events that it emitted. */
 function changeOf({ name, row, emitted = '[]' }: ActorChange, index: number): Change {
   const text = answerText(index, row?.view ?? DELETED_VIEW, 'emitted', emitted);
   return { key: name, index, value: null, text };

@@ -31,7 +31,7 @@ import type { NodeStatus, StoredItem } from './served-node.ts';
 /** What a node needs beyond the ports of its replica. */
 export type ClusterPorts = Omit<Ports, 'disk'> &
   Pick<OwnerHost, 'maxPromises' | 'monitor'> & {
-    /** Calls back when all input that has arrived by now was passed to the node. */
+    /** Calls `run` after all input that has already arrived has been passed to the node. */
     defer(run: () => void): void;
     readonly sandbox: Sandbox;
   };
@@ -39,17 +39,17 @@ export type ClusterPorts = Omit<Ports, 'disk'> &
 export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
 
 const MINUTE_MS = 60 * 1000;
-/** How often a node checks whether idempotency records should expire, and its pause between two parts of a sweep. */
+/** The interval between checks for expired idempotency records, and the pause between two batches of their removal. */
 const EXPIRY_MS = 10_000;
 const SWEEP_MS = 10;
-/** How long a leader that stops waits for its open commits, and then for its successor. */
+/** At shutdown, a leader waits this long for its open commits, and then `HANDOVER_MS` for its successor. */
 const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
 const POLL_MS = 5;
-/** While a leader waits for a commit, fewer requests than this wait for further ones, at most for `LINGER_MS`. */
+/** While a commit is in flight, the leader delays fewer requests than this by up to `LINGER_MS`, to batch them. */
 const WORTH_A_BATCH = 24;
 const LINGER_MS = 4;
-/** The leader aborts a restore that has made no progress for so long. */
+/** The leader aborts a restore that has made no progress for this long. */
 const RESTORE_IDLE_MS = 10_000;
 const DURING_RESTORE: ReadonlySet<string> = new Set([
   'restore',
@@ -57,7 +57,7 @@ const DURING_RESTORE: ReadonlySet<string> = new Set([
   'change_members',
   'transfer_leadership',
 ]);
-/** The name of this process's own requests. */
+/** The client name for requests that this process submits itself. */
 export const CLIENT = 'application';
 
 /**
@@ -92,10 +92,10 @@ export class ClusterNode implements NodeCore {
   #isStopped = false;
   #lastId = 0;
   #restore: RestoreStatus;
-  /** The minute of the replicated clock, and when this node has first seen it. */
+  /** The current minute of the replicated clock that expires idempotency records, and when this node first saw it. */
   #minute = { number: -1, sinceMs: 0 };
 
-  /** @param voters the first members of the cluster */
+  /** @param voters the initial members of the cluster */
   constructor(
     id: string,
     voters: readonly string[],
@@ -144,7 +144,7 @@ export class ClusterNode implements NodeCore {
       if (restore !== before) this.#watchRestore();
       if (this.#linger === 'on') this.#endTurnSoon();
     });
-    // The client of a restore can make no progress during an election.
+    // Restart the idle timeout of a restore, because its client cannot make progress during an election.
     listen(streams.leaderChanges, () => {
       if (replica.state.isRestoring) this.#watchRestore();
     });
@@ -170,7 +170,7 @@ export class ClusterNode implements NodeCore {
     return this.status().role === 'leader' ? 0 : this.#skew.ms;
   }
 
-  /** Carries out an operation of this process on the cluster. Calls back exactly once, with the outcome or an error. */
+  /** Submits an operation to the cluster. Calls `done` exactly once, with the outcome or an error. */
   ask(op: ClientOperation, bytes: number, done: (answer: Answer) => void): void {
     if (this.failure !== null) return done(this.#refusal());
     if (this.replica.state.isRestoring && !DURING_RESTORE.has(op.type))
@@ -193,7 +193,7 @@ export class ClusterNode implements NodeCore {
     this.#endTurnSoon();
   }
 
-  /** This node ends its turns by itself. */
+  /** Does nothing, because `#endTurnSoon` schedules this node's turns. */
   endTurn(): void {}
 
   *list(prefix: string, after: string | null, limit: number): Iterable<StoredItem> {
@@ -249,7 +249,7 @@ export class ClusterNode implements NodeCore {
     };
   }
 
-  /** Logs an error of the user's code that nothing has handled. @param actor null if it is not known */
+  /** Logs an uncaught error of user code. `actor` is null if the error cannot be traced to an actor. */
   reportStray(actor: string | null, text: string): void {
     this.#notify({
       kind: 'failed actor',
@@ -280,7 +280,7 @@ export class ClusterNode implements NodeCore {
     transfer();
   }
 
-  /** Ends all invocations and streams. The node takes no more turns. */
+  /** Ends all invocations and streams. The node processes no more input. */
   stop(): void {
     this.#isStopped = true;
     this.#durable.close();
@@ -290,7 +290,7 @@ export class ClusterNode implements NodeCore {
     this.#durable.commits.complete();
   }
 
-  /** Messages and requests that arrive in the same moment share one turn, and so one sync. */
+  /** Schedules a turn, so that messages and requests that arrive together share one disk sync. */
   #endTurnSoon(): void {
     if (this.#isTurnDue) return;
     this.#isTurnDue = true;
@@ -299,7 +299,7 @@ export class ClusterNode implements NodeCore {
       if (this.#messages.length > 0) this.#member.deliver(this.#messages.splice(0));
       const isLingering = this.#lingers();
       if (!isLingering && this.#requests.length > 0) this.replica.submit(this.#requests.splice(0));
-      // The owner works next, so only what happens from here on needs another turn.
+      // Clear the flag only now: the work below covers all earlier wake-ups, so only later ones need another turn.
       this.#isTurnDue = false;
       if (this.#messages.length > 0 || (!isLingering && this.#requests.length > 0)) this.#endTurnSoon();
       this.#durable.work();
@@ -307,7 +307,10 @@ export class ClusterNode implements NodeCore {
     });
   }
 
-  /** Whether the requests wait for further ones. A batch costs a sync on every node, and one is under way anyway. */
+  /**
+   * Whether to delay the queued requests for a larger batch. Each batch costs a disk sync on every node, so a small one
+   * waits while a commit is in flight.
+   */
   #lingers(): boolean {
     const { length } = this.#requests;
     const mayWait = length > 0 && length < WORTH_A_BATCH && this.#linger !== 'over' && this.#isCommitting;
@@ -330,7 +333,7 @@ export class ClusterNode implements NodeCore {
     return leader === this.id && commitIndex < lastIndex(log);
   }
 
-  /** The replica has not seen these requests, so the error is definite. */
+  /** Rejects the queued requests. The error is definite, because the replica has never seen them. */
   #refuseWaiting(): void {
     const refusal = this.#refusal();
     this.#answer(this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...refusal })));
@@ -357,7 +360,10 @@ export class ClusterNode implements NodeCore {
     if (others !== null) emit(this.answers, others);
   }
 
-  /** The leader aborts a restore whose client has gone, and completes an abort. Each change of the restore calls this. */
+  /**
+   * Restarts the timer with which the leader aborts an idle restore, or continues an abort that is in progress. Called
+   * whenever the restore's status changes.
+   */
   #watchRestore(): void {
     this.#restore = this.replica.state.restoreStatus;
     const { id, phase } = this.#restore;
@@ -371,7 +377,10 @@ export class ClusterNode implements NodeCore {
     timers.set('restore', phase === 'aborting' ? 1 : RESTORE_IDLE_MS, abort);
   }
 
-  /** The leader advances the replicated clock when its own monotonic clock has seen the same minute for a minute. */
+  /**
+   * Periodically expires idempotency records. The leader advances the replicated clock by one minute after a minute has
+   * passed on its own monotonic clock, so wall-clock jumps cannot expire records early.
+   */
   #expireRecords(delayMs = EXPIRY_MS): void {
     const { timers, nowMs } = this.#ports;
     const expire = () => {
@@ -381,7 +390,7 @@ export class ClusterNode implements NodeCore {
       if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
       const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !idempotency.isEmpty;
       if (this.status().role !== 'leader' || !(isDue || isSweeping)) return;
-      // A sweep changes many items, which count towards the next checkpoint.
+      // Overstate the request's size, so that the many items that a sweep changes count towards the next checkpoint.
       const op = { type: 'forget', minute: isDue ? minute + 1 : minute } as const;
       this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
         index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),

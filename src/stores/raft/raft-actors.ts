@@ -31,12 +31,12 @@ import { emit, listen } from '../../runtime/chart-actor.ts';
  */
 const MAX_EARLY = 20_000;
 
-/** One term of this node as the owner. */
+/** The state that this node keeps while it runs the actors as the leader of one term. */
 type Ownership = {
   readonly term: number;
   readonly owner: Owner;
   readonly timers: DueTimers<string>;
-  /** Entries that the log has not taken yet, because the leader is handing over. */
+  /** Entries that wait to be appended. The log refuses them during a leadership transfer. */
   unappended: Entry[];
   /** One callback for each appended entry, in order. Those before `next` have been called. */
   callbacks: ((index: number) => void)[];
@@ -44,8 +44,8 @@ type Ownership = {
 };
 
 /**
- * Durable actors on Raft. The leader is the owner of all actors, and its term is the fence: it appends each change as an
- * entry of that term, and Raft commits a prefix of these entries, or none. All nodes copy the committed changes.
+ * Durable actors on Raft. The leader owns all actors, and its term is the fencing token. It appends each change as an
+ * entry of that term, and Raft commits a prefix of these entries, or none. All nodes apply the committed changes.
  */
 export class RaftActors implements ActorHooks {
   /** The committed changes of all actors, on every node. */
@@ -60,10 +60,13 @@ export class RaftActors implements ActorHooks {
   /** Earlier ownerships that still have invocations to stop. */
   #closing: ReturnType<Owner['close']>[] = [];
   #results: Result[] = [];
-  /** Counts the beginnings and ends of restores. Each starts a new ownership within the term, which needs its own epoch. */
+  /**
+   * Counts the starts and ends of restores. It is part of the epoch, because each begins a new ownership in the same
+   * term.
+   */
   #restores = 0;
 
-  /** @param nonce a random text that no other start of any node has */
+  /** @param nonce a random string that is unique to this start of this node */
   constructor(id: string, replica: RaftReplica, streams: Streams, host: OwnerHost, nonce: string) {
     this.#replica = replica;
     this.#host = host;
@@ -89,7 +92,7 @@ export class RaftActors implements ActorHooks {
     return this.#ownership?.owner.backlog ?? null;
   }
 
-  /** Lets the owner work. Call it outside of any other call, and end the turn of the replica afterwards. */
+  /** Runs the owner's pending work. It is not re-entrant, and the caller must end the replica's turn afterwards. */
   work(): void {
     if (this.#closing.length > 0) {
       for (const one of this.#closing) one.work();
@@ -112,15 +115,15 @@ export class RaftActors implements ActorHooks {
     this.#ownership?.owner.release();
   }
 
-  /** Ends the ownership for good, and stops its invocations. */
+  /** Ends the ownership permanently, and stops its invocations. */
   close(): void {
     this.#lead(null);
     for (const one of this.#closing.splice(0)) while (one.hasWork) one.work();
   }
 
   /**
-   * Once an entry of its own term is applied, a new leader has the results of all earlier terms. It can then become the
-   * owner.
+   * Called when the first entry of a term is applied. A new leader then has the results of all earlier terms, and can
+   * start to run the actors.
    */
   onTerm(term: number): void {
     if (term === this.#ledTerm) this.#host.wake();
@@ -153,8 +156,8 @@ export class RaftActors implements ActorHooks {
   }
 
   /**
-   * Reads an actor from this node's state, which the caller has checked to be recent enough. Null if that needs a
-   * migration.
+   * Reads an actor from this node's state. The caller must ensure that the state is recent enough. Returns null if the
+   * actor needs a migration.
    */
   readActor(
     { actor, id }: ReadActorOperation,
@@ -261,8 +264,9 @@ function buildEntry(change: ActorChange, term: number): Entry {
 }
 
 /**
- * The idempotency key of a request. A node sends a request again after a lost message or a change of leader, so a
- * request without a key gets one from its origin. That key has a line break, so it cannot collide with a client's key.
+ * Builds the idempotency key of a request. Nodes resend requests after a lost message or a change of leader, so a
+ * request without a key gets one from its origin. That key contains a line break, so no client's key can collide with
+ * it.
  */
 function buildIdempotencyKey({ origin, number, op }: OwnerRequest): IdempotencyKey {
   const { once } = op;

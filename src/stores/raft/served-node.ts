@@ -25,17 +25,19 @@ export type NodeStatus = {
   readonly role: 'leader' | 'candidate' | 'follower' | 'learner';
   readonly term: number;
   readonly membership: Membership;
-  /** The last index of the own log, the last one that a majority has, and the last one applied. */
+  /**
+   * The last index in this node's log. `commitIndex` is the last committed one, and `appliedIndex` the last applied.
+   */
   readonly lastIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  /** The applied index as clients know it. A restore makes it jump. */
+  /** The applied index as clients see it. After a restore, it has an offset added. */
   readonly revision: number;
-  /** The revision at which the latest restore has ended; 0 without one. Lower ones belong to another cluster. */
+  /** The revision at which the latest restore ended; 0 without one. Lower revisions belong to the old cluster. */
   readonly restoredAt: number;
-  /** The node holds a part of a backup, and serves no client. */
+  /** True while a backup is being restored. The node then refuses client requests. */
   readonly isRestoring: boolean;
-  /** The last index that each other member has, as far as a leader knows; empty on all other nodes. */
+  /** On the leader, the last index that each other member is known to have; empty on all other nodes. */
   readonly match: { readonly [node: string]: number };
   /** Why the node cannot serve; null if it can. */
   readonly failure: string | null;
@@ -43,7 +45,7 @@ export type NodeStatus = {
 
 export type Invitation = { readonly cluster: string; readonly addresses: Addresses };
 
-/** A running node, as its routes see it. */
+/** The interface of a running Raft node that the HTTP routes use. */
 export type ServedNode = {
   readonly id: string;
   /** How many requests have no answer yet. */
@@ -53,13 +55,13 @@ export type ServedNode = {
   /** Waits until this node has applied `index`. Resolves with false after `timeoutMs`. */
   reaches(index: number, timeoutMs: number): Promise<boolean>;
   /**
-   * A page of this node's own state, by the UTF-8 bytes of the keys.
+   * Lists keys from this node's local state, in UTF-8 order.
    * @param after the last key of the previous page; null for the first
    */
   list(prefix: string, after: string | null, limit: number): Iterable<StoredItem>;
-  /** One key of this node's own state; null if it does not exist. */
+  /** Reads a key from this node's local state; null if it does not exist. */
   get(key: string): StoredItem | null;
-  /** The whole state as it is now. Later changes do not alter it. The caller must close its items. */
+  /** A point-in-time view of the whole state. The caller must close `items`. */
   snapshot(): { readonly index: number; readonly items: FrozenItems };
   /**
    * The changes of all keys, in the order of the log. Emits null when a snapshot of the leader has replaced the
@@ -78,6 +80,6 @@ export type ServedNode = {
   trace(tracer: Tracer): () => void;
   /** The connections to the other nodes. */
   peers(): readonly PeerState[];
-  /** What a node that joins has to know: the name of the cluster, and where its nodes reach each other. */
+  /** What a joining node needs: the cluster's name and the peer addresses. */
   invitation(): Invitation;
 };

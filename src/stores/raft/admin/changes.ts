@@ -1,4 +1,3 @@
-/** The interface that the admin functions need: messages to nodes, and time. */
 
 /** The body of a message: its type, and the fields of that type. */
 export type Body = { readonly type: string; readonly [name: string]: unknown };
@@ -16,7 +15,7 @@ export type Transport = {
   sleep(ms: number): Promise<void>;
 };
 
-/** A request of an operator that failed. The message says why, and whether the change may still happen. */
+/** An admin operation has failed. The message says why, and whether the change may still happen. */
 export class AdminError extends Error {
   override readonly name = 'AdminError';
   /** The code of the last error reply (docs/protocol.md); 0 when there was none. */
@@ -36,28 +35,25 @@ export type Members = {
   readonly outgoing: readonly string[];
   readonly learners: readonly string[];
   readonly leader: string | null;
-  /** The log index of the entry that made these the members. */
+  /** The log index of the entry that set this membership. */
   readonly index: number;
   /** The last log index that each member is known to have. */
   readonly match: { readonly [node: string]: number };
-  /** Members that have lost log entries, and do not count until they have them again. */
+  /** Members that have lost log entries. They do not count towards a quorum until they have caught up. */
   readonly recovering?: readonly string[];
-  /** Members to which the asked node has no connection. Only `actorum serve` knows that. */
+  /** Members to which the queried node has no connection. Only `actorum serve` reports this. */
   readonly unreachable?: readonly string[];
-  /**
-   * True if the leader has reported this, and a majority has confirmed that it leads. Otherwise it is the view of one
-   * node.
-   */
+  /** True if this comes from a leader that a majority has confirmed. False if it is one node's local view. */
   readonly isConfirmed: boolean;
 };
 
-/** The codes of permanent errors: the node does not support the request, or does not exist. */
+/** The error codes that a retry cannot fix: not supported (10), and aborted (14). */
 const NEVER: readonly unknown[] = [10, 14];
 
 /**
- * Fetches the members from the leader, through these nodes, one after the other until one answers.
+ * Fetches the membership from the leader. It tries the given nodes in order until one answers.
  * @param nodes the nodes to ask; null for any node
- * @param local also accepts the view of the asked node, which no leader has confirmed
+ * @param local true to accept the queried node's local view, which no leader has confirmed
  * @returns the members, or the text of the last error
  * @throws AdminError when the error is permanent
  */
@@ -89,9 +85,9 @@ function membersIn(reply: Body, isConfirmed: boolean): Members {
 }
 
 /**
- * Complete changes of the members and of the leader. A change consists of short requests, and each of them may be
- * lost or refused for the moment. So these functions repeat: they fetch the members, compare them with the wanted
- * ones, and request the next step. A change that another operator has made also counts.
+ * Membership changes and leadership transfers. A change takes several requests, and each may be lost or temporarily
+ * refused. So these functions reconcile in a loop: fetch the members, compare them with the target, and request the
+ * next step. They also finish if another operator makes the same change.
  */
 
 export type ChangeOptions = {
@@ -101,7 +97,7 @@ export type ChangeOptions = {
   readonly deadlineMs?: number;
   /** The pause between two attempts, in milliseconds. */
   readonly pollMs?: number;
-  /** Called with the progress in one line, often with the same line again. */
+  /** Receives a line of progress after each attempt. The same line may repeat. */
   readonly tell?: (text: string) => void;
   /** Cancels the wait at once. */
   readonly signal?: AbortSignal;
@@ -167,7 +163,7 @@ export async function transferLeadership(
 const LEARNERS_STAY = '; the new nodes may already be learners: repeat the command, or remove them';
 
 /**
- * Returns a function that waits before the next attempt.
+ * Returns a function that waits before the next attempt, and throws after the deadline or a cancellation.
  * @param left what an incomplete change may leave behind, for the error text
  */
 function attempts(
@@ -180,7 +176,7 @@ function attempts(
     if (signal?.aborted)
       throw new AdminError(TIMEOUT, 'cancelled before the change was complete; it may still happen');
     if (transport.nowMs() + pollMs > endMs) {
-      // The text is about the last attempt. Earlier ones may have happened.
+      // Drop "did not happen" from the last error, because an earlier attempt may have been applied.
       const why = problem === null ? '' : ` (${problem.replace(/; the operation did not happen$/, '')})`;
       throw new AdminError(
         TIMEOUT,
@@ -192,8 +188,8 @@ function attempts(
 }
 
 /**
- * Fetches the members. If this change has removed the asked node, no leader confirms its answer. Then its own view
- * counts.
+ * Fetches the members. A node that this change has removed can no longer reach the leader, so its local view is
+ * accepted if it shows the completed removal.
  */
 async function readMembers(
   transport: Transport,
