@@ -655,7 +655,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'conflict store: removed tombstones return from the disk',
     file: 'src/replica/gossip/leaderless-replica.ts',
-    search: 'this.journal?.note(idOf(item), null);',
+    search: 'this.journal?.note(buildItemId(item), null);',
     replace: '',
     test: 'test/replica/gossip/durable-store.property.test.ts',
     title: 'a removed tombstone does not return, and a single node continues with higher event numbers',

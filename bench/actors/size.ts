@@ -5,7 +5,7 @@ import { createWriteStream, existsSync, mkdirSync, readFileSync, rmSync, statSyn
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { monotonicMs, sleep, wallMs } from '../../src/host/clock.ts';
-import { backupText } from '../../src/server/backup-file.ts';
+import { formatBackup } from '../../src/server/backup-file.ts';
 import { formatNumber } from '../../src/util/format.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';
 import { Connection } from '../peers/sockets.ts';
@@ -79,7 +79,7 @@ export async function measureSize(
       await ship(url, 0, 1, what);
       const lines = (await (await fetch(`${url}/backup`)).text()).split('\n');
       await pipeline(
-        backupText({ cluster: '', index: 100, time: wallMs() }, copiesOf(lines, copies)),
+        formatBackup({ cluster: '', index: 100, time: wallMs() }, copiesOf(lines, copies)),
         createWriteStream(file),
       );
     }

@@ -4,8 +4,8 @@ import {
   type Change,
   type ChangeOptions,
   changeMembers,
-  everyone,
   fetchMembers,
+  listMembers,
   type Members,
   type Transport,
   transferLeadership,
@@ -199,7 +199,7 @@ async function carryOut(options: AdminOptions, transport: Transport): Promise<Me
 async function refuseNonMembers(transport: Transport, names: readonly string[]): Promise<void> {
   const members = await fetchMembers(transport);
   if (typeof members === 'string') return;
-  const all = everyone(members);
+  const all = listMembers(members);
   const unknown = names.find((name) => !all.includes(name));
   if (unknown === undefined) return;
   throw new AdminError(14, `${unknown} is not a member; the members are ${all.join(', ')}`);
@@ -239,8 +239,8 @@ function asJson({ isConfirmed, ...members }: Members): object {
 
 function table(members: Members): string {
   const { leader, index, match, voters, outgoing, learners, recovering = [], isConfirmed } = members;
-  const width = Math.max(4, ...everyone(members).map((name) => name.length));
-  const rows = everyone(members).map((name) => {
+  const width = Math.max(4, ...listMembers(members).map((name) => name.length));
+  const rows = listMembers(members).map((name) => {
     const isVoter = voters.includes(name);
     const role = learners.includes(name) ? 'learner' : isVoter ? 'voter' : 'leaving';
     const note =

@@ -4,7 +4,7 @@ import { isQuorum, membershipOf } from '../../machines/raft/membership.ts';
 import type { Membership } from '../../machines/raft/types.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { directoryStorage, isStorageError } from '../maelstrom/open-disk.ts';
-import { identityOf, withRandomPart } from '../replica/cluster-identity.ts';
+import { hashMembers, withRandomPart } from '../replica/cluster-identity.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { inWords, UsageError } from '../util/usage.ts';
@@ -151,7 +151,7 @@ async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise
         type: 'persist',
         hardState: { term, votedFor: name },
         log: { from: superblock.last + 1, entries: [entry] },
-        cluster: withRandomPart(identityOf(superblock.identity.cluster), 1 + freshSeed()),
+        cluster: withRandomPart(hashMembers(superblock.identity.cluster), 1 + freshSeed()),
       });
       const failure = await new Promise<{ readonly text: string } | null>((done) => disk.sync(done));
       if (failure !== null) throw new Error(failure.text);

@@ -64,7 +64,7 @@ export class ClusterIdentity {
 }
 
 /** Hashes the initial members' names to a cluster id: 8 hexadecimal digits, without the random suffix. */
-export function identityOf(members: readonly string[]): string {
+export function hashMembers(members: readonly string[]): string {
   return hash(0, JSON.stringify(members.toSorted())).toString(16).padStart(8, '0');
 }
 

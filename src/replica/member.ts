@@ -1,7 +1,7 @@
 import type { ClientRequest, NodeMessage } from '../../machines/maelstrom/events.ts';
 import { emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
-import { ClusterIdentity, identityOf } from './cluster-identity.ts';
+import { ClusterIdentity, hashMembers } from './cluster-identity.ts';
 import { ConflictStoreReplica } from './gossip/conflict-store-replica.ts';
 import { HandlerReplica } from './gossip/handler-replica.ts';
 import type { LeaderlessReplica } from './gossip/leaderless-replica.ts';
@@ -34,7 +34,7 @@ export class Member implements NodeCore {
   ) {
     const { joins, store } = options;
     const identity = new ClusterIdentity(
-      restored.raft?.cluster ?? (joins === true ? null : identityOf(ids)),
+      restored.raft?.cluster ?? (joins === true ? null : hashMembers(ids)),
       (cluster) => disk.write({ type: 'persist', hardState: null, log: null, cluster }),
     );
     const wire: Ports['wire'] = {

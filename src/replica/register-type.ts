@@ -32,7 +32,7 @@ export type RegisterStore = {
  * `ReplicatedState` does the rest for all kinds: the order of entries, repeated requests and checkpoints.
  */
 export type RegisterType<Op extends { readonly type: string } = LoggedOperation | UnloggedOperation> = {
-  /** The types of the operations that it performs. */
+  /** The operation types that `perform` handles. */
   readonly operations: readonly Op['type'][];
   /** @param index the index of the operation's entry; for a read, the last index that was applied */
   perform(op: Op, index: number): Outcome;

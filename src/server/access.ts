@@ -29,14 +29,14 @@ export type AccessOptions = {
 
 const RANKS: { readonly [rights in Rights]: number } = { read: 0, write: 1, admin: 2 };
 
-function bearerIn({ headers }: IncomingMessage): string | undefined {
+function readBearerToken({ headers }: IncomingMessage): string | undefined {
   return /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1];
 }
 
 /** The rights of the request's bearer token; null if the token is missing or is not in the token file. */
-export function rightsOf({ tokens }: AccessOptions, request: IncomingMessage): Rights | null {
+export function findRights({ tokens }: AccessOptions, request: IncomingMessage): Rights | null {
   if (tokens === null) return null;
-  const given = bearerIn(request);
+  const given = readBearerToken(request);
   let rights: Rights | null = null;
   // Compare with every token, so that the response time does not reveal which one matched.
   for (const token of tokens) if (isToken(given, token.text)) rights = token.rights;
@@ -54,10 +54,10 @@ export function checkToken(
   isOptional = false,
 ): void {
   if (access.tokens === null) return;
-  const rights = rightsOf(access, raw);
+  const rights = findRights(access, raw);
   if (rights === null) {
     if (isOptional) return;
-    const text = bearerIn(raw) === undefined ? 'a token is missing' : 'the token is unknown';
+    const text = readBearerToken(raw) === undefined ? 'a token is missing' : 'the token is unknown';
     throw new HttpError(
       401,
       ERROR.abort,
@@ -84,9 +84,9 @@ const PREFLIGHT_SECONDS = 7200;
  * names that an attacker cannot own are accepted. If every request needs a token, any name is accepted, because the
  * attacker's page has no token.
  */
-export function originCheck({
+export function createOriginCheck({
   hosts,
-  host: place,
+  host: listenHost,
   certificate,
   tokens,
   origins,
@@ -97,7 +97,7 @@ export function originCheck({
   const isOwn = (name: string) =>
     (tokens !== null && !hasHook()) ||
     own.has(name) ||
-    name === place ||
+    name === listenHost ||
     !name.includes('.') ||
     isIP(name) !== 0 ||
     name.endsWith('.localhost') ||
@@ -107,7 +107,7 @@ export function originCheck({
   return ({ headers, method }, reply) => {
     const { host = '', origin } = headers;
     if (origin === undefined && host === accepted) return false;
-    const name = nameOf(host);
+    const name = stripPort(host);
     if (!name.startsWith('[') && !isOwn(name)) {
       const text = `this node is not called ${JSON.stringify(name)}; use its IP address, or start it with --allow-host ${name} (allowHost)`;
       throw new HttpError(403, ERROR.abort, text);
@@ -116,7 +116,7 @@ export function originCheck({
     if (origin === undefined) return false;
     const page = origin.replace(/^https?:\/\//, '').toLowerCase();
     const isListed = origins.includes(origin);
-    if (!isListed && (page === host.toLowerCase() || (own.has(nameOf(page)) && !origins.includes('*'))))
+    if (!isListed && (page === host.toLowerCase() || (own.has(stripPort(page)) && !origins.includes('*'))))
       return false;
     if (!isListed && !origins.includes('*')) {
       const text = `requests from pages of other sites are refused; start the node with --allow-origin ${origin.slice(0, 200)} (allowOrigin) to allow this one`;
@@ -129,7 +129,7 @@ export function originCheck({
     raw.appendHeader('vary', 'Origin');
     if (isListed) raw.setHeader('access-control-allow-credentials', 'true');
     // Prevent cross-site request forgery: a form on any site can make the browser send its cookies.
-    else if (headers.cookie !== undefined && !own.has(nameOf(page)))
+    else if (headers.cookie !== undefined && !own.has(stripPort(page)))
       throw new HttpError(
         403,
         ERROR.abort,
@@ -146,7 +146,7 @@ export function originCheck({
   };
 }
 
-function nameOf(host: string): string {
+function stripPort(host: string): string {
   return host.replace(/:\d*$/, '').toLowerCase();
 }
 

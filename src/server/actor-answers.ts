@@ -9,7 +9,7 @@ import { plainText, revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import { hookFailed, type Limited } from './authorization.ts';
 
-/** Formats actor snapshots for clients. Every snapshot passes through `shownTo` before it leaves a node. */
+/** Formats actor snapshots for clients. Every snapshot passes through `formatSnapshot` before it leaves a node. */
 
 export type Audience = {
   /** The actor's machine if the client accepts `RICH_JSON`, which adds types, tags and meta; null for plain JSON. */
@@ -23,16 +23,16 @@ export type Audience = {
  * @param view the JSON of the actor alone. Needed if its fields do not directly follow `index` in `text`
  * @param hasTakes whether `text` already has the field `takes`, the event types that the actor accepts
  */
-export function shownTo(
+export function formatSnapshot(
   { machine, limited }: Audience,
   text: string,
   view?: string,
   hasTakes = false,
 ): string {
-  const shown = limited === null ? text : limitedText(text, limited);
+  const shown = limited === null ? text : limitSnapshot(text, limited);
   if (machine === null) return withoutTypes(shown);
   const { value, status } = headOf(view ?? `{${text.slice(text.indexOf(',') + 1)}`);
-  const state = stateOf(machine, value);
+  const state = describeState(machine, value);
   return `${shown.slice(0, -1)}${state.fields}${hasTakes || status !== 'active' ? '' : state.takes}}`;
 }
 
@@ -42,8 +42,11 @@ type State = { readonly tags: readonly string[]; readonly fields: string; readon
 const MAX_STATES = 1000;
 const statesByMachine = new WeakMap<AnyStateMachine, Map<string, State>>();
 
-/** The tags of a state value, and the JSON fields that give a client `hasTag`, `getMeta` and `can` without the machine. */
-export function stateOf(machine: AnyStateMachine, value: Json): State {
+/**
+ * Returns the tags of a state value, and its `tags`, `meta` and `takes` as JSON fields. With these, a client can answer
+ * `hasTag`, `getMeta` and `can` without having the machine.
+ */
+export function describeState(machine: AnyStateMachine, value: Json): State {
   const key = JSON.stringify(value);
   const states = statesByMachine.get(machine) ?? new Map<string, State>();
   const known = states.get(key);
@@ -65,14 +68,14 @@ export function stateOf(machine: AnyStateMachine, value: Json): State {
 }
 
 /** The snapshot fields that cannot reveal the context. A client with limited access sees only these by default. */
-const HARMLESS = ['index', 'time', 'cause', 'value', 'status', 'takes', 'version', 'since'];
+const PUBLIC_FIELDS = ['index', 'time', 'cause', 'value', 'status', 'takes', 'version', 'since'];
 const HIDDEN_ERROR = 'the actor has failed';
 
-function limitedText(text: string, { context: select, show = [] }: Limited): string {
+function limitSnapshot(text: string, { context: select, show = [] }: Limited): string {
   const all = revive(JSON.parse(text));
   const hasDetails = show.includes('details');
-  const shown = hasDetails ? { ...all } : Object.fromEntries(HARMLESS.map((name) => [name, all[name]]));
-  const eventOf = (event: { readonly type: string }, isWhole: boolean) =>
+  const shown = hasDetails ? { ...all } : Object.fromEntries(PUBLIC_FIELDS.map((name) => [name, all[name]]));
+  const limitEvent = (event: { readonly type: string }, isWhole: boolean) =>
     isWhole ? event : { type: event.type };
   try {
     shown.context = all.context === null ? null : (select(all.context) ?? {});
@@ -90,7 +93,7 @@ function limitedText(text: string, { context: select, show = [] }: Limited): str
   }
   // Encode each event separately, so that it gets its own `$types`, which `withoutTypes` can remove.
   const eventText = (event: { readonly type: string }, isWhole: boolean) =>
-    richText(eventOf(revive(event), isWhole));
+    richText(limitEvent(revive(event), isWhole));
   const events = [
     all.event && `,"event":${eventText(all.event, show.includes('events'))}`,
     all.emitted &&
@@ -100,7 +103,7 @@ function limitedText(text: string, { context: select, show = [] }: Limited): str
 }
 
 /** Hides the text of a 409 error from a client with limited access, because it may quote an error of the machine. */
-export function limitedRefusal(error: HttpError, title: string, limited: Limited | null): HttpError {
+export function limitRefusal(error: HttpError, title: string, limited: Limited | null): HttpError {
   if (limited === null || limited.show?.includes('details') || error.status !== 409) return error;
   return new HttpError(409, error.code, `${title} refuses this request`, error.headers, error.details);
 }

@@ -15,9 +15,9 @@ import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts'
 import { type Schemas, type Validated, validate, validateEvent } from '../actors/schemas.ts';
 import { revive } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
-import { type Audience, limitedRefusal, shownTo } from './actor-answers.ts';
+import { type Audience, formatSnapshot, limitRefusal } from './actor-answers.ts';
 import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question } from './authorization.ts';
-import { checkKey, ownedBy } from './headers.ts';
+import { checkKey, scopeNumberedKey } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './route-helpers.ts';
 
 /** Validates, authorizes and runs changes and reads of one actor, for HTTP requests and for `startNode` alike. */
@@ -55,17 +55,17 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
  */
 export async function callActor(caller: Caller, given: ActorCall): Promise<{ index: number; body: string }> {
   const { actors, ask } = caller;
-  const type = actors.types.get(given.actor) ?? (await unknownType(caller, given.actor));
+  const type = actors.types.get(given.actor) ?? (await throwUnknownType(caller, given.actor));
   if (typeof given.id !== 'string') throw malformed(`the id is ${typeof given.id}; it must be a string`);
   checkKey(given.id, 'id');
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
   let call = type.schemas === null ? given : await validateCall(actors, type.schemas, given);
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
-  const text = field in call ? encoded(actors, call[field as keyof ActorCall], field) : null;
-  let limited = ask === null ? null : (await ask(questionOf(call))).limited;
+  const text = field in call ? encodeField(actors, call[field as keyof ActorCall], field) : null;
+  let limited = ask === null ? null : (await ask(buildQuestion(call))).limited;
   if (ask !== null && call.once !== undefined) {
-    const key = ownedBy(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
+    const key = scopeNumberedKey(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
     call = { ...call, once: encodeIdempotencyKey(key) };
   }
   if (call.type === 'send' && type.schemas?.input !== undefined && !type.isExplicit)
@@ -82,17 +82,20 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
     actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
   );
   if (index === null || outcome.type === 'error')
-    throw limitedRefusal(failure(outcome), `${call.actor} ${call.id}`, limited);
+    throw limitRefusal(failure(outcome), `${call.actor} ${call.id}`, limited);
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   let { view } = outcome;
   if (outcome.isPresent && ask !== null && view !== DELETED_VIEW) {
     // A retry may return the actor's current state, which may belong to another user by now. So authorize it again.
-    const grant = await grantFor(caller, { action: 'read', type: call.actor, id: call.id }, view);
+    const grant = await authorizeSnapshot(caller, { action: 'read', type: call.actor, id: call.id }, view);
     if (grant === null) view = viewText(null, 'active', 'null');
     else limited = grant.limited ?? limited;
   }
   const answer = answerText(index, view, 'emitted', outcome.emitted);
-  return { index, body: shownTo({ machine: caller.isRich ? type.machine : null, limited }, answer, view) };
+  return {
+    index,
+    body: formatSnapshot({ machine: caller.isRich ? type.machine : null, limited }, answer, view),
+  };
 }
 
 /**
@@ -100,7 +103,11 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
  * @param text JSON with the fields `value`, `status` and `context`
  * @returns null if the hook denies access
  */
-export async function grantFor({ ask }: Caller, question: Question, text: string): Promise<Grant | null> {
+export async function authorizeSnapshot(
+  { ask }: Caller,
+  question: Question,
+  text: string,
+): Promise<Grant | null> {
   const { value, status, context } = revive(JSON.parse(text));
   try {
     return await (ask as Ask)(question, { value, status, context });
@@ -110,7 +117,7 @@ export async function grantFor({ ask }: Caller, question: Question, text: string
   }
 }
 
-function questionOf(call: ActorCall): Question {
+function buildQuestion(call: ActorCall): Question {
   const { actor: type, id } = call;
   if (call.type === 'send') return { action: 'send', type, id, event: call.event as AnyEventObject };
   if (call.type === 'create')
@@ -126,7 +133,7 @@ export async function admit(
   caller: Caller,
   question: Question & { readonly type: string },
 ): Promise<{ readonly type: ActorType; readonly audience: Audience; readonly dependsOnActor: boolean }> {
-  const type = caller.actors.types.get(question.type) ?? (await unknownType(caller, question.type));
+  const type = caller.actors.types.get(question.type) ?? (await throwUnknownType(caller, question.type));
   if ('id' in question) checkKey(question.id, 'id');
   const { limited = null, dependsOnActor = false } = caller.ask === null ? {} : await caller.ask(question);
   return { type, audience: { machine: caller.isRich ? type.machine : null, limited }, dependsOnActor };
@@ -136,7 +143,7 @@ export async function admit(
  * Throws the error for an actor type that this node does not run.
  * @throws HttpError 503 if another worker has the type. Otherwise 404, which lists the types if the caller may see them
  */
-async function unknownType({ actors, ask }: Caller, type: string): Promise<never> {
+async function throwUnknownType({ actors, ask }: Caller, type: string): Promise<never> {
   if (await actors.hasElsewhere?.(type))
     throw unavailable(
       `this worker has no actor type ${JSON.stringify(type)}, but another one has; ask that one`,
@@ -170,12 +177,17 @@ export async function readActor(
     ? await (caller.ask as Ask)({ action: 'read', type, id }, revive(JSON.parse(view)))
     : audience;
   const fields = JSON.stringify(takes) + (details === undefined ? '' : `,${details}`);
-  const text = shownTo({ ...audience, limited }, answerText(written, view, 'takes', fields), view, true);
+  const text = formatSnapshot(
+    { ...audience, limited },
+    answerText(written, view, 'takes', fields),
+    view,
+    true,
+  );
   return { text, written, index };
 }
 
 /** Reads the current state of an actor for the hook's `snapshot()`. */
-export async function snapshotOf(
+export async function readSnapshot(
   actors: ActorService,
   type: string,
   id: string,
@@ -202,14 +214,14 @@ async function validateCall(
   if (call.type === 'create' && input !== undefined)
     return {
       ...call,
-      input: accepted(await validate(input, 'input' in call ? call.input : { id: call.id }), 'input'),
+      input: requireValid(await validate(input, 'input' in call ? call.input : { id: call.id }), 'input'),
     };
   if (call.type !== 'send' || events === undefined) return call;
   const given = call.event as AnyEventObject;
   const result = await validateEvent(events, given);
   if (result.issues !== undefined && actors.deploy?.awaitsEvent(call.actor, given.type, 'machine'))
     throw unavailable(buildUnknownEventError(call.actor, given.type).text);
-  const event = accepted(result, 'event');
+  const event = requireValid(result, 'event');
   checkEvent(event);
   return { ...call, event };
 }
@@ -222,10 +234,10 @@ async function checkImplicitInput(
 ): Promise<void> {
   const result = await validate(schema, { id });
   if (result.issues !== undefined && (await readOrFail(actors, actor, id, null)).view === null)
-    accepted(result, 'input', `${actor} ${id} does not exist; create it with PUT and an input, because `);
+    requireValid(result, 'input', `${actor} ${id} does not exist; create it with PUT and an input, because `);
 }
 
-function accepted(result: Validated, name: string, before = ''): unknown {
+function requireValid(result: Validated, name: string, before = ''): unknown {
   if (result.issues === undefined) return result.value;
   const issues = result.issues.slice(0, MAX_ISSUES);
   const text = issues.map(({ path, message }) => `${[name, ...path].join('.')}: ${message}`).join('; ');
@@ -260,7 +272,7 @@ export function checkState(state: unknown): void {
   if ('context' in state && !isFields(state.context)) throw malformed('context must be an object');
 }
 
-function encoded(actors: ActorService, value: unknown, field: string): string {
+function encodeField(actors: ActorService, value: unknown, field: string): string {
   let text: string;
   try {
     text = actors.types.codec.encode(value, (path) => field + path);

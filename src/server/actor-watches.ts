@@ -8,9 +8,9 @@ import { isActiveIn } from '../actors/migration.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { isCount, isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
-import { shownTo, stateOf } from './actor-answers.ts';
-import { admit, type Caller, checkStatus, grantFor, readActor } from './actor-calls.ts';
-import { checkKey, etag, indexIn, jsonIn } from './headers.ts';
+import { describeState, formatSnapshot } from './actor-answers.ts';
+import { admit, authorizeSnapshot, type Caller, checkStatus, readActor } from './actor-calls.ts';
+import { checkKey, etag, parseIndex, parseJsonBody } from './headers.ts';
 import type { RouteContext } from './route-context.ts';
 import { beginEvents } from './route-helpers.ts';
 
@@ -51,7 +51,7 @@ export async function prepareActor(
       };
       const show = (at: number, data: string, to = audience) => {
         try {
-          return !hasFailed && sink.change(at, shownTo(to, data));
+          return !hasFailed && sink.change(at, formatSnapshot(to, data));
         } catch (error) {
           return fail(error);
         }
@@ -66,8 +66,8 @@ export async function prepareActor(
       };
       /** Authorizes one snapshot. The stream pauses until the hook has decided. */
       const decide = async (at: number, data: string) => {
-        const isDeleted = headIn(data).value === null;
-        const grant = isDeleted ? audience : await grantFor(caller, question, data);
+        const isDeleted = parseHead(data).value === null;
+        const grant = isDeleted ? audience : await authorizeSnapshot(caller, question, data);
         if (grant === null) await recheck();
         isDeciding = false;
         if (grant === null || show(at, data, { ...audience, limited: grant.limited })) resume();
@@ -97,7 +97,7 @@ export async function prepareActor(
 }
 
 /** Reads the state value and the status from the JSON of a snapshot whose first field is `index`. */
-function headIn(text: string): ReturnType<typeof headOf> {
+function parseHead(text: string): ReturnType<typeof headOf> {
   return headOf(`{${text.slice(text.indexOf(',') + 1)}`);
 }
 
@@ -116,14 +116,14 @@ export async function watchMany(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
-  const failureOf = (error: unknown) => routes.failureOf(error, request, reply);
+  const toHttpError = (error: unknown) => routes.toHttpError(error, request, reply);
   const streams = await Promise.all(
-    watchedIn(request).map(({ type, id, since }) =>
+    parseWatchedActors(request).map(({ type, id, since }) =>
       prepareActor(caller, type, id, since ?? null).catch((error) => {
         // Overload or an outage fails the whole request, so that the client tries another node. Other errors fail one
         // actor.
         if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
-        return failureOf(error);
+        return toHttpError(error);
       }),
     ),
   );
@@ -184,7 +184,7 @@ export async function watchMany(
         else onDrain = listener;
       },
       fail(error) {
-        refuse(actor, failureOf(error));
+        refuse(actor, toHttpError(error));
         blocked.delete(resume);
         closers.get(actor)?.();
         closers.delete(actor);
@@ -198,8 +198,10 @@ export async function watchMany(
   return reply;
 }
 
-function watchedIn(request: FastifyRequest): readonly { type: string; id: string; since?: number }[] {
-  const body = jsonIn(request);
+function parseWatchedActors(
+  request: FastifyRequest,
+): readonly { type: string; id: string; since?: number }[] {
+  const body = parseJsonBody(request);
   const actors = isFields(body) ? body.actors : null;
   if (!Array.isArray(actors) || actors.length === 0 || actors.length > MAX_WATCHED)
     throw malformed(
@@ -216,7 +218,7 @@ function watchedIn(request: FastifyRequest): readonly { type: string; id: string
 }
 
 const DEFAULT_WAIT_MS = 30_000;
-const LONGEST_WAIT_MS = 300_000;
+const MAX_WAIT_MS = 300_000;
 
 export type WaitQuery = { readonly [name in 'state' | 'tag' | 'status' | 'wait' | 'since']?: string };
 
@@ -233,15 +235,15 @@ export async function waitFor(
   reply: FastifyReply,
 ): Promise<string> {
   const waitMs = query.wait === undefined ? DEFAULT_WAIT_MS : durationOf(query.wait);
-  if (waitMs === null || waitMs > LONGEST_WAIT_MS)
+  if (waitMs === null || waitMs > MAX_WAIT_MS)
     throw malformed(`wait is ${JSON.stringify(query.wait)}; it takes ${DURATIONS}, up to 5 minutes`);
-  const since = indexIn(query.since, 'since');
+  const since = parseIndex(query.since, 'since');
   const present = await readActor(caller, type, checkKey(id, 'id'), null);
-  const isMet = conditionOf(caller.actors.types.get(type) as ActorType, query);
+  const isMet = compileCondition(caller.actors.types.get(type) as ActorType, query);
   let last: ReturnType<typeof headOf> | null = null;
   /** Returns true, and sets the response headers, if this snapshot meets the condition. */
   const take = (index: number, text: string): boolean => {
-    last = headIn(text);
+    last = parseHead(text);
     if (isMet(last)) {
       reply
         .header('actorum-index', index)
@@ -291,7 +293,7 @@ export async function waitFor(
 }
 
 /** @throws HttpError 400 if the machine has no such state or tag, because the wait could never succeed */
-function conditionOf(
+function compileCondition(
   { name, machine }: ActorType,
   query: WaitQuery,
 ): (head: ReturnType<typeof headOf>) => boolean {
@@ -316,5 +318,5 @@ function conditionOf(
   return (head) =>
     head.status === (status ?? head.status) &&
     (state === undefined || (head.value !== null && isActiveIn(head.value, state.split('.')))) &&
-    (tag === undefined || stateOf(machine, head.value).tags.includes(tag));
+    (tag === undefined || describeState(machine, head.value).tags.includes(tag));
 }

@@ -97,7 +97,7 @@ const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
  * Binds the hook to one client's request.
  * @param read reads the current state of an actor
  */
-export function askerOf(
+export function bindHook(
   hook: Authorize,
   client: Pick<AccessRequest, 'request' | 'token'>,
   read: (type: string, id: string) => Promise<AuthorizedSnapshot | undefined>,

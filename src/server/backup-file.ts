@@ -14,7 +14,7 @@ const FORMAT = { format: 'actorum-backup', version: 2 } as const;
  * Yields the text of a backup in chunks.
  * @param pages the records, each as JSON
  */
-export async function* backupText(
+export async function* formatBackup(
   header: { readonly cluster: string; readonly index: number; readonly time: number },
   pages: BackupPages,
 ): AsyncGenerator<string, void> {

@@ -7,7 +7,7 @@ import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isRestoreOperation } from '../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../protocol/values.ts';
-import { backupText } from './backup-file.ts';
+import { formatBackup } from './backup-file.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 import { failure } from './route-helpers.ts';
 
@@ -27,7 +27,7 @@ const INDEX_GAP = 2 ** 32;
 export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
   const { authorize } = routes;
   const open = { admin: 0, other: 0 };
-  const kindOf = (request: FastifyRequest) => {
+  const classifyClient = (request: FastifyRequest) => {
     try {
       authorize(request, 'admin');
       return 'admin';
@@ -39,14 +39,14 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
 
   addResource(routes, '/backup', {
     GET: async (request, reply) => {
-      const kind = kindOf(request);
+      const kind = classifyClient(request);
       if (open[kind] >= MAX_BACKUPS)
         throw unavailable(`${MAX_BACKUPS} backups are under way at this node`, 429);
       open[kind] += 1;
       const sent = store.backup(async (header, pages) => {
         async function* pieces() {
           if (request.method === 'HEAD') return;
-          for await (const piece of backupText({ ...header, time: wallMs() }, pages)) {
+          for await (const piece of formatBackup({ ...header, time: wallMs() }, pages)) {
             yield piece;
             await yieldToEventLoop();
           }
@@ -78,7 +78,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
     {
       POST: async ({ body }) => {
         const text = typeof body === 'string' ? body : '';
-        const { outcome, index } = await store.restore(restoreIn(text), text.length);
+        const { outcome, index } = await store.restore(parseRestore(text), text.length);
         if (outcome.type === 'error') throw failure(outcome);
         return { index };
       },
@@ -94,15 +94,15 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
  * backup's index, it adds at least `INDEX_GAP` to that index. `join_cluster` in stores/postgres/schema.ts has the same
  * rule.
  */
-function indexAfter(used: number): number {
+function chooseRestoreIndex(used: number): number {
   const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);
   return clock > used ? clock : used + INDEX_GAP + (clock % INDEX_GAP);
 }
 
-function restoreIn(text: string): RestoreOperation {
+function parseRestore(text: string): RestoreOperation {
   const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
   const { id, action, part, records, parts, index } = isFields(body) ? body : {};
-  const floor = isCount(index) ? indexAfter(index) : null;
+  const floor = isCount(index) ? chooseRestoreIndex(index) : null;
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
   const op = { type: 'restore', id, action, ...fields };
   if (isRestoreOperation(op)) return op;

@@ -73,16 +73,16 @@ class CallReply {
 
 export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
   const POST: Handler = async (request, reply) => {
-    const calls = callsIn(request);
+    const calls = parseCalls(request);
     let mayWrite = false;
     let length = 0;
     let isFull = false;
-    const inTurn = inGroupsOf(ACTOR_READS);
+    const runInGroup = createGroupRunner(ACTOR_READS);
     const carryOut = async (given: unknown): Promise<string> => {
       const answer = new CallReply();
-      let found: ReturnType<typeof routed> | undefined;
+      let found: ReturnType<typeof routeCall> | undefined;
       try {
-        found = routed(routes, request, given);
+        found = routeCall(routes, request, given);
         ports.admit(request);
         if (found.call.method !== 'GET' && !mayWrite) {
           routes.authorizeClient(request, 'write');
@@ -91,16 +91,16 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
         const { handler, call, url } = found;
         const run = () => handler(call, answer as unknown as FastifyReply);
         const result = await (call.method === 'GET' && url !== '/kv/*'
-          ? inTurn(async () => (isFull || reply.raw.destroyed ? tooLong() : run()))
+          ? runInGroup(async () => (isFull || reply.raw.destroyed ? throwTooLong() : run()))
           : run());
         if (result !== answer) answer.body = typeof result === 'string' ? result : JSON.stringify(result);
         if (length + answer.body.length > MAX_LENGTH) {
           isFull = true;
-          tooLong();
+          throwTooLong();
         }
         length += answer.body.length;
       } catch (error) {
-        answer.fail(routes.failureOf(error, request, reply));
+        answer.fail(routes.toHttpError(error, request, reply));
       }
       if (found !== undefined)
         ports.answered(found.call.method, found.url, answer.status, reply.elapsedTime / 1000);
@@ -117,12 +117,12 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
   addClientResource(routes, '/batch', { POST }, { POST: 'read' });
 }
 
-function tooLong(): never {
+function throwTooLong(): never {
   throw new HttpError(504, ERROR.timeout, 'the answers of this batch are too long; repeat this call alone');
 }
 
 /** Returns a function that runs tasks in groups of `size`. Between two groups it yields to the event loop. */
-function inGroupsOf(size: number): (task: () => Promise<unknown>) => Promise<unknown> {
+function createGroupRunner(size: number): (task: () => Promise<unknown>) => Promise<unknown> {
   let before: Promise<void> | null = null;
   const group: Promise<unknown>[] = [];
   return (task) => {
@@ -133,7 +133,7 @@ function inGroupsOf(size: number): (task: () => Promise<unknown>) => Promise<unk
   };
 }
 
-function callsIn({ body }: FastifyRequest): readonly unknown[] {
+function parseCalls({ body }: FastifyRequest): readonly unknown[] {
   const calls = typeof body === 'string' && !nestsTooDeep(body) ? parseJson(body) : null;
   if (Array.isArray(calls) && calls.length <= MAX_CALLS) return calls;
   throw malformed(
@@ -142,7 +142,7 @@ function callsIn({ body }: FastifyRequest): readonly unknown[] {
 }
 
 /** Validates one call of a batch, converts it to a request, and finds its route handler. */
-function routed({ clientRoutes }: RouteContext, batch: FastifyRequest, given: unknown) {
+function routeCall({ clientRoutes }: RouteContext, batch: FastifyRequest, given: unknown) {
   const { method, path, headers = NO_QUERY, body } = isFields(given) ? given : ({} as never);
   const match = typeof path === 'string' && !/[?#]/.test(path) ? PATH.exec(path) : null;
   if (match === null || !METHODS.includes(method) || !isFields(headers))
@@ -165,12 +165,12 @@ function routed({ clientRoutes }: RouteContext, batch: FastifyRequest, given: un
   const handler = clientRoutes.get(url)?.[method as Method];
   if (handler === undefined)
     throw new HttpError(404, ERROR.notSupported, `this node has no ${method} ${url}`);
-  const params = { type: type?.includes('%') ? decoded(type) : type };
+  const params = { type: type?.includes('%') ? decodeType(type) : type };
   const call = { method, url: path, headers: own, body, params, query: NO_QUERY, raw: batch.raw };
   return { url, handler, call: call as unknown as FastifyRequest };
 }
 
-function decoded(type: string): string {
+function decodeType(type: string): string {
   try {
     return decodeURIComponent(type);
   } catch {

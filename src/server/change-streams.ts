@@ -63,7 +63,7 @@ type Options = {
   readonly historyBytes: number;
   readonly keepAliveMs: number;
   /** Formats the data of an event. `key` is null for a client that watches a single key. */
-  readonly dataOf?: (change: RecordedChange, key: string | null) => string;
+  readonly formatData?: (change: RecordedChange, key: string | null) => string;
 };
 
 /** How long a browser waits before it reconnects. */
@@ -117,7 +117,7 @@ export class ChangeStreams {
     });
     // Keep-alives let both sides detect dead connections. If this node has no leader at two keep-alives in a row, it
     // ends its streams, because it may be missing changes that other nodes have.
-    const name = `keep ${options.dataOf === undefined ? 'keys' : 'actors'} alive`;
+    const name = `keep ${options.formatData === undefined ? 'keys' : 'actors'} alive`;
     const leadership = timerOf(options.timers, name, options.keepAliveMs).pipe(
       repeat(),
       map(() => node.status().leader !== null),
@@ -154,13 +154,13 @@ export class ChangeStreams {
       watched,
       index,
       (after) => this.#past(watched, after),
-      this.#options.dataOf ?? dataOfKey,
+      this.#options.formatData ?? formatKeyChange,
     );
     const closed = new Subject<void>();
     response.on('close', () => closed.next());
     this.#size += 1;
     merge(
-      this.#changesOf(watched).pipe(tap((change) => stream.offer(change))),
+      this.#observeChanges(watched).pipe(tap((change) => stream.offer(change))),
       this.#keepAlives.pipe(tap(() => stream.keepAlive())),
       this.#ends.pipe(tap(() => stream.end())),
     )
@@ -188,7 +188,7 @@ export class ChangeStreams {
   }
 
   /** The changes of the watched key. For a prefix these are all changes, and the stream filters them. */
-  #changesOf(watched: Watched): Observable<RecordedChange> {
+  #observeChanges(watched: Watched): Observable<RecordedChange> {
     if (!('key' in watched)) return this.#changes;
     const changes = this.#changesByKey.get(watched.key) ?? new Subject();
     this.#changesByKey.set(watched.key, changes);
@@ -197,7 +197,7 @@ export class ChangeStreams {
 }
 
 /** The event of a changed or deleted key. */
-function dataOfKey({ value }: RecordedChange, key: string | null): string {
+function formatKeyChange({ value }: RecordedChange, key: string | null): string {
   const name = key === null ? '' : `"key":${JSON.stringify(key)},`;
   return `{${name}${value === null ? '"deleted":true' : `"value":${value}`}}`;
 }
@@ -207,7 +207,7 @@ class ChangeStream {
   readonly #history: ChangeHistory;
   readonly #watched: Watched;
   readonly #past: (after: number) => Iterable<RecordedChange> | null;
-  readonly #dataOf: NonNullable<Options['dataOf']>;
+  readonly #formatData: NonNullable<Options['formatData']>;
   /** All watched changes up to this index have been sent to the client. */
   #index: number;
   /** The response buffer is full, so the stream waits for `drain`. */
@@ -221,10 +221,10 @@ class ChangeStream {
     watched: Watched,
     index: number,
     past: (after: number) => Iterable<RecordedChange> | null,
-    dataOf: NonNullable<Options['dataOf']>,
+    formatData: NonNullable<Options['formatData']>,
   ) {
     this.#past = past;
-    this.#dataOf = dataOf;
+    this.#formatData = formatData;
     this.#response = response;
     this.#history = history;
     this.#watched = watched;
@@ -288,7 +288,7 @@ class ChangeStream {
 
   #send(change: RecordedChange): void {
     this.#index = change.index;
-    const data = this.#dataOf(change, 'key' in this.#watched ? null : change.key);
+    const data = this.#formatData(change, 'key' in this.#watched ? null : change.key);
     this.#isBehind = !this.#response.change(change.index, data);
   }
 }

@@ -7,10 +7,10 @@ import { takePage } from '../actors/actor-service.ts';
 import { HttpError, malformed, notSupported, operationFailed } from '../actors/errors.ts';
 import { OVERLOADED } from '../replica/gossip/leaderless-replica.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
-import { jsonIn, keyIn, queryIn, wantsEvents } from './headers.ts';
+import { parseJsonBody, parseKey, parseQuery, wantsEvents } from './headers.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { addClientResource, type Handler, type RouteContext } from './route-context.ts';
-import { ENVELOPE_BYTES, failure, pageOf } from './route-helpers.ts';
+import { ENVELOPE_BYTES, failure, parsePage } from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
 
 /** `/kv` of the conflict store. Each node answers from its own state. */
@@ -41,9 +41,9 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       reply.header('actorum-mode', node.mode);
       checkHeaders(node, request);
       const isList = action === 'kv.list';
-      const { prefix = '' } = queryIn(request, isList ? QUERIES.conflictKeys : []);
-      const key = isList ? prefix : keyIn(request, PREFIX);
-      await routes.askerOf(request)?.({ action, key });
+      const { prefix = '' } = parseQuery(request, isList ? QUERIES.conflictKeys : []);
+      const key = isList ? prefix : parseKey(request, PREFIX);
+      await routes.bindHook(request)?.({ action, key });
       return handle(node, key, request, reply);
     };
   addClientResource(routes, `${PREFIX}*`, {
@@ -80,7 +80,7 @@ async function readKey(node: ConflictNode, key: string, _request: FastifyRequest
 }
 
 function writeKey(node: ConflictNode, key: string, request: FastifyRequest) {
-  const value = jsonIn(request);
+  const value = parseJsonBody(request);
   const bytes = Buffer.byteLength(request.body as string) + ENVELOPE_BYTES;
   return change(node, { type: 'kv_write', key, value, context: parseContext(node, key, request) }, bytes);
 }
@@ -94,7 +94,7 @@ async function deleteKey(node: ConflictNode, key: string, request: FastifyReques
 }
 
 function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
-  const { limit, after } = pageOf(request);
+  const { limit, after } = parsePage(request);
   function* all() {
     for (const key of node.listKeys(prefix, after, limit + 1)) {
       const entry = node.mode === 'lww' ? node.entry(key) : null;

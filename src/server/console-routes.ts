@@ -25,7 +25,7 @@ export function addConsoleRoutes(routes: RouteContext): void {
       items: types.all.map((type) => ({
         type: type.name,
         version: type.version || null,
-        hash: chartOf(type).hash,
+        hash: serializeChart(type).hash,
       })),
       files: types.files,
     }),
@@ -34,7 +34,7 @@ export function addConsoleRoutes(routes: RouteContext): void {
     GET: ({ params }, reply) => {
       const { type: name } = params as { readonly type: string };
       const type = types.get(name);
-      if (type !== undefined) return reply.type('application/json').send(chartOf(type).text);
+      if (type !== undefined) return reply.type('application/json').send(serializeChart(type).text);
       const text = `there is no actor type ${JSON.stringify(name)}; /charts lists the types`;
       throw new HttpError(404, ERROR.keyDoesNotExist, text);
     },
@@ -44,12 +44,12 @@ export function addConsoleRoutes(routes: RouteContext): void {
 const charts = new WeakMap<ActorType, { readonly text: string; readonly hash: string }>();
 
 /** Serializes a machine's chart as JSON. It omits the initial context, inputs and `meta`, which may hold secrets. */
-function chartOf(type: ActorType) {
+function serializeChart(type: ActorType) {
   const known = charts.get(type);
   if (known !== undefined) return known;
   const model = { ...modelOf(type), definition: null };
   const text = JSON.stringify(model, (name, value) => (name === 'meta' ? '' : value));
-  const chart = { text, hash: hashOf(text) };
+  const chart = { text, hash: hashContent(text) };
   charts.set(type, chart);
   return chart;
 }
@@ -58,7 +58,7 @@ let page: { readonly zipped: Buffer; readonly etag: string } | undefined;
 
 async function sendPage({ headers }: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   page ??= await readFile(consolePageFile()).then(
-    (zipped) => ({ zipped, etag: `W/"${hashOf(zipped)}"` }),
+    (zipped) => ({ zipped, etag: `W/"${hashContent(zipped)}"` }),
     () => {
       const text = `the console needs ${consolePageFile()}; install actorum as a package, and do not bundle it`;
       throw new HttpError(404, ERROR.notSupported, text);
@@ -78,6 +78,6 @@ async function sendPage({ headers }: FastifyRequest, reply: FastifyReply): Promi
   return reply.send(await promisify(gunzip)(page.zipped));
 }
 
-function hashOf(content: string | Buffer): string {
+function hashContent(content: string | Buffer): string {
   return createHash('sha256').update(content).digest('base64url').slice(0, 16);
 }

@@ -12,7 +12,7 @@ export const KEY_LIMIT_BYTES = 1024;
 const IDEMPOTENCY_KEY_LIMIT = 255;
 
 /** The part of the path between `prefix` and `suffix`, decoded. Slashes in it need no encoding. */
-export function keyIn(request: FastifyRequest, prefix: string, suffix = ''): string {
+export function parseKey(request: FastifyRequest, prefix: string, suffix = ''): string {
   const { url } = request;
   const end = url.indexOf('?');
   if (!url.startsWith(prefix))
@@ -43,7 +43,7 @@ export function checkKey(key: string, name: string): string {
 }
 
 /** Parses the JSON body, and refuses values that would not survive storage unchanged. */
-export function jsonIn({ body }: FastifyRequest): Json {
+export function parseJsonBody({ body }: FastifyRequest): Json {
   if (typeof body !== 'string' || body === '') throw malformed('the body is empty; it must be a JSON value');
   if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
   let value: unknown;
@@ -68,7 +68,7 @@ export function jsonIn({ body }: FastifyRequest): Json {
 /**
  * Returns the query parameters. It refuses those not in `names`, so that a misspelled filter cannot select everything.
  */
-export function queryIn<const Name extends string>(
+export function parseQuery<const Name extends string>(
   { query, url }: FastifyRequest,
   names: readonly Name[],
 ): { readonly [name in Name]?: string } {
@@ -85,7 +85,7 @@ export function queryIn<const Name extends string>(
 }
 
 /** Parses a log index from a header or a query parameter; null if it is absent. */
-export function indexIn(text: unknown, name: string): number | null {
+export function parseIndex(text: unknown, name: string): number | null {
   if (text === undefined || text === '') return null;
   const index = typeof text === 'string' && /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(index)) return index;
@@ -104,7 +104,7 @@ export function parseIdempotencyHeaders({ headers }: FastifyRequest): Idempotenc
   const name = headers['idempotency-key'];
   return name === undefined
     ? null
-    : parseIdempotencyKey(name, indexIn(headers['idempotency-floor'], 'Idempotency-Floor'));
+    : parseIdempotencyKey(name, parseIndex(headers['idempotency-floor'], 'Idempotency-Floor'));
 }
 
 /** @see parseIdempotencyHeaders */
@@ -125,12 +125,12 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
  * Scopes a numbered idempotency key to one actor or key, for a client that the hook restricts. Otherwise one record
  * would cover all targets, and a client that guesses another client's id could disturb its requests.
  */
-export function ownedBy(target: string, key: IdempotencyKey): IdempotencyKey {
+export function scopeNumberedKey(target: string, key: IdempotencyKey): IdempotencyKey {
   return key.number === 0 && key.ackedBelow === 0 ? key : { ...key, clientId: `${target}\n${key.clientId}` };
 }
 
 /** Parses a list of ETags into indexes, or `*`. It accepts `W/`, which a compressing proxy adds to ETags. */
-export function versionsIn(header: string | undefined, name: string): readonly number[] | '*' | null {
+export function parseEtags(header: string | undefined, name: string): readonly number[] | '*' | null {
   if (header === undefined) return null;
   const text = header.trim();
   if (text === '*') return '*';

@@ -13,9 +13,9 @@ import { RICH_JSON } from '../client/values.ts';
 import { monotonicMs, NamedTimers, pause } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
-import { type AccessOptions, checkToken, createRateLimit, originCheck, rightsOf } from './access.ts';
-import { snapshotOf } from './actor-calls.ts';
-import { type Authorize, askerOf } from './authorization.ts';
+import { type AccessOptions, checkToken, createOriginCheck, createRateLimit, findRights } from './access.ts';
+import { readSnapshot } from './actor-calls.ts';
+import { type Authorize, bindHook } from './authorization.ts';
 import { addBatchRoute } from './batch-route.ts';
 import { addConsoleRoutes } from './console-routes.ts';
 import { wantsEvents } from './headers.ts';
@@ -100,10 +100,10 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const timers: Timers & { clearAll(): void } = new NamedTimers();
   const backend = options.backend({ ...limits, timers });
   const metrics = createMetrics(backend.addMetrics);
-  const hookOf = () => options.authorize ?? (backend.actors.types.authorize as Authorize | undefined);
-  const hasHook = () => hookOf() !== undefined;
+  const getHook = () => options.authorize ?? (backend.actors.types.authorize as Authorize | undefined);
+  const hasHook = () => getHook() !== undefined;
   const access: AccessOptions = { tokens, hosts, origins, hasHook, host, certificate: tls?.cert ?? null };
-  const checkOrigin = originCheck(access);
+  const checkOrigin = createOriginCheck(access);
   const isWithinRate = createRateLimit(limits.requestsPerSecond);
   const requestLog = new RequestLog(log);
   const closing = new AbortController();
@@ -117,7 +117,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     if (limits.requestsPerSecond !== Number.POSITIVE_INFINITY && !isWithinRate(request.ip))
       throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
   };
-  const failureOf = failureLogger(requestLog);
+  const toHttpError = createErrorConverter(requestLog);
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(HEADERS);
     if (checkOrigin(request, reply)) return;
@@ -143,7 +143,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     }
     done();
   });
-  app.setErrorHandler((error, request, reply) => send(reply, failureOf(error, request, reply)));
+  app.setErrorHandler((error, request, reply) => send(reply, toHttpError(error, request, reply)));
   app.setNotFoundHandler(({ url, headers }, reply) => {
     if (url === '/' && headers.accept?.includes('text/html')) return reply.redirect('ui/');
     const text = `there is no ${url.slice(0, 100)}; try /ui/, /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
@@ -155,8 +155,8 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     openResponses,
     closing: closing.signal,
     clientRoutes: new Map(),
-    failureOf,
-    ...checksOf(access, hookOf, backend.actors),
+    toHttpError,
+    ...createChecks(access, getHook, backend.actors),
   };
   const all = addRoutes(routes, backend, () => {
     addConsoleRoutes(routes);
@@ -188,31 +188,31 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
 
 /** Closes the server gracefully: open requests finish first. */
 async function drain(app: FastifyInstance, openResponses: OpenResponses, limits: Limits): Promise<void> {
-  await until(async () => (await countConnections(app)) === 0, limits.drainMs);
+  await pollUntil(async () => (await countConnections(app)) === 0, limits.drainMs);
   const closed = app.close();
   // Wait briefly for the first request on connections that have just been accepted.
-  await until(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
+  await pollUntil(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
   // Wait for open requests. After that, only idle connections and clients that do not read are left.
-  await until(() => openResponses.count === 0, limits.requestMs);
+  await pollUntil(() => openResponses.count === 0, limits.requestMs);
   app.server.closeAllConnections();
   await closed;
 }
 
-function checksOf(
+function createChecks(
   access: AccessOptions,
-  hookOf: () => Authorize | undefined,
+  getHook: () => Authorize | undefined,
   actors: ActorService,
-): Pick<RouteContext, 'authorize' | 'authorizeClient' | 'askerOf'> {
+): Pick<RouteContext, 'authorize' | 'authorizeClient' | 'bindHook'> {
   return {
     authorize: (request, rights) => checkToken(access, request, rights),
     authorizeClient: (request, rights) => checkToken(access, request, rights, access.hasHook()),
-    askerOf({ raw: request }) {
-      const hook = hookOf();
+    bindHook({ raw: request }) {
+      const hook = getHook();
       if (hook === undefined) return null;
-      const token = rightsOf(access, request);
+      const token = findRights(access, request);
       return token === 'admin'
         ? null
-        : askerOf(hook, { request, token }, (type, id) => snapshotOf(actors, type, id));
+        : bindHook(hook, { request, token }, (type, id) => readSnapshot(actors, type, id));
     },
   };
 }
@@ -226,18 +226,19 @@ function addRoutes(routes: RouteContext, backend: Backend, add: () => void): Htt
   });
   add();
   addResource(routes, '/openapi.json', {
-    GET: async () => (await import('./openapi.ts')).documentOf(all, routes.actors.types, backend.operations),
+    GET: async () =>
+      (await import('./openapi.ts')).buildDocument(all, routes.actors.types, backend.operations),
   });
   return all;
 }
 
 /** Returns a function that converts any error to an `HttpError`, and logs those with a 5xx status. */
-function failureLogger(requestLog: RequestLog) {
+function createErrorConverter(requestLog: RequestLog) {
   return (error: unknown, request: FastifyRequest, reply: FastifyReply): HttpError => {
     const failure =
       error instanceof HttpError
         ? error
-        : frameworkError(error as FastifyError, request.routeOptions.bodyLimit);
+        : convertFrameworkError(error as FastifyError, request.routeOptions.bodyLimit);
     const reason = failure.status === 500 ? ((error as Error).stack ?? String(error)) : failure.message;
     // Do not log failed health probes. Load balancers repeat them constantly, and leader changes are logged anyway.
     const isProbe = request.url === '/ready' || request.url === '/health';
@@ -316,7 +317,7 @@ function send(reply: FastifyReply, error: HttpError): void {
   reply.code(error.status).headers(error.headers).send(error.body);
 }
 
-function frameworkError({ statusCode = 500, message }: FastifyError, bodyLimit: number): HttpError {
+function convertFrameworkError({ statusCode = 500, message }: FastifyError, bodyLimit: number): HttpError {
   const tooLarge = `the body is too large; the limit is ${bodyLimit} bytes`;
   const text = statusCode === 413 ? tooLarge : message;
   if (statusCode < 500) return new HttpError(statusCode, ERROR.malformedRequest, text);
@@ -346,7 +347,7 @@ function countConnections({ server }: FastifyInstance): Promise<number> {
 }
 
 /** Polls until `holds` returns true, or `timeoutMs` has passed. */
-async function until(holds: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
+async function pollUntil(holds: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
   const endMs = monotonicMs() + timeoutMs;
   while (!(await holds()) && monotonicMs() < endMs) await pause(POLL_MS);
 }

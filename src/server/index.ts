@@ -11,7 +11,7 @@ import { createLogger } from '../host/log.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
 import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-calls.ts';
-import { indexIn, parseIdempotencyKey } from './headers.ts';
+import { parseIdempotencyKey, parseIndex } from './headers.ts';
 import type { HttpServer } from './http.ts';
 import { checkOptions, type NodeOptions } from './options.ts';
 import { serve } from './serving.ts';
@@ -172,12 +172,12 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
     replace: (actor, id, state, given) => call(service, { type: 'replace', actor, id, state }, given),
     delete: (actor, id, given) =>
       call(service, { type: 'remove', actor, id }, given).then(({ index }) => ({ index })),
-    handler: (prefix = '') => mounted(handle, prefix),
+    handler: (prefix = '') => mountHandler(handle, prefix),
     stop: close,
   };
 }
 
-function mounted(handle: HttpServer['handle'], given: string): ReturnType<EmbeddedNode['handler']> {
+function mountHandler(handle: HttpServer['handle'], given: string): ReturnType<EmbeddedNode['handler']> {
   if (typeof given !== 'string' || !/^(?:\/[^?#]*)?$/.test(given))
     throw new TypeError(
       'the prefix must be a path such as "/api"; pass the result of handler() to your server',
@@ -203,7 +203,7 @@ async function call(
         ...(idempotencyKey === undefined
           ? {}
           : { once: encodeIdempotencyKey(parseIdempotencyKey(idempotencyKey)) }),
-        ...(ifIndex === undefined ? {} : { ifIndex: indexIn(String(ifIndex), 'ifIndex') ?? 0 }),
+        ...(ifIndex === undefined ? {} : { ifIndex: parseIndex(String(ifIndex), 'ifIndex') ?? 0 }),
       },
     );
     return new ActorSnapshot(JSON.parse(body));

@@ -20,23 +20,23 @@ import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { ChangeStreams, Watched } from './change-streams.ts';
 import {
   etag,
-  indexIn,
-  jsonIn,
-  keyIn,
-  ownedBy,
+  parseEtags,
   parseIdempotencyHeaders,
-  queryIn,
-  versionsIn,
+  parseIndex,
+  parseJsonBody,
+  parseKey,
+  parseQuery,
+  scopeNumberedKey,
   wantsEvents,
 } from './headers.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
 import {
-  conditionIn,
   ENVELOPE_BYTES,
   failure,
-  pageOf,
-  pageText,
+  formatPage,
+  parseCondition,
+  parsePage,
   watch,
   withConditions,
 } from './route-helpers.ts';
@@ -60,7 +60,7 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ch
     run: (isChecked: boolean) => Promise<T>,
   ) =>
     routes
-      .askerOf(request)?.({ action, key })
+      .bindHook(request)?.({ action, key })
       .then(() => run(true)) ?? run(false);
   const write = (op: WriteOperation | DeleteOperation, request: FastifyRequest, reply: FastifyReply) =>
     allowed(request, 'kv.write', op.key as string, (isChecked) =>
@@ -69,20 +69,20 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ch
 
   addClientResource(routes, `${PREFIX}*`, {
     GET: (request, reply) => {
-      const key = keyIn(request, PREFIX);
-      queryIn(request, QUERIES.key);
+      const key = parseKey(request, PREFIX);
+      parseQuery(request, QUERIES.key);
       return allowed(request, 'kv.read', key, () =>
         wantsEvents(request) ? follow(request, reply, { key }) : read(node, key, request, reply),
       );
     },
     PUT: (request, reply) =>
-      write({ type: 'write', key: keyIn(request, PREFIX), value: jsonIn(request) }, request, reply),
-    DELETE: (request, reply) => write({ type: 'delete', key: keyIn(request, PREFIX) }, request, reply),
+      write({ type: 'write', key: parseKey(request, PREFIX), value: parseJsonBody(request) }, request, reply),
+    DELETE: (request, reply) => write({ type: 'delete', key: parseKey(request, PREFIX) }, request, reply),
   });
 
   addClientResource(routes, '/kv', {
     GET: (request, reply) => {
-      const { prefix = '' } = queryIn(request, QUERIES.keys);
+      const { prefix = '' } = parseQuery(request, QUERIES.keys);
       return allowed(request, 'kv.list', prefix, () =>
         wantsEvents(request) ? follow(request, reply, { prefix }) : list(node, prefix, request, reply),
       );
@@ -106,9 +106,9 @@ async function read(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
-  const seen = indexIn(request.headers['actorum-index'], 'Actorum-Index');
-  const expected = versionsIn(request.headers['if-match'], 'If-Match');
-  const known = versionsIn(request.headers['if-none-match'], 'If-None-Match');
+  const seen = parseIndex(request.headers['actorum-index'], 'Actorum-Index');
+  const expected = parseEtags(request.headers['if-match'], 'If-Match');
+  const known = parseEtags(request.headers['if-none-match'], 'If-None-Match');
   const op: ClientOperation =
     seen === null
       ? { type: 'read', key }
@@ -142,16 +142,19 @@ async function change(
 ): Promise<string> {
   if (request.headers['actorum-context'] !== undefined)
     throw notSupported('Actorum-Context is for --workload lww-kv --mode vv; the Raft store takes If-Match');
-  const ifIndex = conditionIn(request);
+  const ifIndex = parseCondition(request);
   const idempotencyKey = parseIdempotencyHeaders(request);
-  queryIn(request, []);
+  parseQuery(request, []);
   const length = typeof request.body === 'string' ? request.body.length : 0;
   const { outcome, index } = await node.request(
     withConditions(
       op,
       ifIndex,
       idempotencyKey &&
-        scopeToTarget(isChecked ? ownedBy(PREFIX + op.key, idempotencyKey) : idempotencyKey, PREFIX + op.key),
+        scopeToTarget(
+          isChecked ? scopeNumberedKey(PREFIX + op.key, idempotencyKey) : idempotencyKey,
+          PREFIX + op.key,
+        ),
     ),
     length + ENVELOPE_BYTES,
   );
@@ -168,10 +171,10 @@ async function list(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
-  const { limit, after } = pageOf(request);
+  const { limit, after } = parsePage(request);
   await catchUp(
     node,
-    indexIn(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
+    parseIndex(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
   );
   function* texts() {
     for (const { key, value, index } of node.list(prefix, after, limit + 1))
@@ -180,7 +183,7 @@ async function list(
   const { items, hasMore } = takePage(texts(), limit, ({ text }) => text.length);
   const next = hasMore ? items.at(-1)?.key : null;
   return reply.send(
-    pageText(
+    formatPage(
       reply,
       items.map(({ text }) => text),
       next,

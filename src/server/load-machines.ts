@@ -26,7 +26,7 @@ export async function loadMachines(
       throw new UsageError(`the export "authorize" of ${file} is no function`, 'see docs/access.md');
     if (isHook) hooks.set(hook, file);
     if (!isHook || machinesIn(exported, file).length > 0)
-      all.push(...machinesOf(exported, file).map((one) => ({ ...one, file: relative('.', file) })));
+      all.push(...requireMachines(exported, file).map((one) => ({ ...one, file: relative('.', file) })));
   }
   if (hooks.size > 1)
     throw new UsageError(
@@ -60,7 +60,7 @@ export async function loadWatching(file: string): Promise<Exports> {
  * Returns the machines among the exports of a module.
  * @throws UsageError when there is none
  */
-export function machinesOf(exported: Exports, file: string): readonly Exported[] {
+export function requireMachines(exported: Exports, file: string): readonly Exported[] {
   const found = machinesIn(exported, basename(file).replace(/\..*$/, ''));
   if (found.length > 0) return found;
   throw new UsageError(`${file} exports no machine`, 'export a machine of XState');

@@ -74,7 +74,7 @@ export function createMetrics(addOthers: (registry: Registry) => void): Metrics 
 }
 
 /** Returns helpers that register gauges, counters and latency histograms without labels. */
-export function metricsIn(registry: Registry) {
+export function createMetricHelpers(registry: Registry) {
   const reading =
     (Kind: typeof Gauge | typeof Counter) => (name: string, help: string, value: () => number) =>
       new Kind({
@@ -100,7 +100,7 @@ export function metricsIn(registry: Registry) {
 /** @param streams the number of clients that watch changes */
 export function addRaftMetrics(registry: Registry, node: ServedNode, streams: () => number): void {
   const { actors, notices, measurements } = node;
-  const { gauge, latencies } = metricsIn(registry);
+  const { gauge, latencies } = createMetricHelpers(registry);
   const counts = async (type: string) => actors.counts(type);
   addActorMetrics(registry, {
     types: actors.types,
@@ -145,7 +145,7 @@ export function addPeerMetrics(
   matchOf?: (peer: PeerState) => number,
 ): void {
   /** Registers a gauge or a counter with one value for each peer. */
-  const ofPeers = (
+  const addPerPeer = (
     Kind: typeof Gauge | typeof Counter,
     name: string,
     help: string,
@@ -161,21 +161,21 @@ export function addPeerMetrics(
         for (const peer of peers()) this.inc({ peer: peer.id }, value(peer));
       },
     });
-  ofPeers(Gauge, 'connected', '1 if there is a connection to this node', (peer) =>
+  addPerPeer(Gauge, 'connected', '1 if there is a connection to this node', (peer) =>
     peer.isConnected ? 1 : 0,
   );
-  ofPeers(Gauge, 'queue_bytes', 'Messages that wait to be sent', (peer) => peer.waitingBytes);
-  ofPeers(Gauge, 'silence_seconds', 'Time since the last message', (peer) => (peer.silentMs ?? 0) / 1000);
-  ofPeers(Counter, 'messages_sent_total', 'Messages to this node', (peer) => peer.sent);
-  ofPeers(Counter, 'messages_received_total', 'Messages from this node', (peer) => peer.received);
-  ofPeers(
+  addPerPeer(Gauge, 'queue_bytes', 'Messages that wait to be sent', (peer) => peer.waitingBytes);
+  addPerPeer(Gauge, 'silence_seconds', 'Time since the last message', (peer) => (peer.silentMs ?? 0) / 1000);
+  addPerPeer(Counter, 'messages_sent_total', 'Messages to this node', (peer) => peer.sent);
+  addPerPeer(Counter, 'messages_received_total', 'Messages from this node', (peer) => peer.received);
+  addPerPeer(
     Counter,
     'messages_dropped_total',
     'Messages that did not fit into the queue',
     (peer) => peer.dropped,
   );
   if (matchOf !== undefined)
-    ofPeers(Gauge, 'match_index', 'The last index that this node has, if this node leads', matchOf);
+    addPerPeer(Gauge, 'match_index', 'The last index that this node has, if this node leads', matchOf);
 }
 
 type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {

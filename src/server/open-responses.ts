@@ -73,8 +73,7 @@ export class OpenResponses {
       },
       write: (text) => {
         if (response.write(this.#bytesOf(text))) return true;
-        // Node.js buffers writes until the next tick. Flush now, so that only bytes that the kernel refuses are
-        // counted.
+        // Node.js buffers writes until the next tick. Flush now, to count only the bytes that remain unsent.
         socket.uncork();
         if (response.writableLength > 0) this.reserve(response, response.writableLength);
         return false;

@@ -15,7 +15,7 @@ import {
 } from './route-schemas.ts';
 
 /** Builds the OpenAPI 3.1 document of a node: its routes, with the events and inputs of its machines. */
-export function documentOf(
+export function buildDocument(
   routes: readonly { readonly method: string; readonly url: string }[],
   types: ActorTypes,
   overrides: Operations = {},
@@ -24,7 +24,7 @@ export function documentOf(
   const schemas: { [name: string]: Schema } = { ...COMPONENTS };
   const operations = { ...OPERATIONS, ...overrides };
   const add = (path: string, method: string, operation: Operation) => {
-    paths[path] = { ...paths[path], [method.toLowerCase()]: described(path, operation) };
+    paths[path] = { ...paths[path], [method.toLowerCase()]: describeOperation(path, operation) };
   };
   for (const { method, url } of routes) {
     const path = url.replace(/:(\w+)/g, '{$1}').replace('*', url.startsWith('/actors') ? '{id}' : '{key}');
@@ -34,8 +34,8 @@ export function documentOf(
       // In OpenAPI a concrete path hides a templated one, so each actor type must repeat all operations.
       for (const [position, type] of types.all.entries()) {
         const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${position}`;
-        const body = bodyOf(operation.id, type, (part, schema) =>
-          component(schemas, `${name}.${part}`, schema),
+        const body = buildBodySchema(operation.id, type, (part, schema) =>
+          addComponent(schemas, `${name}.${part}`, schema),
         );
         const own = { ...operation, id: `${operation.id}_${name}`, ...(body && { body }) };
         add(path.replace('{type}', encodeURIComponent(type.name)) + (operation.suffix ?? ''), method, own);
@@ -53,7 +53,7 @@ export function documentOf(
   };
 }
 
-function described(path: string, operation: Operation): object {
+function describeOperation(path: string, operation: Operation): object {
   const { id, summary, query = [], headers = [], body, answer, status = 200, media } = operation;
   const json = (schema: Schema) => ({ 'application/json': { schema } });
   const text = { type: 'string' };
@@ -90,16 +90,16 @@ function described(path: string, operation: Operation): object {
 }
 
 /** Builds the request body schema of an operation for one actor type; undefined if the generic schema applies. */
-function bodyOf(
+function buildBodySchema(
   operation: string,
   { machine, schemas }: ActorType,
   register: (name: string, schema: Schema) => Schema,
 ): Schema | undefined {
   const { input, events } = schemas ?? {};
   if (operation === 'createActor')
-    return input && fields({}, { input: register('input', jsonSchemaOf(input)) });
+    return input && fields({}, { input: register('input', convertSchema(input)) });
   if (operation !== 'sendEvent') return undefined;
-  if (isSchema(events)) return register('event', jsonSchemaOf(events));
+  if (isSchema(events)) return register('event', convertSchema(events));
   if (events === undefined) {
     const names = (machine.events as string[]).filter((type) => !type.startsWith('xstate.'));
     return names.length === 0 || names.some((type) => type.endsWith('*'))
@@ -107,7 +107,7 @@ function bodyOf(
       : fields({ type: { enum: names } });
   }
   const anyOf = Object.entries(events).map(([type, schema], position) => {
-    const { properties, required = [], ...rest } = jsonSchemaOf(schema);
+    const { properties, required = [], ...rest } = convertSchema(schema);
     return register(`event.${/^[\w.-]+$/.test(type) ? type : position}`, {
       ...rest,
       type: 'object',
@@ -121,7 +121,7 @@ function bodyOf(
 /**
  * Adds a schema to the components, rewrites its internal `$ref`s to the new location, and returns a reference to it.
  */
-function component(
+function addComponent(
   schemas: { [name: string]: Schema },
   name: string,
   { $schema, ...schema }: Schema,
@@ -134,7 +134,7 @@ function component(
 }
 
 /** Converts a Standard Schema's input type to JSON Schema. Returns `{}` if its library cannot do that. */
-function jsonSchemaOf(schema: StandardSchemaV1): Schema {
+function convertSchema(schema: StandardSchemaV1): Schema {
   const { vendor, jsonSchema } = schema['~standard'] as StandardSchemaV1.Props &
     Partial<StandardJSONSchemaV1.Props>;
   const target = 'draft-2020-12';

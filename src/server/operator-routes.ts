@@ -6,7 +6,7 @@ import { pause } from '../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../protocol/messages.ts';
 import { isFields } from '../protocol/values.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
-import { jsonIn } from './headers.ts';
+import { parseJsonBody } from './headers.ts';
 import { latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
@@ -18,21 +18,21 @@ const READY_MS = 1000;
 export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void {
   const { closing } = routes;
   /** @throws HttpError 503 if the node has failed */
-  const wellNode = () => {
+  const checkHealth = () => {
     const { failure, role, leader, term } = node.status();
     if (failure !== null) throw unavailable(failure);
     return { node: node.id, role, leader, term };
   };
   const everybody = { GET: null } as const;
 
-  addResource(routes, '/health', { GET: () => wellNode() }, everybody);
+  addResource(routes, '/health', { GET: () => checkHealth() }, everybody);
 
   addResource(
     routes,
     '/ready',
     {
       GET: async () => {
-        const status = wellNode();
+        const status = checkHealth();
         if (closing.aborted) throw unavailable('this node is shutting down');
         if (status.leader === null) throw unavailable('this node knows no leader');
         // A linearizable read shows that the leader has a quorum. Its timeout is short, because load balancers give up
@@ -67,7 +67,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
           ...(progress === 'true' ? { match, unreachable } : {}),
         };
       },
-      POST: (request) => ask(node, 'change_members', fieldsOf(request)),
+      POST: (request) => ask(node, 'change_members', parseObjectBody(request)),
     },
     { POST: 'admin' },
   );
@@ -79,7 +79,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
     '/leader',
     {
       GET: () => ({ leader: node.status().leader }),
-      POST: (request) => ask(node, 'transfer_leadership', fieldsOf(request)),
+      POST: (request) => ask(node, 'transfer_leadership', parseObjectBody(request)),
     },
     { POST: 'admin' },
   );
@@ -104,8 +104,8 @@ async function ask(
   return reply;
 }
 
-function fieldsOf(request: FastifyRequest): object {
-  const body = jsonIn(request);
+function parseObjectBody(request: FastifyRequest): object {
+  const body = parseJsonBody(request);
   if (isFields(body)) return body;
   throw malformed('the body must be an object');
 }

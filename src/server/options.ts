@@ -20,8 +20,8 @@ export type NodeOptions = {
   /** The name of this node; `n1` by default, and a random one on PostgreSQL. */
   readonly id?: string | undefined;
   /**
-   * Keep the actors in PostgreSQL, and not in the embedded Raft store: a `postgres://` URL, or a pool of your application,
-   * which stays open. See docs/postgres.md.
+   * Stores the actors in PostgreSQL instead of the embedded Raft store. Give a `postgres://` URL, or your application's
+   * connection pool, which the node never closes. See docs/postgres.md.
    */
   readonly store?: string | PostgresPool | undefined;
   /** The schema for the tables in PostgreSQL; `actorum` by default. */
@@ -143,7 +143,8 @@ const FIELDS = {
   advertise: v.optional(address),
   cluster: v.optional(
     v.custom<NonNullable<NodeOptions['cluster']>>(
-      (given) => isRecord(given) && Object.values(given).every((place) => typeof place === 'string'),
+      (given) =>
+        isRecord(given) && Object.values(given).every((hostAndPort) => typeof hostAndPort === 'string'),
       "names with addresses, such as { n1: '10.0.0.1:7071' }",
     ),
   ),
@@ -183,48 +184,48 @@ const SCHEMA = v.object(FIELDS, 'an object');
 type Fields = v.InferOutput<typeof SCHEMA> & { readonly id: string };
 
 /** Returns an option's name for error messages: `tls.cert` in `startNode`, and `--tls-cert` on the command line. */
-export type NameOf = (field: keyof NodeOptions | `tls.${'cert' | 'key' | 'ca'}`) => string;
+export type FormatOption = (field: keyof NodeOptions | `tls.${'cert' | 'key' | 'ca'}`) => string;
 
 /** The validated options of a node, with the contents of the certificate and token files. */
 export type ServeOptions = ReturnType<typeof checkOptions>;
 
 /** @throws UsageError that names the option, its value and what is allowed */
-export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => field) {
-  const given = fieldsOf(options, nameOf);
-  const conflict = checkConflictStore(given, nameOf);
+export function checkOptions(options: NodeOptions, formatOption: FormatOption = (field) => field) {
+  const given = parseFields(options, formatOption);
+  const conflict = checkConflictStore(given, formatOption);
   const { id, electionTimeoutMs, heartbeatMs } = given;
   if (given.join !== undefined && given.cluster !== undefined) {
     throw new UsageError(
-      `${nameOf('join')} and ${nameOf('cluster')} exclude each other`,
+      `${formatOption('join')} and ${formatOption('cluster')} exclude each other`,
       'a node that joins learns the members by itself',
     );
   }
   if (heartbeatMs >= Math.max(2, electionTimeoutMs)) {
     throw new UsageError(
-      `${nameOf('heartbeatMs')} is ${heartbeatMs}`,
-      `it must be below ${nameOf('electionTimeoutMs')}, which is ${electionTimeoutMs}`,
+      `${formatOption('heartbeatMs')} is ${heartbeatMs}`,
+      `it must be below ${formatOption('electionTimeoutMs')}, which is ${electionTimeoutMs}`,
     );
   }
-  const read = <T>(field: Parameters<NameOf>[0], path: string, how: (path: string) => T): T => {
+  const read = <T>(field: Parameters<FormatOption>[0], path: string, how: (path: string) => T): T => {
     try {
       return how(path);
     } catch (error) {
       throw new UsageError(
-        `${nameOf(field)} ${path}: ${(error as Error).message}`,
+        `${formatOption(field)} ${path}: ${(error as Error).message}`,
         'name a file as in docs/deploy.md',
       );
     }
   };
-  const postgres = postgresOf(given, nameOf);
-  const members = membersOf(given, nameOf);
+  const postgres = checkPostgres(given, formatOption);
+  const members = checkMembers(given, formatOption);
   const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
   // By default the node listens for peers on its HTTP host, at the next port. A PostgreSQL worker on loopback takes any
   // free port, because workers publish their addresses in the database.
   const hasAnyPort = http.port === 0 || (postgres !== null && isLoopback(given.http));
   const usual = formatHostAndPort({ ...http, port: hasAnyPort ? 0 : http.port + 1 });
   const listen = given.listen ?? members[id] ?? usual;
-  const isOpen = checkExposure(given, listen, nameOf);
-  const pem = (part: 'cert' | 'key' | 'ca') => read(`tls.${part}`, given.tls?.[part] ?? '', textIn);
+  const isOpen = checkExposure(given, listen, formatOption);
+  const pem = (part: 'cert' | 'key' | 'ca') => read(`tls.${part}`, given.tls?.[part] ?? '', readText);
   const tls = given.tls === undefined ? null : { cert: pem('cert'), key: pem('key'), ca: pem('ca') };
   const tokens = given.tokenFile === undefined ? null : read('tokenFile', given.tokenFile, readClientTokens);
   // Without TLS, peers authenticate with the admin tokens. With TLS, they use their certificates.
@@ -234,12 +235,12 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
       : tokens.filter(({ rights }) => rights === 'admin').map((token) => token.text);
   if (secrets?.length === 0 && (given.join !== undefined || Object.keys(members).length > 1)) {
     throw new UsageError(
-      `${nameOf('tokenFile')} ${given.tokenFile} has no admin token, which nodes without TLS need to connect`,
+      `${formatOption('tokenFile')} ${given.tokenFile} has no admin token, which nodes without TLS need to connect`,
       'add the same line "TOKEN admin" on all nodes',
     );
   }
   return {
-    nameOf,
+    formatOption,
     id,
     /** Null for the embedded Raft store. */
     postgres,
@@ -248,7 +249,7 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     members,
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
     dataDir: given.dataDir ?? join('actorum-data', id),
-    stepTimeoutMs: stepTimeoutOf(given, nameOf),
+    stepTimeoutMs: checkStepTimeout(given, formatOption),
     maxPromises: given.maxPromises,
     http,
     listen,
@@ -257,7 +258,7 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
     clusterName: given.clusterName,
     tls,
     tokens,
-    access: accessOf(given),
+    access: normalizeAccess(given),
     /** Peers must know one of these secrets; null if they use certificates, or do not authenticate. */
     secrets,
     isOpen,
@@ -278,7 +279,7 @@ export function checkOptions(options: NodeOptions, nameOf: NameOf = (field) => f
 }
 
 /** Normalizes the access options for `openHttp`. */
-function accessOf({ allowHost, allowOrigin, authorize }: Fields) {
+function normalizeAccess({ allowHost, allowOrigin, authorize }: Fields) {
   return {
     hosts: allowHost.map((name) => name.replace(/:\d+$/, '')),
     // Match what browsers send: lower case, and no default port. Other schemes, such as `capacitor:`, keep their
@@ -295,7 +296,7 @@ function isOrigin(given: string): boolean {
 }
 
 /** Validates each option on its own, and fills in the defaults. */
-function fieldsOf(options: NodeOptions, nameOf: NameOf): Fields {
+function parseFields(options: NodeOptions, formatOption: FormatOption): Fields {
   const result = v.safeParse(SCHEMA, options, { abortEarly: true });
   if (!result.success) {
     const [issue] = result.issues;
@@ -304,7 +305,7 @@ function fieldsOf(options: NodeOptions, nameOf: NameOf): Fields {
     const shown =
       issue.input === undefined ? 'missing' : path === 'store' ? 'not for PostgreSQL' : issue.received;
     throw new UsageError(
-      `${path === null ? 'the argument' : nameOf(path)} is ${shown}`,
+      `${path === null ? 'the argument' : formatOption(path)} is ${shown}`,
       `it takes ${issue.message}`,
     );
   }
@@ -321,13 +322,16 @@ function fieldsOf(options: NodeOptions, nameOf: NameOf): Fields {
  * @returns null for another store
  * @throws UsageError for an option that belongs to another store
  */
-function checkConflictStore(given: Fields, nameOf: NameOf): ConflictSettings | null {
+function checkConflictStore(given: Fields, formatOption: FormatOption): ConflictSettings | null {
   const isGiven = (field: keyof Fields) => given[field] !== undefined;
-  const workload = `${nameOf('workload')} lww-kv`;
+  const workload = `${formatOption('workload')} lww-kv`;
   if (given.workload === undefined) {
     const stray = (['mode', 'clockOffsetMs', 'gossipIntervalMs', 'tombstoneGraceMs'] as const).find(isGiven);
     if (stray === undefined) return null;
-    throw new UsageError(`${nameOf(stray)} is for the conflict store`, `add ${workload}, or leave it out`);
+    throw new UsageError(
+      `${formatOption(stray)} is for the conflict store`,
+      `add ${workload}, or leave it out`,
+    );
   }
   const stray =
     (['actors', 'store', 'join', 'stepTimeoutMs'] as const).find(isGiven) ??
@@ -336,8 +340,8 @@ function checkConflictStore(given: Fields, nameOf: NameOf): ConflictSettings | n
     );
   if (stray !== undefined) {
     throw new UsageError(
-      `${nameOf(stray)} and ${workload} exclude each other`,
-      `leave one out: the conflict store has no actors and no leader, keeps its keys on disk, and needs all its nodes in ${nameOf('cluster')}`,
+      `${formatOption(stray)} and ${workload} exclude each other`,
+      `leave one out: the conflict store has no actors and no leader, keeps its keys on disk, and needs all its nodes in ${formatOption('cluster')}`,
     );
   }
   return {
@@ -352,7 +356,7 @@ function checkConflictStore(given: Fields, nameOf: NameOf): ConflictSettings | n
  * @returns null unless `store` is set
  * @throws UsageError for an option that belongs to another store
  */
-function postgresOf(given: Fields, nameOf: NameOf) {
+function checkPostgres(given: Fields, formatOption: FormatOption) {
   const { store, storeSchema: schema = DEFAULTS.storeSchema, leaseMs = DEFAULTS.leaseMs, advertise } = given;
   if (store === undefined) {
     const stray = (['storeSchema', 'leaseMs', 'advertise'] as const).find(
@@ -360,8 +364,8 @@ function postgresOf(given: Fields, nameOf: NameOf) {
     );
     if (stray === undefined) return null;
     throw new UsageError(
-      `${nameOf(stray)} is for PostgreSQL`,
-      `add ${nameOf('store')} postgres://…, or leave it out`,
+      `${formatOption(stray)} is for PostgreSQL`,
+      `add ${formatOption('store')} postgres://…, or leave it out`,
     );
   }
   const stray =
@@ -371,7 +375,7 @@ function postgresOf(given: Fields, nameOf: NameOf) {
     );
   if (stray === undefined) return { store, schema, leaseMs, advertise };
   throw new UsageError(
-    `${nameOf(stray)} is for the Raft store, and ${nameOf('store')} names PostgreSQL`,
+    `${formatOption(stray)} is for the Raft store, and ${formatOption('store')} names PostgreSQL`,
     'leave it out: workers keep nothing on disk, and find each other through the database',
   );
 }
@@ -380,13 +384,13 @@ function postgresOf(given: Fields, nameOf: NameOf) {
  * Refuses connections between machines without TLS, unless `insecure` allows them.
  * @returns whether other machines can reach this node
  */
-function checkExposure({ http, tls, insecure }: Fields, listen: string, nameOf: NameOf): boolean {
-  const orInsecure = `${nameOf('insecure')} in a network that you trust`;
+function checkExposure({ http, tls, insecure }: Fields, listen: string, formatOption: FormatOption): boolean {
+  const orInsecure = `${formatOption('insecure')} in a network that you trust`;
   const open = !isLoopback(http) ? 'http' : !isLoopback(listen) ? 'listen' : null;
   if (open === null || tls !== undefined || insecure) return open !== null;
   throw new UsageError(
-    `${nameOf(open)} ${readHostAndPort({ http, listen }[open])?.host} is open to other machines, and there is no TLS`,
-    `add ${nameOf('tls.cert')}, ${nameOf('tls.key')} and ${nameOf('tls.ca')} (docs/deploy.md), or ${orInsecure}`,
+    `${formatOption(open)} ${readHostAndPort({ http, listen }[open])?.host} is open to other machines, and there is no TLS`,
+    `add ${formatOption('tls.cert')}, ${formatOption('tls.key')} and ${formatOption('tls.ca')} (docs/deploy.md), or ${orInsecure}`,
   );
 }
 
@@ -394,50 +398,53 @@ function checkExposure({ http, tls, insecure }: Fields, listen: string, nameOf: 
  * Returns the step timeout, which must be shorter than the election timeout. A step blocks the leader's heartbeats, so
  * a longer one would depose the leader, and then each successor that retries it.
  */
-function stepTimeoutOf(given: Fields, nameOf: NameOf): number {
+function checkStepTimeout(given: Fields, formatOption: FormatOption): number {
   const { stepTimeoutMs: ms, electionTimeoutMs, store, leaseMs = DEFAULTS.leaseMs } = given;
   // On PostgreSQL a step blocks the renewal of the lease, so the lease is the limit.
   if (store !== undefined) {
     if (ms === undefined || 2 * ms <= leaseMs) return ms ?? Math.min(250, Math.floor(leaseMs / 2));
     throw new UsageError(
-      `${nameOf('stepTimeoutMs')} ${ms} is too long for the lease of ${leaseMs} ms`,
-      `lower it, or add ${nameOf('leaseMs')} ${2 * ms}`,
+      `${formatOption('stepTimeoutMs')} ${ms} is too long for the lease of ${leaseMs} ms`,
+      `lower it, or add ${formatOption('leaseMs')} ${2 * ms}`,
     );
   }
   if (ms === undefined) return Math.ceil((electionTimeoutMs * 5) / 8);
   const neededMs = Math.ceil((ms * 4) / 3);
   if (electionTimeoutMs >= neededMs) return ms;
   throw new UsageError(
-    `${nameOf('stepTimeoutMs')} ${ms} is too long for the election timeout of ${electionTimeoutMs} ms`,
-    `lower it, or add ${nameOf('electionTimeoutMs')} ${neededMs} on all nodes`,
+    `${formatOption('stepTimeoutMs')} ${ms} is too long for the election timeout of ${electionTimeoutMs} ms`,
+    `lower it, or add ${formatOption('electionTimeoutMs')} ${neededMs} on all nodes`,
   );
 }
 
 /** Validates `cluster`, and returns the initial members with their addresses. */
-function membersOf({ cluster, id }: Fields, nameOf: NameOf): { readonly [node: string]: string } {
+function checkMembers(
+  { cluster, id }: Fields,
+  formatOption: FormatOption,
+): { readonly [node: string]: string } {
   if (cluster === undefined) return {};
-  for (const [name, place] of Object.entries(cluster)) {
-    if (name !== '' && readHostAndPort(place) !== null) continue;
+  for (const [name, hostAndPort] of Object.entries(cluster)) {
+    if (name !== '' && readHostAndPort(hostAndPort) !== null) continue;
     throw new UsageError(
-      `${nameOf('cluster')} has "${name}" at "${place}"`,
+      `${formatOption('cluster')} has "${name}" at "${hostAndPort}"`,
       'each node needs a name, a host and a port, such as n1 at 10.0.0.1:7071',
     );
   }
   if (Object.hasOwn(cluster, id)) return cluster;
   throw new UsageError(
-    `${nameOf('cluster')} does not name ${id}`,
-    `start this node with one of its names as ${nameOf('id')}: ${Object.keys(cluster).join(', ')}`,
+    `${formatOption('cluster')} does not name ${id}`,
+    `start this node with one of its names as ${formatOption('id')}: ${Object.keys(cluster).join(', ')}`,
   );
 }
 
-const textIn = (path: string) => readFileSync(path, 'utf8');
+const readText = (path: string) => readFileSync(path, 'utf8');
 
 function isRecord(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** @param place an address such as `127.0.0.1:7070` */
-function isLoopback(place: string): boolean {
-  const host = readHostAndPort(place)?.host ?? '';
+/** @param hostAndPort an address such as `127.0.0.1:7070` */
+function isLoopback(hostAndPort: string): boolean {
+  const host = readHostAndPort(hostAndPort)?.host ?? '';
   return host === 'localhost' || host === '::1' || /^127\./.test(host);
 }

@@ -23,7 +23,7 @@ import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
 import { addActorRoutes } from './actor-routes.ts';
 import { addBackupRoutes } from './backup-routes.ts';
-import { addActorMetrics, addPeerMetrics, metricsIn } from './metrics.ts';
+import { addActorMetrics, addPeerMetrics, createMetricHelpers } from './metrics.ts';
 import type { ServeOptions } from './options.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 import { logNotice, openInterface, type Serving } from './running-node.ts';
@@ -51,7 +51,12 @@ export async function serveOnPostgres(
       `the type ${long.slice(0, 60)}… is too long for PostgreSQL`,
       `give it at most ${MAX_TYPE_BYTES - 1} bytes`,
     );
-  const database = new Database({ ...postgres, timeoutMs: leaseMs, option: options.nameOf('store'), log });
+  const database = new Database({
+    ...postgres,
+    timeoutMs: leaseMs,
+    option: options.formatOption('store'),
+    log,
+  });
   /** Cleanup functions, which `closeAll` runs in reverse order. */
   const opened: (() => unknown)[] = [() => database.close()];
   const closeAll = async () => {
@@ -83,7 +88,7 @@ export async function serveOnPostgres(
           text: `${actor === null ? 'a module of --actors' : formatName(actor)}: ${text}`,
         }),
     });
-    const address = postgres.advertise ?? reachable(transport.address);
+    const address = postgres.advertise ?? resolveWildcardHost(transport.address);
     const worker = new Worker({
       id,
       process,
@@ -121,7 +126,7 @@ export async function serveOnPostgres(
       notices,
       measurements: monitor.measurements,
     };
-    const server = await openInterface(options, backendOf(parts), log);
+    const server = await openInterface(options, createBackend(parts), log);
     listening.next(true);
     // `leave` runs first, so that requests that still arrive here are forwarded to the partitions' new owners.
     opened.push(server.close, leave);
@@ -154,7 +159,7 @@ export async function serveOnPostgres(
  * database.
  */
 function openTransport(
-  { listen, tls, secrets, postgres, nameOf }: ServeOptions,
+  { listen, tls, secrets, postgres, formatOption }: ServeOptions,
   secret: string,
   options: Omit<TcpOptions, 'listen' | 'peers' | 'tls'>,
 ): ReturnType<typeof openTcp> {
@@ -167,12 +172,12 @@ function openTransport(
     tls: credentials,
     gossips: false,
   }).catch((error: Error) => {
-    throw new UsageError(`${nameOf('listen')} ${listen}: ${error.message}`, 'choose another address');
+    throw new UsageError(`${formatOption('listen')} ${listen}: ${error.message}`, 'choose another address');
   });
 }
 
 /** Replaces a wildcard host, such as `0.0.0.0`, with this machine's first external IPv4 address. */
-function reachable(address: string): string {
+function resolveWildcardHost(address: string): string {
   const { host, port } = readHostAndPort(address) as HostAndPort;
   if (host !== '0.0.0.0' && host !== '::') return address;
   const all = Object.values(networkInterfaces()).flatMap((some) => some ?? []);
@@ -190,7 +195,7 @@ type Parts = Parameters<typeof openReads>[1] &
     readonly transport: Awaited<ReturnType<typeof openTcp>>;
   };
 
-function backendOf(parts: Parts): OpenBackend {
+function createBackend(parts: Parts): OpenBackend {
   const { cluster, database, worker, router, transport, types } = parts;
   return ({ timers, keepAliveMs }) => {
     const reads = openReads(database, { ...parts, deploy: worker.deploy });
@@ -224,7 +229,7 @@ function backendOf(parts: Parts): OpenBackend {
         addBackupRoutes(routes, backupStore(database, cluster));
       },
       addMetrics(registry) {
-        const { gauge, counter, latencies } = metricsIn(registry);
+        const { gauge, counter, latencies } = createMetricHelpers(registry);
         const counts = async (type: string) =>
           worker.hasLease ? (await reads.counts(type, {}, null)).groups : null;
         addActorMetrics(registry, { ...parts, counts, backlog: () => worker.owner?.backlog ?? null });

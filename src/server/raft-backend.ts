@@ -22,15 +22,15 @@ export function raftBackend(node: ServedNode): OpenBackend {
       ...options,
       // A smaller buffer is enough for actors, because streams can read older steps from their stored histories.
       historyBytes: options.historyBytes / 8,
-      dataOf: ({ value }) => value ?? 'null',
+      formatData: ({ value }) => value ?? 'null',
     });
     return {
-      actors: serviceOf(node, actorStreams),
+      actors: createActorService(node, actorStreams),
       addRoutes(routes) {
         addActorRoutes(routes);
         addKeyRoutes(routes, node, streams);
         addOperatorRoutes(routes, node);
-        addBackupRoutes(routes, backupStoreOf(node));
+        addBackupRoutes(routes, createBackupStore(node));
         addTraceRoute(routes, node, () => {
           const { voters, learners } = node.status().membership;
           return [...voters, ...learners];
@@ -46,7 +46,7 @@ export function raftBackend(node: ServedNode): OpenBackend {
   };
 }
 
-function backupStoreOf(node: ServedNode): BackupStore {
+function createBackupStore(node: ServedNode): BackupStore {
   return {
     async backup(send) {
       await catchUp(node, await latestIndex(node));
@@ -59,7 +59,7 @@ function backupStoreOf(node: ServedNode): BackupStore {
   };
 }
 
-function serviceOf(node: ServedNode, streams: ChangeStreams): ActorService {
+function createActorService(node: ServedNode, streams: ChangeStreams): ActorService {
   const { actors } = node;
   /** Waits until this node has applied the index `seen`, or without one, everything committed so far. */
   const reach = async (seen: number | null) => catchUp(node, seen ?? (await latestIndex(node)));

@@ -1,5 +1,5 @@
 import type { Json } from '../../machines/json.ts';
-import { keyIn, queryIn } from './headers.ts';
+import { parseKey, parseQuery } from './headers.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
 
 /** The state of one key as a statechart, for the console. */
@@ -23,9 +23,9 @@ const PREFIX = '/registers/';
 export function addRegisterRoute(routes: RouteContext, describe: (key: string) => Promise<Register>): void {
   addClientResource(routes, `${PREFIX}*`, {
     GET: async (request) => {
-      const key = keyIn(request, PREFIX);
-      queryIn(request, []);
-      await routes.askerOf(request)?.({ action: 'kv.read', key });
+      const key = parseKey(request, PREFIX);
+      parseQuery(request, []);
+      await routes.bindHook(request)?.({ action: 'kv.read', key });
       return describe(key);
     },
   });

@@ -3,7 +3,7 @@ import { monotonicMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 
 /** At most this many requests are logged per second. Otherwise an outage would flood the log. */
-const LINES_A_SECOND = 10;
+const MAX_LINES_PER_SECOND = 10;
 
 /** Logs requests that fail or take long. */
 export class RequestLog {
@@ -21,13 +21,13 @@ export class RequestLog {
   add(request: FastifyRequest, reply: FastifyReply, status: number, reason: string): void {
     const second = Math.floor(this.#nowMs() / 1000);
     if (second !== this.#second) {
-      const skipped = this.#lines - LINES_A_SECOND;
+      const skipped = this.#lines - MAX_LINES_PER_SECOND;
       if (skipped > 0) this.#log.warn(`${skipped} more requests failed or were slow within one second`);
       this.#second = second;
       this.#lines = 0;
     }
     this.#lines += 1;
-    if (this.#lines > LINES_A_SECOND) return;
+    if (this.#lines > MAX_LINES_PER_SECOND) return;
     const { method, url, ip } = request;
     const ms = Math.round(reply.elapsedTime * 10) / 10;
     const line = `${method} ${url} answered ${status} after ${ms} ms: ${reason}`;

@@ -21,9 +21,9 @@ export type RouteContext = {
   /** Like `authorize`, but a client without a known token passes if the application has a hook to decide. */
   readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
   /** Binds the application's hook to this request. Null without a hook, and for an admin token. */
-  readonly askerOf: (request: FastifyRequest) => Ask | null;
+  readonly bindHook: (request: FastifyRequest) => Ask | null;
   /** Converts any error to an `HttpError`, and logs it if its status is 5xx. */
-  readonly failureOf: (error: unknown, request: FastifyRequest, reply: FastifyReply) => HttpError;
+  readonly toHttpError: (error: unknown, request: FastifyRequest, reply: FastifyReply) => HttpError;
   /** The handlers that `addClientResource` has registered, by URL pattern. `/batch` dispatches to them. */
   readonly clientRoutes: Map<string, Handlers>;
 };
@@ -51,7 +51,7 @@ export type OpenBackend = (streams: {
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 
-/** Returns the body of the answer, or sends the answer itself and returns the reply. */
+/** A route handler. It returns the response body, or sends the response itself and returns `reply`. */
 export type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
 
 type Handlers = { readonly [method in Method]?: Handler };
@@ -84,7 +84,7 @@ export function addResource(
 ): void {
   add(routes, url, handlers, rights, bodyLimit, (needed) => async (request) => {
     routes.authorize(request, needed);
-    await routes.askerOf(request)?.({ action: ACTIONS[url] ?? 'operate' });
+    await routes.bindHook(request)?.({ action: ACTIONS[url] ?? 'operate' });
   });
 }
 

@@ -8,7 +8,7 @@ import {
 import type { Answer, PreparedStream } from '../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../actors/errors.ts';
 import { asEvents, type EventSink } from './change-streams.ts';
-import { indexIn, versionsIn } from './headers.ts';
+import { parseEtags, parseIndex } from './headers.ts';
 import type { RouteContext } from './route-context.ts';
 
 /** What the routes of keys and of actors share: conditions, pages, streams of events, and errors. */
@@ -36,9 +36,9 @@ export function withConditions<Op extends object>(
  * Parses `If-Match` and `If-None-Match` into the index that the target's last write must have. Returns 0 if the target
  * must not exist, and null without a condition.
  */
-export function conditionIn({ headers }: FastifyRequest): number | null {
-  const expected = versionsIn(headers['if-match'], 'If-Match');
-  const known = versionsIn(headers['if-none-match'], 'If-None-Match');
+export function parseCondition({ headers }: FastifyRequest): number | null {
+  const expected = parseEtags(headers['if-match'], 'If-Match');
+  const known = parseEtags(headers['if-none-match'], 'If-None-Match');
   if (known !== null) {
     if (known === '*' && expected === null) return 0;
     throw malformed('If-None-Match must be * for a change, without If-Match');
@@ -58,7 +58,7 @@ export function conditionIn({ headers }: FastifyRequest): number | null {
  * @param items each as JSON
  * @param more further JSON fields, each preceded by a comma
  */
-export function pageText(
+export function formatPage(
   reply: FastifyReply,
   items: readonly string[],
   next: unknown,
@@ -70,7 +70,10 @@ export function pageText(
 }
 
 /** Parses the pagination parameters: the page size `limit`, and the cursor `after`. */
-export function pageOf(request: FastifyRequest): { readonly limit: number; readonly after: string | null } {
+export function parsePage(request: FastifyRequest): {
+  readonly limit: number;
+  readonly after: string | null;
+} {
   const { limit: wanted, after } = request.query as Query;
   const limit = wanted === undefined ? DEFAULT_PAGE : Number(wanted);
   if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE) {
@@ -88,7 +91,7 @@ export async function watch(
 ): Promise<FastifyReply> {
   const { since } = request.query as Query;
   const { index, open } = await prepare(
-    indexIn(request.headers['last-event-id'], 'Last-Event-ID') ?? indexIn(since, 'since'),
+    parseIndex(request.headers['last-event-id'], 'Last-Event-ID') ?? parseIndex(since, 'since'),
   );
   const sink = beginEvents(routes, reply, { 'actorum-index': index });
   if (sink !== null) open(asEvents(sink));

@@ -27,11 +27,11 @@ export type Serving = Omit<HttpServer, 'close'> & {
 
 /** @throws UsageError when the address cannot be used */
 export function openInterface(options: ServeOptions, backend: OpenBackend, log: Logger): Promise<HttpServer> {
-  const { http, tls, tokens, rateLimit, nameOf } = options;
+  const { http, tls, tokens, rateLimit, formatOption } = options;
   const limits = { requestsPerSecond: rateLimit };
   return openHttp({ backend, ...http, log, tls, tokens, ...options.access, limits }).catch((error: Error) => {
     throw new UsageError(
-      `${nameOf('http')} ${http.host}:${http.port}: ${error.message}`,
+      `${formatOption('http')} ${http.host}:${http.port}: ${error.message}`,
       'choose another address',
     );
   });

@@ -6,7 +6,7 @@ import { openSandbox } from '../actors/user-code.ts';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { type NodeStorage, openStorage } from '../maelstrom/open-disk.ts';
-import { identityOf } from '../replica/cluster-identity.ts';
+import { hashMembers } from '../replica/cluster-identity.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import { httpTransport } from '../stores/raft/admin/http-transport.ts';
@@ -46,20 +46,20 @@ export async function serve(
   }
   if (options.conflict !== null) return serveConflictStore(options, options.conflict, log);
   const storage = await openStorage(options.dataDir, 'ryw-kv', log, {
-    option: options.nameOf('dataDir'),
+    option: options.formatOption('dataDir'),
     refusesAtOnce: true,
   });
   if (storage === null) return null;
-  const { id, members, joinUrl, tls, tokens, settings, nameOf } = options;
+  const { id, members, joinUrl, tls, tokens, settings, formatOption } = options;
   const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
   // Only a new node needs an invitation. A restarted one reads its cluster from the data directory.
   const isNew = storage.identity === null;
-  const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, nameOf);
+  const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, formatOption);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
-  const voters = storage.identity?.cluster ?? (joins ? [] : namesOf(members, id));
+  const voters = storage.identity?.cluster ?? (joins ? [] : listMemberNames(members, id));
   const disk = await open(storage, id, voters, log);
   if (disk === null) return null;
-  const remembered = joinUrl === null ? null : invitationIn(options.dataDir);
+  const remembered = joinUrl === null ? null : readSavedInvitation(options.dataDir);
   const clusterName = invitation?.cluster ?? remembered?.cluster ?? options.clusterName;
 
   let node: NetworkNode | null = null;
@@ -112,7 +112,7 @@ export async function serve(
     await storage.close();
     sandbox.close();
   };
-  if (joinUrl === null && namesOf(members, id).length === 1 && voters.length === 1)
+  if (joinUrl === null && listMemberNames(members, id).length === 1 && voters.length === 1)
     await guardFounder(running, options, log);
   if (running.failure !== null) {
     log.error(running.failure);
@@ -128,7 +128,7 @@ export async function serve(
     joinCluster(joinUrl, httpTransport({ url: joinUrl, ...access }), joining).then(
       () => log.info('this node is a member of the cluster'),
       (error: Error) => {
-        const text = `${nameOf('join')} ${joinUrl}: ${error.message}`;
+        const text = `${formatOption('join')} ${joinUrl}: ${error.message}`;
         if (stopping.signal.aborted) return;
         // Halt only if the node was never added. A learner can keep running, because the leader contacts it.
         if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
@@ -158,15 +158,15 @@ async function serveConflictStore(
   settings: ConflictSettings,
   log: Logger,
 ): Promise<Serving | null> {
-  const { id, members, dataDir, nameOf } = options;
+  const { id, members, dataDir, formatOption } = options;
   const storage = await openStorage(dataDir, 'lww-kv', log, {
-    option: nameOf('dataDir'),
+    option: formatOption('dataDir'),
     refusesAtOnce: true,
   });
   if (storage === null) return null;
   // Membership is fixed. The data directory supplies it if the options name no members, and refuses different ones.
   const nodes =
-    Object.keys(members).length === 0 ? (storage.identity?.cluster ?? [id]) : namesOf(members, id);
+    Object.keys(members).length === 0 ? (storage.identity?.cluster ?? [id]) : listMemberNames(members, id);
   const disk = await open(storage, id, nodes, log);
   if (disk === null) return null;
   // Put the mode and the members into the cluster name, so that the transport refuses a peer that disagrees on them.
@@ -188,7 +188,7 @@ async function serveConflictStore(
   const otherMode = settings.mode === 'lww' ? 'vv' : 'lww';
   if (running.hasKeys(otherMode))
     log.warn(
-      `${dataDir} has keys of mode ${otherMode}, which clients see only with ${nameOf('mode')} ${otherMode}`,
+      `${dataDir} has keys of mode ${otherMode}, which clients see only with ${formatOption('mode')} ${otherMode}`,
     );
   const stop = async () => {
     await running.close();
@@ -216,7 +216,7 @@ async function serveConflictStore(
 async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
   const { id, members, clusterName, listen } = options;
   const hasNewAddress = listen.endsWith(':0');
-  if (namesOf(members, id).length > 1 || hasNewAddress) return false;
+  if (listMemberNames(members, id).length > 1 || hasNewAddress) return false;
   const transport = await openTransport(options, members, {
     id,
     cluster: clusterName,
@@ -237,16 +237,16 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
  */
 async function guardFounder(
   node: NetworkNode,
-  { id, dataDir, nameOf }: ServeOptions,
+  { id, dataDir, formatOption }: ServeOptions,
   log: Logger,
 ): Promise<void> {
   // True while the membership is still the initial one. `admin recover` also counts as a change.
   const isAlone = () => node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0;
   node.notices.subscribe(({ stranger }) => {
-    if (stranger?.cluster.split('.')[0] !== identityOf([id]) || !isAlone()) return;
+    if (stranger?.cluster.split('.')[0] !== hashMembers([id]) || !isAlone()) return;
     const text =
       `${id} has started a second cluster: ${stranger.from} belongs to another one that a node ${id} has founded. To return ` +
-      `to that, move ${dataDir} away, and start ${id} with ${nameOf('join')}; it lacks all writes in that directory. To keep ` +
+      `to that, move ${dataDir} away, and start ${id} with ${formatOption('join')}; it lacks all writes in that directory. To keep ` +
       'the new cluster, stop the nodes of the other one, and start this node again';
     afterThisTurn(() => node.replica.halt(text));
   });
@@ -256,15 +256,16 @@ async function guardFounder(
     .subscribe(() =>
       log.warn(
         `${id} has founded this cluster, and might found another one after the loss of ${dataDir}; ` +
-          `add ${nameOf('join')} with the address of another member to its options`,
+          `add ${formatOption('join')} with the address of another member to its options`,
       ),
     );
   // Stored peer addresses suggest that the node has halted here before. Give those peers time to connect before
   // serving.
-  if (isAlone() && Object.keys(invitationIn(dataDir)?.addresses ?? {}).length > 0) await sleep(LISTENING_MS);
+  if (isAlone() && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
+    await sleep(LISTENING_MS);
 }
 
-function namesOf(members: Addresses, id: string): readonly string[] {
+function listMemberNames(members: Addresses, id: string): readonly string[] {
   const names = Object.keys(members);
   return names.length === 0 ? [id] : names.toSorted();
 }
@@ -276,7 +277,7 @@ function isMember(node: NetworkNode): boolean {
 
 /** @throws UsageError when the address cannot be used */
 async function openTransport(
-  { dataDir, listen, isAnyPort, members, tls, secrets, nameOf }: ServeOptions,
+  { dataDir, listen, isAnyPort, members, tls, secrets, formatOption }: ServeOptions,
   peers: Addresses,
   options: TransportOptions,
 ): Promise<PeerTransport> {
@@ -285,12 +286,12 @@ async function openTransport(
     writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });
     renameSync(`${file}.new`, file);
   };
-  const known = { ...invitationIn(dataDir)?.addresses, ...peers };
+  const known = { ...readSavedInvitation(dataDir)?.addresses, ...peers };
   const address = members[options.id];
-  const open = (place: string) =>
+  const open = (listenAddress: string) =>
     openTcp({
       ...options,
-      listen: place,
+      listen: listenAddress,
       address,
       tls: secrets === null ? tls : { secrets },
       peers: known,
@@ -303,14 +304,14 @@ async function openTransport(
     });
   } catch (error) {
     throw new UsageError(
-      `${nameOf('listen')} ${listen}: ${(error as Error).message}`,
+      `${formatOption('listen')} ${listen}: ${(error as Error).message}`,
       'choose another address',
     );
   }
 }
 
 /** Reads the cluster name and peer addresses saved by the last run; null if the file is missing or unreadable. */
-function invitationIn(dataDir: string): Invitation | null {
+function readSavedInvitation(dataDir: string): Invitation | null {
   try {
     return JSON.parse(readFileSync(join(dataDir, FILE), 'utf8')) as Invitation;
   } catch {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
-import { backupText } from '../../src/server/backup-file.ts';
+import { formatBackup } from '../../src/server/backup-file.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 
 /** The keys under which `call` was started. It ends, and timers fire, only in the restored cluster. */
@@ -178,7 +178,7 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
   await expect(restoreCommand([target.url, damaged])).rejects.toMatchObject({ name: 'UsageError' });
   let malformed = '';
   const records = [`{"key":"a","value":"${'x'.repeat(300_000)}","index":1}`, '{"key":"b"}'];
-  for await (const piece of backupText({ cluster: 'c', index: 9, time: 0 }, [records])) malformed += piece;
+  for await (const piece of formatBackup({ cluster: 'c', index: 9, time: 0 }, [records])) malformed += piece;
   const older =
     '{"format":"actorum-backup","version":1,"index":9}\n{"key":"a","value":1,"index":1}\n{"keys":1}\n';
   for (const [text, problem] of [

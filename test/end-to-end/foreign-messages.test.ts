@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { identityOf } from '../../src/replica/cluster-identity.ts';
+import { hashMembers } from '../../src/replica/cluster-identity.ts';
 import { DurableCluster } from './durable-cluster.ts';
 
 /**
@@ -23,7 +23,7 @@ it('no message of a client, another cluster or a broken node stops a cluster or 
     cluster.tell('c1', name, { type: 'append.request', term: 9, ...place, entries });
     cluster.tell('n9', name, { type: 'append.request', term: 9, ...place, entries, cluster: 'other' });
     const term = Number.MAX_SAFE_INTEGER;
-    cluster.tell('n9', name, { type: 'vote.response', term, granted: false, cluster: identityOf(names) });
+    cluster.tell('n9', name, { type: 'vote.response', term, granted: false, cluster: hashMembers(names) });
   }
   await cluster.until({ type: 'write', key: 'y', value: 1 });
   expect((await cluster.until({ type: 'read', key: 'x' })).value).toBe('mine');

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
-import { identityOf } from '../../src/replica/cluster-identity.ts';
+import { hashMembers } from '../../src/replica/cluster-identity.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { NodeProcess } from './node-process.ts';
 
@@ -166,7 +166,7 @@ it('a follower ignores entries of another workload', async () => {
     JSON.stringify({
       src: 'n2',
       dest: 'n1',
-      body: { ...append, entries, cluster: identityOf(['n1', 'n2']) },
+      body: { ...append, entries, cluster: hashMembers(['n1', 'n2']) },
     }),
   );
   expect(await node.end()).toBe(0);

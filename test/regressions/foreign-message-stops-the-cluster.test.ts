@@ -3,7 +3,7 @@ import { lastIndex } from '../../machines/raft/log.ts';
 import { impossibility } from '../../machines/raft/message-validation.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createReceiver } from '../../src/protocol/receiver.ts';
-import { ClusterIdentity, identityOf } from '../../src/replica/cluster-identity.ts';
+import { ClusterIdentity, hashMembers } from '../../src/replica/cluster-identity.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 import { accepted } from '../support/messages.ts';
@@ -25,7 +25,7 @@ class Follower {
   readonly #receiver = createReceiver((text) => this.warnings.push(text), 'lin-kv');
   readonly #node: Node;
   readonly warnings: string[] = [];
-  readonly cluster = identityOf(['n3', 'n1', 'n2']);
+  readonly cluster = hashMembers(['n3', 'n1', 'n2']);
 
   constructor() {
     const wire = { send: () => {} };
@@ -110,7 +110,7 @@ it('a leader ignores acknowledgements of entries or reads that do not exist', ()
 it('clusters whose nodes have the same names ignore each other once they have a log', () => {
   const names = ['n1', 'n2', 'n3'];
   const learnt: string[] = [];
-  const node = () => new ClusterIdentity(identityOf(names), (id) => learnt.push(id));
+  const node = () => new ClusterIdentity(hashMembers(names), (id) => learnt.push(id));
   const [one, two, late] = [node(), node(), node()];
   const from = (sender: ClusterIdentity, type: string) => ({ type, ...sender.sign({}) });
   expect(one.includes(from(two, 'append.request'))).toBe(true);

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { identityOf } from '../../src/replica/cluster-identity.ts';
+import { hashMembers } from '../../src/replica/cluster-identity.ts';
 import { DurableCluster } from '../end-to-end/durable-cluster.ts';
 
 /**
@@ -26,7 +26,7 @@ it('a node drops snapshots with malformed items, and installs the next correct o
   const send = (item: unknown, learners: readonly string[]) => {
     const checkpoint = { index: 5, term: 1, membership: { voters, outgoing: [], learners } };
     const chunk = { term: 1, checkpoint, after: null, items: [item], next: null, round: 0 };
-    cluster.tell('n2', 'n1', { type: 'snapshot.request', ...chunk, cluster: identityOf(voters) });
+    cluster.tell('n2', 'n1', { type: 'snapshot.request', ...chunk, cluster: hashMembers(voters) });
   };
   for (const item of MALFORMED) send(item, ['malformed']);
   send(['key/"x"', [5, 'value']], ['correct']);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { buildRow, explainActor, viewText } from '../../src/actors/record.ts';
 import { Codec } from '../../src/actors/values.ts';
-import { shownTo } from '../../src/server/actor-answers.ts';
+import { formatSnapshot } from '../../src/server/actor-answers.ts';
 
 /** The answer to a read of an actor whose child machines have these contexts. */
 function answerOf(...contexts: unknown[]): string {
@@ -37,5 +37,7 @@ it('leaves out a context whose JSON would be huge or endless', () => {
 
 it('hides them from a client that sees only a part of the actor, also with the details', () => {
   const limited = { context: () => ({}), show: ['details'] } as const;
-  expect(contextsIn(shownTo({ machine: null, limited }, answerOf({ card: 4111 })))).toEqual([undefined]);
+  expect(contextsIn(formatSnapshot({ machine: null, limited }, answerOf({ card: 4111 })))).toEqual([
+    undefined,
+  ]);
 });

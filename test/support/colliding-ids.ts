@@ -1,5 +1,5 @@
 import { fraction, nextRandom } from '../../machines/random.ts';
-import { placeOf } from '../../src/replica/gossip/digest-trie.ts';
+import { hashPosition } from '../../src/replica/gossip/digest-trie.ts';
 
 /**
  * Returns 2^`doublings` ids of items with the same hash. The hash reads an id from left to right. So if two
@@ -12,7 +12,7 @@ export function collidingIds(doublings: number): { readonly range: string; reado
     const [a, b] = collidingPair(ids[0] as string);
     ids = ids.flatMap((id) => [id + a, id + b]);
   }
-  const index = placeOf(ids[0] as string) >>> 0;
+  const index = hashPosition(ids[0] as string) >>> 0;
   return { range: index.toString(16).padStart(8, '0'), ids };
 }
 
@@ -22,7 +22,7 @@ function collidingPair(beginning: string): readonly [string, string] {
   // The texts are random, because the hash distinguishes all consecutive numbers.
   for (let n = nextRandom(0); ; n = nextRandom(n)) {
     const text = fraction(n).toString(36).slice(2, 10);
-    const index = placeOf(beginning + text);
+    const index = hashPosition(beginning + text);
     const other = byPlace.get(index);
     if (other !== undefined && other !== text) return [other, text];
     byPlace.set(index, text);

@@ -17,16 +17,16 @@ import { type Items, readItem } from './items.ts';
  */
 
 /** A range with at most this many items is listed instead of divided. */
-const LIST_MAX = 16;
+const MAX_LISTED_RANGE = 16;
 /** The maximum number of items in one list. A range exceeds it only if many ids have the same hash. */
-const LIST_PART = 512;
+const MAX_LIST_ITEMS = 512;
 /** The approximate size limit of a message. A single larger item is sent in a message of its own. */
 export const MESSAGE_BYTES = 256 * 1024;
 
 const UTF8_WORST = 3;
 
 /** The first message of a comparison: the root digest. */
-export function opening(items: Items): Findings {
+export function startComparison(items: Items): Findings {
   return { ...NOTHING, ranges: [['', [items.shared.digest('')]]] };
 }
 
@@ -39,7 +39,7 @@ export function answer(items: Items, asked: Findings, round: number): Findings {
   const draft = new Draft(items);
   for (const id of asked.wants) draft.ship(id);
   for (const list of asked.lists) compareList(items, list, draft);
-  for (const part of turned(asked.ranges, round)) compareRange(items, part, round, draft);
+  for (const part of rotate(asked.ranges, round)) compareRange(items, part, round, draft);
   return draft.findings();
 }
 
@@ -90,10 +90,10 @@ class Draft {
 
   list(range: string): void {
     const all = [...this.#items.shared.entries(range)].sort(([a], [b]) => (a < b ? -1 : 1));
-    for (let at = 0; at === 0 || at < all.length; at += LIST_PART) {
-      const part = all.slice(at, at + LIST_PART);
+    for (let at = 0; at === 0 || at < all.length; at += MAX_LIST_ITEMS) {
+      const part = all.slice(at, at + MAX_LIST_ITEMS);
       const from = at === 0 ? '' : (part[0]?.[0] ?? '');
-      const until = all[at + LIST_PART]?.[0] ?? null;
+      const until = all[at + MAX_LIST_ITEMS]?.[0] ?? null;
       const bytes = part.reduce(
         (sum, [id]) => sum + textBytes(id) + 25,
         60 + textBytes(from + (until ?? '')),
@@ -120,11 +120,11 @@ function compareRange(items: Items, [range, digests]: RangeDigests, round: numbe
     part: digests.length === 1 ? range : range + i.toString(16),
     digest,
   }));
-  for (const { part, digest } of turned(parts, round)) {
+  for (const { part, digest } of rotate(parts, round)) {
     if (items.shared.digest(part) === digest) continue;
     // An empty digest means that the peer has no items in this range. A range with all 8 hash digits cannot be divided.
     if (digest === '') draft.shipAll(part);
-    else if (items.shared.count(part) <= LIST_MAX || part.length === 8) draft.list(part);
+    else if (items.shared.count(part) <= MAX_LISTED_RANGE || part.length === 8) draft.list(part);
     else draft.divide(part);
   }
 }
@@ -138,7 +138,7 @@ function compareList(items: Items, { range, from, until, entries }: RangeList, d
   for (const [id, hash] of entries) if (items.hash(id) !== hash) draft.want(id);
 }
 
-function turned<T>(list: readonly T[], by: number): readonly T[] {
+function rotate<T>(list: readonly T[], by: number): readonly T[] {
   const at = list.length === 0 ? 0 : by % list.length;
   return [...list.slice(at), ...list.slice(0, at)];
 }

@@ -19,7 +19,7 @@ import type { Gossip } from './gossip.ts';
 
 type Lww = typeof lwwRegisterMachine;
 type Siblings = typeof siblingsRegisterMachine;
-/** The registers of one kind. `name` is the canonical text of the key. */
+/** All registers that run the chart `M`. Each is addressed by `name`, its key as canonical JSON. */
 type Registers<M extends Lww | Siblings> = VirtualActors<
   M,
   { readonly name: string; readonly event: EventFromLogic<M> }
@@ -89,11 +89,11 @@ export class ConflictRegisters {
 
   /** Applies a client's write or deletion to a last-writer-wins register. */
   put(name: string, entry: LwwEntry): LwwOutcome {
-    return answerOf(this.#stepEntry(name, { type: 'entry.put', entry }));
+    return extractAnswer(this.#stepEntry(name, { type: 'entry.put', entry }));
   }
 
   readEntry(name: string): LwwOutcome {
-    return answerOf(this.#stepEntry(name, { type: 'entry.read' }));
+    return extractAnswer(this.#stepEntry(name, { type: 'entry.read' }));
   }
 
   /**
@@ -121,7 +121,7 @@ export class ConflictRegisters {
   }
 
   readVersions(name: string): readonly Version[] {
-    const outcome = answerOf(this.#stepVersions(name, { type: 'versions.read' }));
+    const outcome = extractAnswer(this.#stepVersions(name, { type: 'versions.read' }));
     invariant(outcome.type === 'siblings', 'a read is answered with values', () => outcome);
     return outcome.values;
   }
@@ -144,7 +144,7 @@ export class ConflictRegisters {
   }
 
   #mint(name: string, event: EventFromLogic<Siblings>): VersionVector {
-    const outcome = answerOf(this.#stepVersions(name, event));
+    const outcome = extractAnswer(this.#stepVersions(name, event));
     invariant(outcome.type === 'versioned', 'a write is answered with its vector', () => outcome);
     return outcome.vc;
   }
@@ -207,7 +207,7 @@ export class ConflictRegisters {
 type Effect = LwwEffect | SiblingsEffect;
 type Answer<E extends Effect> = Extract<E, { type: 'answer' }>;
 
-function answerOf<E extends Effect>(effects: readonly E[]): Answer<E>['outcome'] {
+function extractAnswer<E extends Effect>(effects: readonly E[]): Answer<E>['outcome'] {
   const [answer, ...more] = effects.filter((effect): effect is Answer<E> => effect.type === 'answer');
   invariant(
     answer !== undefined && more.length === 0,

@@ -10,7 +10,7 @@ import type { ReplicaOptions, Streams } from '../replica.ts';
 import { ConflictRegisters } from './conflict-registers.ts';
 import { Timestamps } from './item-journal.ts';
 import { LeaderlessReplica } from './leaderless-replica.ts';
-import { contextRefusalOf, refusalOf } from './siblings-limit.ts';
+import { checkContextLimit, checkWriteLimits } from './siblings-limit.ts';
 
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
 type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
@@ -133,14 +133,14 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     bytes: number,
   ): ClientOutcome {
     const name = canonical(key);
-    const refusal = refusalOf(this.versions(name), bytes, context, this.#nodes);
+    const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodes);
     if (refusal !== null) return refusal;
     return { type: 'versioned', reply, vc: this.#registers.write(name, value, context, client) };
   }
 
   #remove(reply: Written, client: string, key: Json, context: VectorPairs): ClientOutcome {
     const name = canonical(key);
-    const refusal = contextRefusalOf(this.versions(name), context, this.#nodes);
+    const refusal = checkContextLimit(this.versions(name), context, this.#nodes);
     if (refusal !== null) return refusal;
     const vc = this.#registers.remove(name, context, client);
     return { type: 'versioned', reply, vc };

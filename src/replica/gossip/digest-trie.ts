@@ -35,7 +35,7 @@ export function hashItem(id: string, text: string): Lanes {
 }
 
 /** Hashes an id to its 32-bit position in the trie. The highest four bits select the child of the root. */
-export function placeOf(id: string): number {
+export function hashPosition(id: string): number {
   // FNV-1a gives similar short strings the same high bits. The finalizer spreads them.
   return fmix32(hash(0, id));
 }
@@ -57,12 +57,12 @@ function formatLane(lane: number): string {
  * hashes below it, which is the digest of that range. Sums depend neither on insertion order nor on the trie's shape,
  * so replicas with the same items have the same digests.
  *
- * To save memory, a leaf keeps up to `LEAF_MAX` items in one flat array: position, id, text, position, id, text.
+ * To save memory, a leaf keeps up to `MAX_LEAF_ITEMS` items in one flat array: position, id, text, position, id, text.
  */
 
 /** A leaf with more items than this splits into sixteen. A branch that shrinks to half of this becomes a leaf again. */
-const LEAF_MAX = 32;
-const JOIN_AT = LEAF_MAX / 2;
+const MAX_LEAF_ITEMS = 32;
+const JOIN_AT = MAX_LEAF_ITEMS / 2;
 /** Each item takes three slots of a leaf's array: its position, its id and its text. */
 const WIDTH = 3;
 const ID = 1;
@@ -98,29 +98,29 @@ export class DigestTrie {
   #root: TrieNode | null = null;
 
   get size(): number {
-    return countOf(this.#root);
+    return countItems(this.#root);
   }
 
   /** The item's text; null when there is none. */
   get(id: string): string | null {
-    const position = placeOf(id);
+    const position = hashPosition(id);
     let node = this.#root;
     for (let depth = 0; node !== null && !node.isLeaf; depth += 1) {
-      node = node.children[digitOf(position, depth)] ?? null;
+      node = node.children[extractDigit(position, depth)] ?? null;
     }
     if (node === null) return null;
-    const at = indexIn(node, position, id);
+    const at = findSlot(node, position, id);
     return at < 0 ? null : textAt(node, at);
   }
 
   set(id: string, text: string): void {
     const delta = { high: 0, low: 0, count: 0 };
     add(delta, hashItem(id, text), 1);
-    this.#root = put(this.#root, 0, [placeOf(id), id, text], delta);
+    this.#root = put(this.#root, 0, [hashPosition(id), id, text], delta);
   }
 
   delete(id: string): void {
-    this.#root = remove(this.#root, 0, placeOf(id), id, { high: 0, low: 0, count: 0 });
+    this.#root = remove(this.#root, 0, hashPosition(id), id, { high: 0, low: 0, count: 0 });
   }
 
   /** The digest of a range: 16 hexadecimal digits, or the empty string when nothing is in it. */
@@ -135,7 +135,7 @@ export class DigestTrie {
     const found = this.#find(range);
     if (found !== null && isWhole(found) && !found.node.isLeaf) return found.node.children.map(formatDigest);
     const parts: Entry[][] = Array.from({ length: 16 }, () => []);
-    for (const entry of this.#within(range)) parts[digitOf(entry[0], range.length)]?.push(entry);
+    for (const entry of this.#within(range)) parts[extractDigit(entry[0], range.length)]?.push(entry);
     return parts.map(formatSum);
   }
 
@@ -143,7 +143,7 @@ export class DigestTrie {
   count(range: string): number {
     const found = this.#find(range);
     if (found === null) return 0;
-    return isWhole(found) ? countOf(found.node) : [...this.#within(range)].length;
+    return isWhole(found) ? countItems(found.node) : [...this.#within(range)].length;
   }
 
   /** The items of a range, in no particular order. */
@@ -166,12 +166,12 @@ export class DigestTrie {
     const found = this.#find(range);
     if (found === null) return;
     if (isWhole(found)) {
-      yield* entriesOf(found.node);
+      yield* walkEntries(found.node);
       return;
     }
     const above = 32 - 4 * range.length;
     const prefix = Number.parseInt(range, 16);
-    for (const entry of entriesOf(found.node)) if (entry[0] >>> above === prefix) yield entry;
+    for (const entry of walkEntries(found.node)) if (entry[0] >>> above === prefix) yield entry;
   }
 }
 
@@ -182,17 +182,17 @@ function isWhole({ rest }: Found): boolean {
   return rest === '';
 }
 
-function digitOf(position: number, depth: number): number {
+function extractDigit(position: number, depth: number): number {
   return (position >>> (28 - 4 * depth)) & 15;
 }
 
-function countOf(node: TrieNode | null): number {
+function countItems(node: TrieNode | null): number {
   if (node === null) return 0;
   return node.isLeaf ? node.slots.length / WIDTH : node.count;
 }
 
 /** Returns the index of an item's first slot; -1 if the item is not in this leaf. */
-function indexIn({ slots }: Leaf, position: number, id: string): number {
+function findSlot({ slots }: Leaf, position: number, id: string): number {
   for (let at = 0; at < slots.length; at += WIDTH) {
     if (slots[at] === position && slots[at + ID] === id) return at;
   }
@@ -208,16 +208,16 @@ function put(node: TrieNode | null, depth: number, entry: Entry, delta: Delta): 
   if (node === null) return createLeaf([entry]);
   if (node.isLeaf) {
     putIntoLeaf(node, entry, delta);
-    return countOf(node) > LEAF_MAX && depth < MAX_DEPTH ? divide(node, depth) : node;
+    return countItems(node) > MAX_LEAF_ITEMS && depth < MAX_DEPTH ? divide(node, depth) : node;
   }
-  const digit = digitOf(entry[0], depth);
+  const digit = extractDigit(entry[0], depth);
   node.children[digit] = put(node.children[digit] ?? null, depth + 1, entry, delta);
   change(node, delta);
   return node;
 }
 
 function putIntoLeaf(leaf: Leaf, [position, id, text]: Entry, delta: Delta): void {
-  const at = indexIn(leaf, position, id);
+  const at = findSlot(leaf, position, id);
   if (at < 0) {
     leaf.slots.push(position, id, text);
   } else {
@@ -240,17 +240,17 @@ function remove(
 ): TrieNode | null {
   if (node === null) return null;
   if (node.isLeaf) {
-    const at = indexIn(node, position, id);
+    const at = findSlot(node, position, id);
     if (at < 0) return node;
     add(delta, hashItem(id, textAt(node, at)), -1);
     node.slots.splice(at, WIDTH);
     change(node, delta);
     return node.slots.length === 0 ? null : node;
   }
-  const digit = digitOf(position, depth);
+  const digit = extractDigit(position, depth);
   node.children[digit] = remove(node.children[digit] ?? null, depth + 1, position, id, delta);
   change(node, delta);
-  return node.count > JOIN_AT ? node : createLeaf([...entriesOf(node)]);
+  return node.count > JOIN_AT ? node : createLeaf([...walkEntries(node)]);
 }
 
 function add(delta: Delta, [high, low]: Lanes, sign: 1 | -1): void {
@@ -266,26 +266,26 @@ function change(node: TrieNode, { high, low, count }: Delta): void {
 }
 
 function createLeaf(entries: readonly Entry[]): Leaf {
-  const [high, low] = sumOf(entries);
+  const [high, low] = sumHashes(entries);
   return { isLeaf: true, high, low, slots: entries.flat() };
 }
 
 function divide(leaf: Leaf, depth: number): Branch {
   const parts: Entry[][] = Array.from({ length: 16 }, () => []);
-  for (const entry of entriesOf(leaf)) parts[digitOf(entry[0], depth)]?.push(entry);
+  for (const entry of walkEntries(leaf)) parts[extractDigit(entry[0], depth)]?.push(entry);
   const children = parts.map((part) => {
     if (part.length === 0) return null;
     // If many positions share the next digit too, split again, down to `MAX_DEPTH`.
     const child = createLeaf(part);
-    return part.length > LEAF_MAX && depth + 1 < MAX_DEPTH ? divide(child, depth + 1) : child;
+    return part.length > MAX_LEAF_ITEMS && depth + 1 < MAX_DEPTH ? divide(child, depth + 1) : child;
   });
   const { high, low } = leaf;
-  const branch: Branch = { isLeaf: false, high, low, count: countOf(leaf), children };
-  invariant(branch.count === children.reduce((sum, child) => sum + countOf(child), 0), 'no item is lost');
+  const branch: Branch = { isLeaf: false, high, low, count: countItems(leaf), children };
+  invariant(branch.count === children.reduce((sum, child) => sum + countItems(child), 0), 'no item is lost');
   return branch;
 }
 
-function* entriesOf(node: TrieNode | null): Iterable<Entry> {
+function* walkEntries(node: TrieNode | null): Iterable<Entry> {
   if (node === null) return;
   if (node.isLeaf) {
     const { slots } = node;
@@ -293,11 +293,11 @@ function* entriesOf(node: TrieNode | null): Iterable<Entry> {
       yield [slots[at] as number, slots[at + ID] as string, slots[at + TEXT] as string];
     }
   } else {
-    for (const child of node.children) yield* entriesOf(child);
+    for (const child of node.children) yield* walkEntries(child);
   }
 }
 
-function sumOf(entries: Iterable<Entry>): Lanes {
+function sumHashes(entries: Iterable<Entry>): Lanes {
   let high = 0;
   let low = 0;
   for (const [, id, text] of entries) {
@@ -309,10 +309,10 @@ function sumOf(entries: Iterable<Entry>): Lanes {
 }
 
 function formatDigest(node: TrieNode | null): string {
-  return countOf(node) === 0 || node === null ? '' : formatLanes([node.high, node.low]);
+  return countItems(node) === 0 || node === null ? '' : formatLanes([node.high, node.low]);
 }
 
 function formatSum(entries: Iterable<Entry>): string {
   const all = [...entries];
-  return all.length === 0 ? '' : formatLanes(sumOf(all));
+  return all.length === 0 ? '' : formatLanes(sumHashes(all));
 }

@@ -6,9 +6,9 @@ import type { Json } from '../../../machines/json.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
-import { answer, itemBytes, MESSAGE_BYTES, opening } from './anti-entropy.ts';
-import { placeOf } from './digest-trie.ts';
-import { Items, idOf, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
+import { answer, itemBytes, MESSAGE_BYTES, startComparison } from './anti-entropy.ts';
+import { hashPosition } from './digest-trie.ts';
+import { buildItemId, Items, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
 import { Link } from './link.ts';
 import { Tombstones } from './tombstones.ts';
 
@@ -125,14 +125,14 @@ export class Gossip {
         intervalMs,
         startDelayMs: START_DELAY_MS,
         replyTimeoutMs,
-        seed: (seed ^ placeOf(`${id} ${name}`)) >>> 0,
+        seed: (seed ^ hashPosition(`${id} ${name}`)) >>> 0,
       });
     }
   }
 
   /** Stores a changed item. Returns whether this node itself has changed it in this turn. */
   keep(item: Item): boolean {
-    const id = idOf(item);
+    const id = buildItemId(item);
     const text = serializeItem(item);
     this.items.set(id, text);
     this.#host.onChange(id, text);
@@ -237,7 +237,7 @@ export class Gossip {
     let changed = 0;
     this.#isMerging = true;
     for (const item of items) {
-      const id = idOf(item);
+      const id = buildItemId(item);
       const before = this.items.text(id);
       this.#host.merge(item, from);
       if (this.items.text(id) !== before) changed += 1;
@@ -258,7 +258,7 @@ export class Gossip {
           type: 'gossip.compare',
           round: effect.round,
           step: 0,
-          ...opening(this.items),
+          ...startComparison(this.items),
         });
       case 'ask': {
         const { round, step, findings } = effect;

@@ -9,7 +9,7 @@ import { type Callbacks, Charts, type LeaderlessHandler, type LeaderlessNode } f
 import type { ReplicaOptions, Streams } from '../replica.ts';
 import { LeaderlessReplica } from './leaderless-replica.ts';
 
-/** With more peers than this, a node compares less often with each. Otherwise messages would grow quadratically. */
+/** A node compares with at most this many peers per gossip interval, so that traffic does not grow quadratically. */
 const PEERS_PER_INTERVAL = 4;
 
 /** The replica for a leaderless workload handler. Each value of the handler's state is one `Gossip` item. */

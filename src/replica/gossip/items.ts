@@ -20,21 +20,21 @@ export function serializeItem(item: Item): string {
 
 /** Reads an item from its id and its text. */
 export function readItem(id: string, text: string): Item {
-  const name = nameOf(id);
-  if (kindOf(id) === 'crdt') return { kind: 'crdt', name, value: JSON.parse(text) as Json };
-  if (kindOf(id) === 'lww') return { kind: 'lww', name, entry: readEntry(text) };
+  const name = parseName(id);
+  if (parseKind(id) === 'crdt') return { kind: 'crdt', name, value: JSON.parse(text) as Json };
+  if (parseKind(id) === 'lww') return { kind: 'lww', name, entry: readEntry(text) };
   return { kind: 'vv', name, versions: readVersions(text) };
 }
 
-export function idOf({ kind, name }: Item): string {
+export function buildItemId({ kind, name }: Item): string {
   return itemId(kind, name);
 }
 
-function kindOf(id: string): Item['kind'] {
+function parseKind(id: string): Item['kind'] {
   return id.startsWith('l') ? 'lww' : id.startsWith('v') ? 'vv' : 'crdt';
 }
 
-function nameOf(id: string): string {
+function parseName(id: string): string {
   return id.slice(1);
 }
 
@@ -128,7 +128,7 @@ export class Items {
 
   /** The names of the items of one kind, without those set aside, in no particular order. */
   *names(kind: Item['kind']): Generator<string, void> {
-    for (const [id] of this.shared.entries()) if (kindOf(id) === kind) yield nameOf(id);
+    for (const [id] of this.shared.entries()) if (parseKind(id) === kind) yield parseName(id);
   }
 
   /** All items, including those set aside, in no particular order. */

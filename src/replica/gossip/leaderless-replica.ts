@@ -10,7 +10,7 @@ import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import type { Replica, ReplicaOptions, Streams } from '../replica.ts';
 import { Gossip } from './gossip.ts';
 import { ItemJournal, resumeCounting, type StoreCounters } from './item-journal.ts';
-import { idOf } from './items.ts';
+import { buildItemId } from './items.ts';
 
 /** How long a comparison waits for a reply, as a multiple of the gossip interval. */
 const REPLY_TIMEOUT_INTERVALS = 4;
@@ -85,7 +85,7 @@ export abstract class LeaderlessReplica implements Replica {
         merge: (item, from) => this.merge(item, from),
         onChange: (itemId, text) => this.journal?.note(itemId, text),
         onDrop: (item) => {
-          this.journal?.note(idOf(item), null);
+          this.journal?.note(buildItemId(item), null);
           this.forget(item);
         },
         onEpoch: (epoch) => this.journal?.count('epoch', epoch),

@@ -20,9 +20,9 @@ export const VERSIONS_LIMIT_BYTES = 16 * 1024 * 1024 - 64 * 1024;
 /** The maximum number of actors in a key's version vectors, including those in the context of a write. */
 export const MAX_ACTORS = 1000;
 
-/** A request within `SMALL_BYTES` to a key with at most `FEW` versions skips the size check. */
+/** A request within `SMALL_BYTES` to a key with at most `FEW_VERSIONS` versions skips the size check. */
 const SMALL_BYTES = 16 * 1024;
-const FEW = 64;
+const FEW_VERSIONS = 64;
 
 const utf8 = new TextEncoder();
 
@@ -36,7 +36,7 @@ type Refusal = Extract<ClientOutcome, { type: 'error' }>;
  *
  * @returns the error for the client; null if the context is acceptable
  */
-export function contextRefusalOf(versions: Versions, context: VersionVector, nodes: number): Refusal | null {
+export function checkContextLimit(versions: Versions, context: VersionVector, nodes: number): Refusal | null {
   // A single-node cluster already limits the actors that it takes from a context (owner.ts).
   if (nodes === 1 || versions.length + context.length <= MAX_ACTORS) return null;
   const known = new Set(versions.map(({ actor }) => actor));
@@ -54,13 +54,13 @@ export function contextRefusalOf(versions: Versions, context: VersionVector, nod
  * @param nodes the size of the cluster
  * @returns the error for the client; null if the write fits
  */
-export function refusalOf(
+export function checkWriteLimits(
   versions: Versions,
   bytes: number,
   context: VersionVector,
   nodes: number,
 ): Refusal | null {
-  const refusal = contextRefusalOf(versions, context, nodes);
+  const refusal = checkContextLimit(versions, context, nodes);
   if (refusal !== null) return refusal;
   const seen = new Map(context);
   const isKept = ({ actor, count }: Versions[number]): boolean => count > (seen.get(actor) ?? 0);
@@ -71,7 +71,7 @@ export function refusalOf(
     return { type: 'error', code: ERROR.temporarilyUnavailable, text };
   }
   // The size limit exists for messages, and a single-node cluster sends none.
-  if (nodes === 1 || (bytes <= SMALL_BYTES && versions.length <= FEW)) return null;
+  if (nodes === 1 || (bytes <= SMALL_BYTES && versions.length <= FEW_VERSIONS)) return null;
   const limit = Math.floor(VERSIONS_LIMIT_BYTES / nodes);
   if (bytes > limit) {
     const text = `the write takes ${bytes} bytes; in a cluster of ${nodes} nodes the limit is ${limit}`;

@@ -11,9 +11,9 @@ import { createStepper } from '../../runtime/step.ts';
 import { type Items, readItem } from './items.ts';
 
 /** The maximum number of statements in one message. */
-const BATCH_MAX = 512;
+const MAX_BATCH_STATEMENTS = 512;
 /** The approximate limit for the total length of the ids in one message. A single longer id is sent alone. */
-const BATCH_CHARACTERS = 64 * 1024;
+const MAX_BATCH_CHARACTERS = 64 * 1024;
 
 /**
  * The tombstone statements that one peer has not acknowledged yet. Only the latest statement about each tombstone is
@@ -50,7 +50,11 @@ class Outbox {
     let characters = 0;
     for (const statement of this.#waiting.values()) {
       characters += statement[0].length;
-      if (statements.length === BATCH_MAX || (statements.length > 0 && characters > BATCH_CHARACTERS)) break;
+      if (
+        statements.length === MAX_BATCH_STATEMENTS ||
+        (statements.length > 0 && characters > MAX_BATCH_CHARACTERS)
+      )
+        break;
       statements.push(statement);
     }
     if (statements.length === 0) return null;
@@ -76,7 +80,7 @@ class Outbox {
 const stepper = createStepper(tombstoneMachine);
 
 /** How many tombstones one sweep checks. */
-const SWEEP_MAX = 4096;
+const MAX_SWEPT = 4096;
 
 /** The settings and callbacks that `Tombstones` needs from `Gossip`. */
 type TombstonesHost = {
@@ -135,7 +139,7 @@ export class Tombstones {
     const nowMs = this.#host.nowMs();
     let looked = 0;
     for (const [id, sinceMs] of this.#ageing) {
-      if (sinceMs + graceMs > nowMs || looked === SWEEP_MAX) break;
+      if (sinceMs + graceMs > nowMs || looked === MAX_SWEPT) break;
       looked += 1;
       this.#ageing.delete(id);
       const text = items.text(id);

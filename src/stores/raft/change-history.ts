@@ -77,7 +77,7 @@ export class ChangeHistory {
   *after(index: number): Generator<RecordedChange, void> {
     const blocks = this.#blocks.slice(this.#blocks.findLastIndex(({ last }) => last <= index) + 1);
     for (const { changes } of [...blocks, { changes: this.#open }])
-      for (const change of unpacked(changes)) if (change.index > index) yield change;
+      for (const change of unpack(changes)) if (change.index > index) yield change;
   }
 
   #closeBlock(): void {
@@ -96,7 +96,7 @@ export class ChangeHistory {
   }
 }
 
-function unpacked(changes: Block['changes']): readonly RecordedChange[] {
+function unpack(changes: Block['changes']): readonly RecordedChange[] {
   if (typeof changes !== 'string') return changes;
   return (JSON.parse(changes) as [number, string, string | null][]).map(([index, key, value]) => ({
     index,

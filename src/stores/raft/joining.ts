@@ -2,7 +2,7 @@ import { type JsonRequest, requestJson } from '../../host/request-json.ts';
 import { isFields } from '../../protocol/values.ts';
 import type { Addresses } from '../../transport/peer-transport.ts';
 import { UsageError } from '../../util/usage.ts';
-import { changeMembers, everyone, fetchMembers, type Transport } from './admin/changes.ts';
+import { changeMembers, fetchMembers, listMembers, type Transport } from './admin/changes.ts';
 import type { Invitation } from './served-node.ts';
 
 /** Joins a running cluster: the new node asks any member for the peer addresses, and then asks to be added. */
@@ -11,15 +11,15 @@ type Access = Pick<JsonRequest, 'token' | 'ca'>;
 
 /**
  * Fetches the cluster's name and the addresses of its members.
- * @param nameOf gives the name of an option as the user writes it, for errors
+ * @param formatOption gives the name of an option as the user writes it, for errors
  * @throws UsageError when no node of a cluster answers at this address
  */
 export async function fetchInvitation(
   url: string,
   access: Access,
-  nameOf: (option: 'join' | 'tokenFile') => string,
+  formatOption: (option: 'join' | 'tokenFile') => string,
 ): Promise<Invitation> {
-  const join = `${nameOf('join')} ${url}`;
+  const join = `${formatOption('join')} ${url}`;
   const { status, body } = await requestJson(`${url}/peers`, access).catch((error: Error) => {
     throw new UsageError(`${join}: ${error.message}`, 'name the HTTP address of a running member');
   });
@@ -29,7 +29,7 @@ export async function fetchInvitation(
   if (status === 401 || status === 403) {
     throw new UsageError(
       `${join} needs an admin token`,
-      `the first admin token in ${nameOf('tokenFile')} must be one of the cluster`,
+      `the first admin token in ${formatOption('tokenFile')} must be one of the cluster`,
     );
   }
   const text = isFields(body) ? String(body.text) : 'no node of actorum answers there';
@@ -80,7 +80,7 @@ export async function joinCluster(
     if (typeof members === 'string') {
       tell(`joining through ${url}: ${members}; trying again`);
       await transport.sleep(1000);
-    } else if (everyone(members).includes(id)) break;
+    } else if (listMembers(members).includes(id)) break;
     else
       throw new Error(
         `${id} was removed; stop it, or add it again: npx actorum admin add ${id} --via ${url}`,

@@ -38,7 +38,7 @@ export type NetworkNodeOptions = {
 /** The deadline of a request. It is long enough to outlast an election, so that clients do not notice one. */
 const REQUEST_MS = 5000;
 /** While a large message is in transfer, failure-detector timers are postponed up to this many times, by 10 ms each. */
-const LONGEST_TRANSFER_DELAYS = 1000;
+const MAX_TRANSFER_DELAYS = 1000;
 
 /** The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. */
 export class NetworkNode extends ClusterNode implements ServedNode {
@@ -58,7 +58,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const [streams, syncs] = [new Streams(), new Subject<number>()];
     const timers = new NamedTimers(
       (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
-      LONGEST_TRANSFER_DELAYS,
+      MAX_TRANSFER_DELAYS,
     );
     const wire = new PeerWire(id, transport, LIN_KV, streams);
     const monitor = new ActorMonitor();

@@ -30,7 +30,7 @@ export class NodeActors {
     this.#durable = durable;
     const steps = durable.commits.pipe(
       filter(({ change: { row, emitted } }) => row === null || emitted !== undefined),
-      map(({ change, index }) => changeOf(change, index)),
+      map(({ change, index }) => formatChange(change, index)),
     );
     this.changes = merge(steps, snapshots);
   }
@@ -87,7 +87,7 @@ export class NodeActors {
 
   /** Counts actors by state value, status and version. The cost depends on the number of groups, not of actors. */
   counts(type: string, filter: Omit<ActorFilter, 'beforeMs'> = {}): readonly ActorCount[] {
-    return this.#groups(type, filter).map((group) => this.#countOf(group, group.count));
+    return this.#groups(type, filter).map((group) => this.#describeGroup(group, group.count));
   }
 
   /**
@@ -104,17 +104,17 @@ export class NodeActors {
       let count = 0;
       for (let after: string | null | undefined = null; after !== undefined; await rest()) {
         const page: readonly { readonly position: string }[] = this.#tables
-          .oldest([group], after, COUNTED)
+          .oldest([group], after, COUNT_PAGE_SIZE)
           .filter(({ sinceMs }) => sinceMs <= filter.beforeMs);
         count += page.length;
-        after = page[COUNTED - 1]?.position;
+        after = page[COUNT_PAGE_SIZE - 1]?.position;
       }
-      if (count > 0) counts.push(this.#countOf(group, count));
+      if (count > 0) counts.push(this.#describeGroup(group, count));
     }
     return counts;
   }
 
-  #countOf(group: ActorGroup, count: number): ActorCount {
+  #describeGroup(group: ActorGroup, count: number): ActorCount {
     return { ...describeSummary(group, this.#tables.oldest([group], null, 1)[0]?.sinceMs ?? 0), count };
   }
 
@@ -124,10 +124,10 @@ export class NodeActors {
 }
 
 /** The page size of the scan in `countOlder`. */
-const COUNTED = 2000;
+const COUNT_PAGE_SIZE = 2000;
 
 /** Formats a change for clients: the actor after the step, and the events that it emitted. */
-function changeOf({ name, row, emitted = '[]' }: ActorChange, index: number): Change {
+function formatChange({ name, row, emitted = '[]' }: ActorChange, index: number): Change {
   const text = answerText(index, row?.view ?? DELETED_VIEW, 'emitted', emitted);
   return { key: name, index, value: null, text };
 }

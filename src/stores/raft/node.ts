@@ -47,7 +47,7 @@ const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
 const POLL_MS = 5;
 /** While a commit is in flight, the leader delays fewer requests than this by up to `LINGER_MS`, to batch them. */
-const WORTH_A_BATCH = 24;
+const MIN_BATCH_REQUESTS = 24;
 const LINGER_MS = 4;
 /** The leader aborts a restore that has made no progress for this long. */
 const RESTORE_IDLE_MS = 10_000;
@@ -313,7 +313,8 @@ export class ClusterNode implements NodeCore {
    */
   #lingers(): boolean {
     const { length } = this.#requests;
-    const mayWait = length > 0 && length < WORTH_A_BATCH && this.#linger !== 'over' && this.#isCommitting;
+    const mayWait =
+      length > 0 && length < MIN_BATCH_REQUESTS && this.#linger !== 'over' && this.#isCommitting;
     const { timers } = this.#ports;
     if (mayWait && this.#linger === 'off') timers.set('linger', LINGER_MS, () => this.#endLinger());
     if (!mayWait && this.#linger !== 'off') timers.clear('linger');

@@ -2,7 +2,7 @@ import { Console } from 'node:console';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { followVirtualGlobals } from '../../host/virtual-globals.ts';
-import { type Exports, loadWatching, machinesOf } from '../../server/load-machines.ts';
+import { type Exports, loadWatching, requireMachines } from '../../server/load-machines.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { guessScenario } from './guess.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';
@@ -40,7 +40,7 @@ export function scenarioIn(exported: Exports, file: string): Scenario {
     );
   }
   if (name !== undefined) return new Scenario(optionsIn(exported[name]) as ScenarioOptions);
-  return guessScenario(machinesOf(exported, file));
+  return guessScenario(requireMachines(exported, file));
 }
 
 /** What a command tells the user about a module without a scenario. */

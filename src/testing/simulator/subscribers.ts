@@ -68,7 +68,7 @@ export class Subscribers {
       ),
       historyBytes: 1024 * 1024,
       keepAliveMs: 1000,
-      dataOf: ({ value }) => value ?? 'null',
+      formatData: ({ value }) => value ?? 'null',
     });
     this.#servers.set(host, { incarnation, streams, state });
   }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
-import { answer, MESSAGE_BYTES, opening } from '../../../src/replica/gossip/anti-entropy.ts';
-import { Items, idOf, serializeItem } from '../../../src/replica/gossip/items.ts';
+import { answer, MESSAGE_BYTES, startComparison } from '../../../src/replica/gossip/anti-entropy.ts';
+import { buildItemId, Items, serializeItem } from '../../../src/replica/gossip/items.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 import { SOAK } from '../../support/more.ts';
 
@@ -25,7 +25,7 @@ function store(
 function take(items: Items, { items: came }: Findings): number {
   let news = 0;
   for (const item of came) {
-    const id = idOf(item);
+    const id = buildItemId(item);
     const own = items.text(id);
     const text = serializeItem(item);
     if (own !== null && own >= text) continue;
@@ -51,7 +51,7 @@ function repair(ours: Items, theirs: Items, limit = 100): Cost {
     cost.rounds += 1;
     expect(cost.rounds).toBeLessThanOrEqual(limit);
     found = false;
-    for (let asked = opening(ours); ; ) {
+    for (let asked = startComparison(ours); ; ) {
       const question = send(asked);
       cost.news += take(theirs, question);
       const reply = send(answer(theirs, question, cost.rounds));
@@ -149,11 +149,11 @@ describe('a comparison of two stores', () => {
       [ours, theirs],
       [theirs, ours],
     ] as const) {
-      let asked = opening(first);
+      let asked = startComparison(first);
       let speaker = second;
       while (!isNothing(asked)) {
         asked = answer(speaker, asked, 1);
-        if (speaker === ours) expect([...asked.items.map(idOf), ...asked.wants]).toEqual([]);
+        if (speaker === ours) expect([...asked.items.map(buildItemId), ...asked.wants]).toEqual([]);
         speaker = speaker === ours ? theirs : ours;
       }
     }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DigestTrie, formatLanes, hashItem, placeOf } from '../../../src/replica/gossip/digest-trie.ts';
+import { DigestTrie, formatLanes, hashItem, hashPosition } from '../../../src/replica/gossip/digest-trie.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 
 /** Computes the digest of a range directly: the sum of the hashes of all its items. */
@@ -9,7 +9,7 @@ function naiveDigest(items: ReadonlyMap<string, string>, range: string): string 
   let low = 0;
   let count = 0;
   for (const [id, text] of items) {
-    if (!(placeOf(id) >>> 0).toString(16).padStart(8, '0').startsWith(range)) continue;
+    if (!(hashPosition(id) >>> 0).toString(16).padStart(8, '0').startsWith(range)) continue;
     const [h, l] = hashItem(id, text);
     high = (high + h) | 0;
     low = (low + l) | 0;
@@ -67,7 +67,7 @@ describe('the trie of digests', () => {
               items.set(id, text);
             }
           }
-          const places = [...items.keys()].slice(0, 3).map((id) => placeOf(id) >>> 0);
+          const places = [...items.keys()].slice(0, 3).map((id) => hashPosition(id) >>> 0);
           const near = places.flatMap((index) =>
             [1, 2, 8].map((length) => index.toString(16).padStart(8, '0').slice(0, length)),
           );

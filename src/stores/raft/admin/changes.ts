@@ -1,4 +1,3 @@
-
 /** The body of a message: its type, and the fields of that type. */
 export type Body = { readonly type: string; readonly [name: string]: unknown };
 
@@ -48,7 +47,7 @@ export type Members = {
 };
 
 /** The error codes that a retry cannot fix: not supported (10), and aborted (14). */
-const NEVER: readonly unknown[] = [10, 14];
+const PERMANENT_CODES: readonly unknown[] = [10, 14];
 
 /**
  * Fetches the membership from the leader. It tries the given nodes in order until one answers.
@@ -65,19 +64,19 @@ export async function fetchMembers(
   let problem = 'no node answered';
   for (const node of nodes) {
     const reply = await transport.request(node, local ? { type: 'members', local } : { type: 'members' });
-    if (reply?.type === 'members_ok') return membersIn(reply, !local);
+    if (reply?.type === 'members_ok') return parseMembers(reply, !local);
     if (typeof reply?.text === 'string') problem = reply.text;
-    if (NEVER.includes(reply?.code)) throw new AdminError(Number(reply?.code), problem);
+    if (PERMANENT_CODES.includes(reply?.code)) throw new AdminError(Number(reply?.code), problem);
   }
   return problem;
 }
 
 /** All members of the cluster, sorted. */
-export function everyone({ voters, outgoing, learners }: Members): string[] {
+export function listMembers({ voters, outgoing, learners }: Members): string[] {
   return [...new Set([...voters, ...outgoing, ...learners])].sort();
 }
 
-function membersIn(reply: Body, isConfirmed: boolean): Members {
+function parseMembers(reply: Body, isConfirmed: boolean): Members {
   const { voters, outgoing, learners, leader, index, match, recovering, unreachable } =
     reply as unknown as Members;
   const members = { voters, outgoing, learners, leader, index, match, isConfirmed };
@@ -112,10 +111,10 @@ export type Change = {
 };
 
 const TIMEOUT = 0;
-const NOT_NOW = 11;
-const CHANGED_MEANWHILE = 22;
+const UNAVAILABLE = 11;
+const PRECONDITION_FAILED = 22;
 /** The codes of temporary errors, after which another attempt may succeed. */
-const TRANSIENT_CODES: readonly unknown[] = [TIMEOUT, NOT_NOW, 13, CHANGED_MEANWHILE];
+const TRANSIENT_CODES: readonly unknown[] = [TIMEOUT, UNAVAILABLE, 13, PRECONDITION_FAILED];
 
 /**
  * Changes the members, and waits until the change is complete.
@@ -128,13 +127,13 @@ export async function changeMembers(
   options: ChangeOptions = {},
 ): Promise<Members> {
   const { nodes = [null], tell = () => {} } = options;
-  const attempt = attempts(transport, options, (change.add ?? []).length === 0 ? '' : LEARNERS_STAY);
+  const attempt = createRetryDelay(transport, options, (change.add ?? []).length === 0 ? '' : LEARNERS_STAY);
   for (;;) {
     const members = await readMembers(transport, nodes, change);
     const step = typeof members === 'string' ? members : nextStep(members, change);
     if (typeof members !== 'string' && step === null) return members;
     const problem =
-      typeof step === 'string' || step === null ? String(step) : await take(transport, nodes, step);
+      typeof step === 'string' || step === null ? String(step) : await sendStep(transport, nodes, step);
     if (problem !== null) tell(problem);
     await attempt(problem);
   }
@@ -150,9 +149,9 @@ export async function transferLeadership(
   options: ChangeOptions = {},
 ): Promise<void> {
   const { nodes = [null], tell = () => {} } = options;
-  const attempt = attempts(transport, options);
+  const attempt = createRetryDelay(transport, options);
   for (;;) {
-    const problem = await take(transport, nodes, { type: 'transfer_leadership', to });
+    const problem = await sendStep(transport, nodes, { type: 'transfer_leadership', to });
     if (problem === null) return;
     tell(problem);
     await attempt(problem);
@@ -166,7 +165,7 @@ const LEARNERS_STAY = '; the new nodes may already be learners: repeat the comma
  * Returns a function that waits before the next attempt, and throws after the deadline or a cancellation.
  * @param left what an incomplete change may leave behind, for the error text
  */
-function attempts(
+function createRetryDelay(
   transport: Transport,
   { deadlineMs = 60_000, pollMs = 100, signal }: ChangeOptions,
   left = '',
@@ -209,13 +208,13 @@ function nextStep(members: Members, { add = [], learners = [], remove = [] }: Ch
   if (outgoing.length > 0) {
     return `a change is in progress, from ${list(outgoing)} to ${list(voters)} (index ${index})`;
   }
-  const all = everyone(members);
+  const all = listMembers(members);
   const unknown = [...add, ...learners].filter((node) => !all.includes(node));
   if (unknown.length > 0) return { type: 'change_members', learners: unknown, if_index: index };
-  const rising = add.filter((node) => !voters.includes(node));
+  const promoted = add.filter((node) => !voters.includes(node));
   const leaving = remove.filter((node) => all.includes(node));
-  if (rising.length === 0 && leaving.length === 0) return null;
-  return { type: 'change_members', add: rising, remove: leaving, if_index: index };
+  if (promoted.length === 0 && leaving.length === 0) return null;
+  return { type: 'change_members', add: promoted, remove: leaving, if_index: index };
 }
 
 /**
@@ -223,7 +222,7 @@ function nextStep(members: Members, { add = [], learners = [], remove = [] }: Ch
  * @returns null when the request was granted, otherwise the reason for another attempt
  * @throws AdminError when the error is permanent
  */
-async function take(
+async function sendStep(
   transport: Transport,
   nodes: readonly (string | null)[],
   step: Body,

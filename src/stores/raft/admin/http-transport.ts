@@ -27,7 +27,11 @@ export function httpTransport({ url, ...access }: HttpAddress): Transport {
   };
 }
 
-/** @throws Error when no node answers there; the message says why. UsageError for a worker on PostgreSQL */
+/**
+ * Checks that a node of the Raft store answers at this address, and returns a transport to it.
+ * @throws UsageError if the node runs another store
+ * @throws Error if no node answers
+ */
 export async function connectHttp(address: HttpAddress): Promise<Transport> {
   const { status, body } = await requestJson(`${address.url}/health`, address);
   if (!isFields(body) || (status !== 200 && body.code === undefined))

@@ -10,8 +10,8 @@ import {
 import type { Findings } from '../../../../machines/gossip/messages.ts';
 import { siblingsRegisterMachine } from '../../../../machines/register/siblings.machine.ts';
 import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/register/versions.ts';
-import { answer, opening } from '../../../replica/gossip/anti-entropy.ts';
-import { Items, idOf, serializeItem } from '../../../replica/gossip/items.ts';
+import { answer, startComparison } from '../../../replica/gossip/anti-entropy.ts';
+import { buildItemId, Items, serializeItem } from '../../../replica/gossip/items.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
 
@@ -235,7 +235,7 @@ function itemOf({ versions }: Node): Item {
 function itemsOf(node: Node): Items {
   const items = new Items();
   const item = itemOf(node);
-  if (node.versions.length > 0) items.set(idOf(item), serializeItem(item));
+  if (node.versions.length > 0) items.set(buildItemId(item), serializeItem(item));
   return items;
 }
 
@@ -244,7 +244,7 @@ function messageOf(by: string, node: Node, effect: GossipEffect): Event | null {
     case 'push':
       return { type: 'push', by, items: effect.items };
     case 'open':
-      return { type: 'compare', by, round: effect.round, step: 0, findings: opening(itemsOf(node)) };
+      return { type: 'compare', by, round: effect.round, step: 0, findings: startComparison(itemsOf(node)) };
     case 'ask':
       return { type: 'compare', by, round: effect.round, step: effect.step, findings: effect.findings };
     case 'answer':
