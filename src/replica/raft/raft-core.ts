@@ -86,7 +86,10 @@ export class RaftCore {
     this.#isOpen = true;
   }
 
-  /** @returns whether a turn was open; its effects may have opened another */
+  /**
+   * Ends the open turn. @returns false if there was none. After true, call it again: the effects may have opened
+   * another turn
+   */
   endTurn(): boolean {
     if (!this.#isOpen || this.#outlet.hasFailed) return false;
     this.#isOpen = false;

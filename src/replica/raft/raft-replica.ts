@@ -32,7 +32,7 @@ import { ReplicatedState } from './state-machine.ts';
 
 /** How many clients a node remembers by name; a session takes about a hundred bytes. */
 const MAX_SESSIONS = 100_000;
-/** How many reads may wait for their token at one node. */
+/** How many read-your-writes reads may wait at one node until it has applied the index in their token. */
 const MAX_READERS = 10_000;
 
 /**
@@ -63,7 +63,10 @@ export class RaftReplica {
   #onDrained: (() => void) | null = null;
   /** The time at which this turn first read the clock; null before. */
   #turnMs: number | null = null;
-  /** Answers of this turn that did not need the leader, and reads by token for the leader. */
+  /**
+   * The answers that this turn has produced without the leader, and the read-your-writes reads that it must pass to the
+   * leader.
+   */
   #readAnswers: ClientAnswer[] = [];
   #redirects: Submission[] = [];
 
@@ -80,7 +83,7 @@ export class RaftReplica {
     this.#input = raftInput(id, options.joins === true ? [] : voters, options);
     this.#ports = ports;
     this.#streams = streams;
-    // A joining node may replace another one with the same name.
+    // A joining node may replace an earlier node with the same name, which may have answered clients.
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Replies of lin-kv contain no index, so there is nothing to remember for a client.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
@@ -153,7 +156,7 @@ export class RaftReplica {
     this.endTurn();
   }
 
-  /** Takes requests of clients. Reads by token start here; all others go to the leader. */
+  /** Takes requests of clients. Read-your-writes reads start at this node; all other requests go to the leader. */
   submit(requests: readonly ClientRequest[]): void {
     const nowMs = this.#nowMs();
     const submissions: Submission[] = [];
@@ -175,8 +178,8 @@ export class RaftReplica {
   #beginRead(request: ReadRequest): void {
     const { client, op } = request;
     if (op.lastWriteIndex !== null) return this.readers.begin(request, op.lastWriteIndex, true);
-    // The node does not know which answers the client got before a restart. With an empty disk there may have been
-    // one.
+    // Sessions are lost in a restart, so an unknown client may have seen more than its token shows. A node with an
+    // empty disk cannot rule out that it has restarted.
     const isNew = !this.#hasEarlierIncarnation && !isRecovering(this.raft.snapshot.context);
     this.readers.begin(request, this.sessions.tokenOf(client), isNew || this.sessions.knows(client));
   }
@@ -212,7 +215,7 @@ export class RaftReplica {
     if (this.#core.isClear && !this.#stopped) this.#finishDraining();
   }
 
-  /** Calls back when all requests are answered that need no further message. */
+  /** Calls back when the node has answered every request that it can answer without further messages. */
   drain(completed: () => void): void {
     this.#onDrained = completed;
     this.#core.openTurn();
@@ -379,7 +382,7 @@ export class RaftReplica {
     });
   }
 
-  /** Answers requests, wherever they have arrived. */
+  /** Answers requests with their results. If another node has forwarded a request, the result goes to that node. */
   report(results: readonly Result[]): void {
     if (results.length > 0) this.requests.takeResults(results, this.#nowMs());
   }

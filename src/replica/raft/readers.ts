@@ -84,7 +84,10 @@ export class Sessions {
     if (this.#shown.size > this.#capacity) this.#forgetOne();
   }
 
-  /** Makes this session the most recently used one. A new client may be one that was removed. */
+  /**
+   * Makes this session the most recently used one. A new session starts at the highest index of all removed ones,
+   * because its client may be one of them.
+   */
   #touch(client: string): void {
     if (client === this.#latest) return;
     const token = this.tokenOf(client);
@@ -124,7 +127,10 @@ const beginning = stepper.start({
   leads: false,
 }).snapshot;
 
-/** A `ryw_read`, with its own token or the one that the node keeps for the client. */
+/**
+ * A read-your-writes read. Its token is the oldest index that the answer may have; it comes with the request, or from
+ * the client's session at this node.
+ */
 export type ReadRequest = ClientRequest & { readonly op: RywReadOperation };
 
 /** The ports of `Readers`. */
@@ -139,8 +145,7 @@ type ReadersHost = {
   leads(): boolean;
   /** Whether this node belongs to the cluster. Its state may be empty or old if not. */
   isMember(): boolean;
-  /** The value of a key in the applied state. */
-  /** Null if the disk is damaged. `fail` has then answered the read. */
+  /** The value of a key in the applied state. Null if the disk is damaged; `fail` has then answered the read. */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> | null;
   /** Passes a read to the leader. `settle` takes the result. */
   redirect(submission: Submission): void;
@@ -151,7 +156,7 @@ type ReadersHost = {
 
 type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly request: ReadRequest };
 
-/** The reads by token that wait at this node. Each has a chart actor, which is removed when the read ends. */
+/** The read-your-writes reads that wait at this node. Each has a chart actor, which is removed when the read ends. */
 export class Readers {
   readonly #host: ReadersHost;
   readonly #steps: Subject<ActorStep>;

@@ -36,7 +36,7 @@ import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { Origins } from './origins.ts';
 import { StateItems } from './state-items.ts';
 
-/** Prefixes of items: origins by their node, and the steps of a cluster under test by their indexes. */
+/** The prefixes of two kinds of items: the `Origins` record of each node, and the step log of a cluster under test. */
 const ORIGIN = 'origin/';
 export const STEP_LOG = 'steps/';
 
@@ -117,8 +117,8 @@ export class ReplicatedState {
   }
 
   /**
-   * That index as clients know it, in ETags, tokens and streams. A restore raises it above all that the backup's cluster has
-   * used; until then the two are equal.
+   * The applied index as clients see it, in ETags, tokens and streams. It equals `appliedIndex` until a backup is
+   * restored. A restore raises it above all indexes that the backup's cluster has used.
    */
   get revision(): number {
     return this.#appliedIndex + this.#restore.offset;
@@ -128,7 +128,7 @@ export class ReplicatedState {
     return this.#restore;
   }
 
-  /** The state holds a part of a backup, which no client may see. */
+  /** Whether a restore is under way. The state then holds a part of a backup, which no client may see. */
   get isRestoring(): boolean {
     return this.#restore.phase !== 'over';
   }
@@ -160,10 +160,10 @@ export class ReplicatedState {
       }
       this.#appliedIndex += 1;
       if (op?.type === 'members') this.#membership = op.membership;
-      // The owner has ended with the beginning of the restore, and has shown this step to no client.
+      // Skip steps during a restore. Their owner was closed when the restore began, so no client has seen them.
       if (op?.type === 'commit' && !this.isRestoring) this.#commit(op, term);
       if (op === null || op.type === 'commit' || origin === null) continue;
-      // A change of members is sent only once, so there are no copies.
+      // Skip duplicates. A change of members needs no check, because it is sent only once.
       if (op.type !== 'members' && !this.#origins.admit(origin, number)) continue;
       const index = this.#appliedIndex;
       if (op.type === 'members') {
@@ -263,7 +263,7 @@ export class ReplicatedState {
     }
     const apply = () => this.#perform(op);
     if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
-    // Stored hashes were computed from this form.
+    // Do not change this text: idempotency records on disk hold its hash.
     const request = JSON.stringify({ ...op, once: null, nowMs: null });
     return this.idempotency.apply(decodeIdempotencyKey(op.once), request, index, apply);
   }
