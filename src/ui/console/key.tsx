@@ -115,6 +115,17 @@ function Editor({ name, register }: KeyProps) {
   const values = seen.versions.map(({ value }) => value);
   const isConflict = values.length > 1;
   const text = draft?.text ?? JSON.stringify(isConflict ? values : (values[0] ?? null), null, 2);
+  const write = async (value: unknown) => {
+    if (isConflict && draft === null)
+      throw new Error('This is the list of all siblings. Edit it into the one value that replaces them.');
+    try {
+      await changeKey('PUT', name, seen, value);
+    } catch (error) {
+      if ((error as { readonly status?: number }).status !== 412) throw error;
+      throw new Error('Another client has changed this key. Press Discard to start from its new value.');
+    }
+    setDraft(null);
+  };
   const discard = (
     <button type="button" hidden={draft === null} onClick={() => setDraft(null)}>
       Discard
@@ -127,7 +138,7 @@ function Editor({ name, register }: KeyProps) {
         verb={isConflict ? `Replace ${counted(values.length, 'sibling')}` : 'Write'}
         text={text}
         setText={(typed) => setDraft({ text: typed, seen })}
-        submit={(value) => changeKey('PUT', name, seen, value).then(() => setDraft(null))}
+        submit={write}
       />
     </Sheet>
   );

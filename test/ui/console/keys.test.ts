@@ -40,6 +40,8 @@ describe.skipIf(executable === null)('the keys of the console', () => {
   it('shows siblings with their vectors, and replaces only those that the user has seen', async () => {
     const cluster = await openKey({ mode: 'vv' }, 'milk', 'tea');
     await lights('siblings-register.conflicted');
+    await press('Replace 2 siblings');
+    await shows('form', 'This is the list of all siblings');
     await shows('.versions .tag', 'n1: 1');
     await page.getByLabel('value').fill('"milk and tea"');
     await cluster.put(KEY, 'rice');
@@ -70,7 +72,7 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await cluster.put(KEY, 'rice');
     await shows('.versions pre', '"rice"');
     await press('Write');
-    await shows('.problem', 'it was last written at index');
+    await shows('.problem', 'Another client has changed this key');
     await press('Delete');
     await lights('linear-register.absent');
   });
