@@ -66,13 +66,10 @@ export class Cluster {
    * await cluster.put('greeting', 'good morning', { ifUnchanged: entry });
    * @returns the new entry
    * @throws RequestFailed with status 412 if the condition does not hold
+   * @throws TypeError if the value is undefined, or contains a map, a set or a number that is not finite
    */
   async put<T>(key: string, value: T, options: PutOptions = {}): Promise<Entry<T>> {
-    const body = JSON.stringify(value) as string | undefined;
-    // JSON.stringify writes NaN and Infinity as null.
-    if (body === undefined || (body === 'null' && value !== null)) {
-      throw new TypeError(`the value of key ${inBrief(key)} is ${String(value)}, which JSON does not have`);
-    }
+    const body = encodeValue(key, value);
     const condition = options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged;
     const headers = buildHeaders(condition, options.context);
     const request = { type: 'put', key, method: 'PUT', path: pathOf(key), headers, body } as const;
@@ -147,6 +144,12 @@ export class Cluster {
   ): Promise<Entry<T | undefined>> {
     for (;;) {
       const entry = await this.get<T>(key, { ...options, consistency: 'linearizable' });
+      if (this.#connection.mode !== null) {
+        throw new RequestFailed(
+          { type: 'update', key, applied: false, status: 400, node: undefined, attempts: 1 },
+          'update needs conditional writes, which the conflict store does not have; use merge in mode vv, or put',
+        );
+      }
       const value = change(entry.value);
       try {
         if (value !== undefined) return await this.put(key, value, { ...options, ifUnchanged: entry });
@@ -233,6 +236,22 @@ export class Cluster {
   close(): void {
     this.#connection.close();
   }
+}
+
+/** A value as JSON. @throws TypeError if JSON would lose a part of it */
+function encodeValue(key: string, value: unknown): string {
+  const refuse = (verb: string, what: unknown) =>
+    new TypeError(`the value of key ${inBrief(key)} ${verb} ${String(what)}, which JSON does not have`);
+  const body = JSON.stringify(value) as string | undefined;
+  if (body === undefined) throw refuse('is', value);
+  // JSON.stringify writes maps and sets as {}, and NaN and Infinity as null. Only then is the slower check needed.
+  if (!/\{\}|null/.test(body)) return body;
+  return JSON.stringify(value, (_name, part: unknown) => {
+    const verb = Object.is(part, value) ? 'is' : 'contains';
+    if (part instanceof Map || part instanceof Set) throw refuse(verb, `a ${part.constructor.name}`);
+    if (typeof part === 'number' && !Number.isFinite(part)) throw refuse(verb, part);
+    return part;
+  });
 }
 
 /** The condition and the context of a change, as headers. */

@@ -44,7 +44,10 @@ export function settingsOf(options: ConnectOptions): Settings {
       `option "consistency" is ${inBrief(consistency)}: it is "linearizable" or "session"`,
     );
   }
-  if (!Number.isSafeInteger(index)) throw new RangeError(`option "index" is ${index}: it is a whole number`);
+  if (!Number.isSafeInteger(index)) {
+    const given = typeof index === 'string' ? `the text ${inBrief(index)}` : index;
+    throw new RangeError(`option "index" is ${given}: it is a whole number`);
+  }
   return {
     token,
     credentials: options.credentials,

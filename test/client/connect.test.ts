@@ -95,6 +95,9 @@ describe('the operations', () => {
     ],
     [() => client().put('x', undefined), 'the value of key "x" is undefined, which JSON does not have'],
     [() => client().put('x', 1 / 0), 'the value of key "x" is Infinity, which JSON does not have'],
+    [() => client().put('x', { cart: new Set(['tea']) }), 'the value of key "x" contains a Set'],
+    [() => client().put('x', [null, Number.NaN]), 'the value of key "x" contains NaN'],
+    [() => client({ index: '41' }), 'option "index" is the text "41"'],
     [() => client().get('..'), 'the key ".." cannot be part of a URL'],
     [() => client().get('x', { deadlineMs: 3_600_000 }), 'option "deadlineMs" is 3600000'],
   ])('wrong use is explained: %s', async (use, text) => {

@@ -38,7 +38,7 @@ it('gets, puts, deletes and lists in mode lww, and refuses what needs another st
   expect((await cluster.get('k100')).value).toBeUndefined();
   expect((await cluster.list()).map(({ key }) => key)).toEqual(keys.slice(1));
   await expect(cluster.siblings('k101')).rejects.toThrow('--mode vv');
-  await expect(cluster.update('k101', () => 1)).rejects.toThrow('does not take If-Match');
+  await expect(cluster.update('k101', () => 1)).rejects.toThrow('use merge in mode vv');
   await expect(cluster.get('k101', { consistency: 'session' })).rejects.toThrow(
     'does not take Actorum-Index',
   );
