@@ -365,7 +365,10 @@ class HistoryFile {
           : code === 'EISDIR'
             ? 'is a directory'
             : `cannot be read: ${message}`;
-      throw new UsageError(`"${this.#file}" ${why}`, 'name a history, such as store/latest/history.edn');
+      throw new UsageError(
+        `"${this.#file}" ${why}`,
+        "name a history: history.jsonl of actorum test, or Maelstrom's history.edn",
+      );
     }
   }
 }
