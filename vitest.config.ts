@@ -28,7 +28,7 @@ const COMMON = {
   testTimeout: 120_000 * MORE,
   hookTimeout: 120_000,
   pool: 'forks',
-  setupFiles: ['test/support/fast-check.ts'],
+  setupFiles: ['test/support/measure-cpu.ts', 'test/support/fast-check.ts'],
   // More than the two cores that there may be, because many tests wait for timers, disks and other processes.
   maxWorkers: 4,
   // Tests of clusters start several processes each.

@@ -1,16 +1,30 @@
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 
+/** How many files the list of CPU times shows. */
+const LISTED_FILES = 25;
+
 /**
- * A vitest reporter that ends a run with one line for programs, such as `123 passed, 0 failed`. Each error
- * outside of a test (a file that cannot be loaded, an uncaught error) counts as a failure. So `0 failed`
- * always means that the whole run succeeded.
+ * A vitest reporter that lists the files with the most CPU time, and ends a run with one line for programs,
+ * such as `123 passed, 0 failed`. Each error outside of a test (a file that cannot be loaded, an uncaught
+ * error) counts as a failure. So `0 failed` always means that the whole run succeeded.
  */
 export default class ClosingLine implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     const { passed, failed } = count(modules, unhandled.length);
     // The other reporters write their last lines in this turn of the event loop, so this line has to wait.
-    setImmediate(() => process.stdout.write(`${passed} passed, ${failed} failed\n`));
+    setImmediate(() => process.stdout.write(`${formatCpuTimes(modules)}\n${passed} passed, ${failed} failed\n`));
   }
+}
+
+/** The total CPU time of the files, and the most expensive ones. `measure-cpu.ts` measures them. */
+export function formatCpuTimes(modules: readonly Pick<TestModule, 'relativeModuleId' | 'meta'>[]): string {
+  const files = modules
+    .map((module) => ({ path: module.relativeModuleId, seconds: module.meta().cpuSeconds ?? 0 }))
+    .sort((a, b) => b.seconds - a.seconds);
+  const total = files.reduce((sum, { seconds }) => sum + seconds, 0);
+  const rows = [...files.slice(0, LISTED_FILES), { path: 'all files', seconds: total }];
+  const lines = rows.map(({ path, seconds }) => `${seconds.toFixed(1).padStart(7)}  ${path}\n`);
+  return `CPU seconds, child processes included:\n${lines.join('')}`;
 }
 
 type Counted = Pick<TestModule, 'errors' | 'children'>;
