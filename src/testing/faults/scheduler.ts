@@ -206,7 +206,10 @@ export class FaultScheduler {
       if (!this.#open.has(open)) return;
       if (next === undefined) return this.#end(open);
       this.#end(open, () => {});
-      this.#begin(fault, next, lasts);
+      // The start of a later phase is the seed of its duration. The fault's PRNG also serves further attempts to inject
+      // it, and `repeat` makes none of those.
+      const prng = new Prng(Math.round(clock.nowMs * 1000));
+      this.#begin(fault, next, ({ lastsMs = LASTS_MS }) => prng.between(...lastsMs));
     };
     clock.after(lasts(injected), expire, () => lasts(injected));
   }
