@@ -1,8 +1,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { adminCommand } from '../../src/cli/admin.ts';
-import { ServedCluster } from '../server/served-cluster.ts';
+import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { runCommand } from '../support/command.ts';
 
 /**
@@ -13,8 +13,7 @@ import { runCommand } from '../support/command.ts';
  */
 
 const PATIENCE = { timeout: 60_000, interval: 200 };
-let cluster: ServedCluster;
-afterEach(() => cluster.end());
+let cluster: EmbeddedCluster;
 
 async function admin(via: string, ...args: readonly string[]): Promise<string> {
   const { status, stdout, stderr } = await runCommand(adminCommand, [...args, '--via', cluster.url(via)]);
@@ -23,18 +22,16 @@ async function admin(via: string, ...args: readonly string[]): Promise<string> {
 }
 
 async function grow(...ids: readonly string[]): Promise<void> {
-  cluster = await ServedCluster.start(['n1']);
+  cluster = await EmbeddedCluster.start(['n1']);
   for (const id of ids) {
     await cluster.join(id, 'n1');
-    await expect.poll(() => cluster.output(id), PATIENCE).toContain('is a member of the cluster');
+    await expect.poll(() => cluster.log(id), PATIENCE).toContain('is a member of the cluster');
   }
 }
 
-const isWaiting = (id: string) => cluster.output(id).includes('belongs to an existing cluster');
-
-function restartEmpty(id: string): void {
+async function restartEmpty(id: string): Promise<void> {
   rmSync(join(cluster.directory, id), { recursive: true });
-  cluster.run(id);
+  await cluster.run(id);
 }
 
 // The node listens for one second of real time, which the others can miss on a stalled machine.
@@ -43,7 +40,7 @@ it('the first node returns to its cluster without its directory', { retry: 2 }, 
   await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
   await cluster.stop('n1');
   await expect.poll(() => admin('n2', 'members'), PATIENCE).toMatch(/^n1 .*unreachable$/m);
-  restartEmpty('n1');
+  await restartEmpty('n1');
   await cluster.ready('n1');
   expect(await (await fetch(`${cluster.url('n1')}/kv/a`)).json()).toBe(7);
   await expect.poll(() => admin('n2', 'members'), PATIENCE).not.toMatch(/unreachable|does not count/);
@@ -52,32 +49,29 @@ it('the first node returns to its cluster without its directory', { retry: 2 }, 
 it('the first node notices a member that has no leader, and sends nothing', { retry: 2 }, async () => {
   await grow('n2');
   await cluster.stop('n2');
-  cluster.run('n2', '--join', cluster.url('n1'), '--election-timeout-ms', '60000');
+  await cluster.run('n2', '--join', cluster.url('n1'), '--election-timeout-ms', '60000');
   await cluster.ready('n2');
-  await cluster.stop('n1', 'SIGKILL');
-  restartEmpty('n1');
-  await expect
-    .poll(() => cluster.output('n1').split('is ready').length > 2 || isWaiting('n1'), PATIENCE)
-    .toBe(true);
-  expect(isWaiting('n1')).toBe(true);
+  await cluster.stopAbruptly('n1');
+  await restartEmpty('n1');
+  expect(cluster.log('n1')).toContain('belongs to an existing cluster');
 });
 
 it('the first node stops when the members that it could not hear return', async () => {
   await grow('n2', 'n3');
-  expect(cluster.output('n1')).toContain('add --join');
+  expect(cluster.log('n1')).toContain('add --join');
   await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
-  for (const id of ['n2', 'n3']) cluster.pause(id);
-  await cluster.stop('n1', 'SIGKILL');
-  restartEmpty('n1');
+  for (const id of ['n1', 'n2', 'n3']) await cluster.stopAbruptly(id);
+  await restartEmpty('n1');
   await cluster.ready('n1');
-  for (const id of ['n2', 'n3']) cluster.resume(id);
-  await expect.poll(() => cluster.hasEnded('n1'), PATIENCE).toBe(true);
-  expect(cluster.output('n1')).toMatch(/n1 has started a second cluster: n[23] belongs/);
+  for (const id of ['n2', 'n3']) await cluster.run(id, '--join', cluster.url('n1'));
+  await expect
+    .poll(() => cluster.failure('n1'), PATIENCE)
+    .toMatch(/n1 has started a second cluster: n[23] belongs/);
+  await cluster.stop('n1');
   await cluster.ready('n2');
-  cluster.run('n1');
-  await expect(cluster.ready('n1')).rejects.toThrow('n1 has exited with 1');
+  await expect(cluster.run('n1')).rejects.toThrow('n1 has not started');
   rmSync(join(cluster.directory, 'n1'), { recursive: true });
-  cluster.run('n1', '--join', cluster.url('n2'));
+  await cluster.run('n1', '--join', cluster.url('n2'));
   await cluster.ready('n1');
   expect(await (await fetch(`${cluster.url('n1')}/kv/a`)).json()).toBe(7);
 });
@@ -87,7 +81,7 @@ it('a removed node stays removed when it restarts', async () => {
   await admin('n1', 'remove', 'n2');
   await expect.poll(() => admin('n2', 'members', '--local'), PATIENCE).not.toMatch(/^n2/m);
   await cluster.stop('n2');
-  cluster.run('n2', '--join', cluster.url('n1'));
-  await expect.poll(() => cluster.output('n2'), PATIENCE).toContain('n2 was removed');
+  await cluster.run('n2', '--join', cluster.url('n1'));
+  await expect.poll(() => cluster.log('n2'), PATIENCE).toContain('n2 was removed');
   expect(await admin('n1', 'members')).not.toMatch(/^n2/m);
 });

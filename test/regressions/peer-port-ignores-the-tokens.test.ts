@@ -1,10 +1,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { readServeOptions } from '../../src/cli/serve.ts';
-import { ServedCluster } from '../server/served-cluster.ts';
-import { soakOnly } from '../support/more.ts';
+import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { eventually } from '../transport/nodes.ts';
 
 /**
@@ -23,20 +22,16 @@ function tokenFile(...lines: readonly string[]): readonly string[] {
 }
 
 it('only a node with an admin token of the cluster can take the place of a member', async () => {
-  const cluster = await ServedCluster.start(
-    ['n1', ...soakOnly('n2'), 'n3'],
-    ...tokenFile('boss admin', 'clerk write'),
-  );
-  onTestFinished(() => cluster.end());
+  const cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3'], ...tokenFile('boss admin', 'clerk write'));
   for (const options of [[], tokenFile('clerk admin')]) {
     await cluster.stop('n3');
-    const { length } = cluster.output('n3');
-    cluster.run('n3', ...options);
-    await eventually(() => expect(cluster.output('n3').slice(length)).toMatch(/--token-file|is ready/));
-    expect(cluster.output('n3').slice(length)).toMatch(/share no admin token|uses TLS or a --token-file/);
+    const { length } = cluster.log('n3');
+    await cluster.run('n3', ...options);
+    await eventually(() => expect(cluster.log('n3').slice(length)).toMatch(/--token-file| leads/));
+    expect(cluster.log('n3').slice(length)).toMatch(/share no admin token|uses TLS or a --token-file/);
   }
   await cluster.stop('n3');
-  cluster.run('n3', ...tokenFile('successor admin', 'boss admin'));
+  await cluster.run('n3', ...tokenFile('successor admin', 'boss admin'));
   await cluster.ready('n3');
 });
 

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { sleep } from '../../src/host/clock.ts';
-import { ServedCluster } from '../server/served-cluster.ts';
+import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 
 /**
  * The members connected to the address of a removed node again and again, also after their restarts. They warned about it,
@@ -11,8 +11,7 @@ import { ServedCluster } from '../server/served-cluster.ts';
  * Cause: the transport dialled every address that it had ever learnt, and knew nothing of the members.
  */
 it('no member dials a removed node', async () => {
-  const cluster = await ServedCluster.start(['n1', 'n2']);
-  onTestFinished(() => cluster.end());
+  const cluster = await EmbeddedCluster.start(['n1', 'n2']);
   const get = (path: string) => fetch(cluster.url('n1') + path);
   const { addresses } = (await (await get('/peers')).json()) as { addresses: { n2: string } };
   const body = JSON.stringify({ remove: ['n2'] });
@@ -25,7 +24,7 @@ it('no member dials a removed node', async () => {
       { timeout: 60_000 },
     )
     .toSatisfy(({ leader, voters, outgoing }) => leader === 'n1' && voters.length === 1 && !outgoing);
-  await cluster.stop('n2', 'SIGKILL');
+  await cluster.stopAbruptly('n2');
   await expect
     .poll(async () => (await get('/metrics')).text(), { timeout: 10_000 })
     .not.toContain('peer="n2"');
@@ -36,7 +35,7 @@ it('no member dials a removed node', async () => {
   await once(server.listen(Number(addresses.n2.split(':')[1]), '127.0.0.1'), 'listening');
   await sleep(1000);
   await cluster.stop('n1');
-  cluster.run('n1');
+  await cluster.run('n1');
   await cluster.ready('n1');
   await sleep(500);
   expect(dials).toBe(0);

@@ -1,0 +1,92 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { onTestFinished } from 'vitest';
+import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { readServeOptions } from '../../src/cli/serve.ts';
+import { createLogger } from '../../src/host/log.ts';
+import type { Serving } from '../../src/server/running-node.ts';
+import { serve } from '../../src/server/serving.ts';
+import { freePorts } from '../support/served-cluster.ts';
+
+/**
+ * Nodes of `actorum serve` in the process of the test, until its end. They have real ports and data directories, and
+ * take the options of the command. A process would cost a CPU second at each start.
+ */
+export class EmbeddedCluster {
+  readonly directory = mkdtempSync(join(tmpdir(), 'actorum-embedded-'));
+  readonly #nodes = new Map<string, Serving>();
+  readonly #httpPorts = new Map<string, number>();
+  readonly #logs = new Map<string, string>();
+  #members = '';
+
+  /** Starts a cluster of these nodes, and waits until all of them are ready. */
+  static async start(ids: readonly string[], ...options: readonly string[]): Promise<EmbeddedCluster> {
+    const cluster = new EmbeddedCluster();
+    onTestFinished(() => cluster.#end());
+    const ports = await freePorts(2 * ids.length);
+    cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
+    for (const [i, id] of ids.entries()) cluster.#httpPorts.set(id, ports[ids.length + i] as number);
+    await Promise.all(ids.map((id) => cluster.run(id, ...options)));
+    await Promise.all(ids.map((id) => cluster.ready(id)));
+    return cluster;
+  }
+
+  url(id: string): string {
+    return `http://127.0.0.1:${this.#httpPorts.get(id)}`;
+  }
+
+  /** What a node has logged, in all its incarnations. */
+  log(id: string): string {
+    return this.#logs.get(id) ?? '';
+  }
+
+  /** Starts a node, also again. @throws Error with its log if it refuses to start */
+  async run(id: string, ...options: readonly string[]): Promise<void> {
+    const arrival = options.includes('--join') ? [] : ['--cluster', this.#members];
+    const own = ['--id', id, '--http', new URL(this.url(id)).host, '--data-dir', join(this.directory, id)];
+    const checked = readServeOptions([...own, ...arrival, ...options], {});
+    const log = createLogger('info', (line) => this.#logs.set(id, this.log(id) + line));
+    const serving = checked && (await serve(checked, new ActorTypes([]), log, false));
+    if (serving === null) throw new Error(`${id} has not started:\n${this.log(id)}`);
+    serving.failures.subscribe((text) => log.error(text));
+    this.#nodes.set(id, serving);
+  }
+
+  /** Starts a further node, which joins through another one. */
+  async join(id: string, through: string): Promise<void> {
+    const [port] = await freePorts(1);
+    this.#httpPorts.set(id, port as number);
+    await this.run(id, '--join', this.url(through));
+  }
+
+  /** Waits until a node serves requests. @throws Error if it has halted */
+  async ready(id: string): Promise<void> {
+    const failure = await this.#nodes.get(id)?.ready();
+    if (failure !== null) throw new Error(`${id} is not running: ${failure}`);
+  }
+
+  /** Why a node has halted; null if it has not. */
+  failure(id: string): string | null {
+    return this.#nodes.get(id)?.node?.failure ?? null;
+  }
+
+  /** Stops a node as SIGTERM does. */
+  async stop(id: string): Promise<void> {
+    const serving = this.#nodes.get(id);
+    this.#nodes.delete(id);
+    await serving?.close();
+  }
+
+  /** Stops a node without a transfer of its leadership. To the other nodes, that looks like a crash. */
+  async stopAbruptly(id: string): Promise<void> {
+    const node = this.#nodes.get(id)?.node;
+    if (node !== undefined) node.handOver = (done) => done();
+    await this.stop(id);
+  }
+
+  async #end(): Promise<void> {
+    await Promise.all([...this.#nodes.keys()].map((id) => this.stopAbruptly(id)));
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}
