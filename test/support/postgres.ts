@@ -1,10 +1,22 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { basename, delimiter, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { freePorts } from './served-cluster.ts';
@@ -32,13 +44,43 @@ if (!hasPgBouncer)
 
 /** Neither runs as root. */
 const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
-const run = (program: string, ...args: string[]) =>
-  promisify(execFile)(join(BIN, program), args, { ...USER, cwd: '/' });
+const execute = promisify(execFile);
+const run = (program: string, ...args: string[]) => execute(join(BIN, program), args, { ...USER, cwd: '/' });
 
 function newFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'actorum-pg-'));
   if (USER.uid !== undefined) chownSync(folder, USER.uid, USER.gid);
   return folder;
+}
+
+/** The result of `initdb`, which takes a CPU second. All test processes and later runs copy it. */
+const TEMPLATES = fileURLToPath(new URL('../../node_modules/.cache/initdb/', import.meta.url));
+const INITDB_OPTIONS = [
+  '-U',
+  'admin',
+  '-A',
+  'trust',
+  '--no-locale',
+  '-E',
+  'UTF8',
+  '--no-sync',
+  '--wal-segsize=1',
+];
+
+/** Fills an empty folder with a new database cluster. */
+async function initialize(folder: string): Promise<void> {
+  const key = JSON.stringify([POSTGRES_PROGRAM, statSync(POSTGRES_PROGRAM).mtimeMs, INITDB_OPTIONS, USER]);
+  const template = join(TEMPLATES, `${createHash('sha1').update(key).digest('hex')}.tar`);
+  if (existsSync(template)) {
+    await execute('tar', ['-xf', template, '-C', folder]);
+    return;
+  }
+  await run('initdb', '-D', folder, ...INITDB_OPTIONS);
+  mkdirSync(TEMPLATES, { recursive: true });
+  // Another process must not read half a file.
+  const draft = `${template}.${basename(folder)}`;
+  await execute('tar', ['-cf', draft, '-C', folder, '.']);
+  renameSync(draft, template);
 }
 
 /** A process that stops the server of a folder and removes the folder, when its input ends. */
@@ -54,30 +96,23 @@ export class PostgresServer {
   readonly folder: string;
   readonly port: number;
   readonly #guard: ChildProcess;
+  /** Connections of the superuser. Tests poll with them, and a new one costs the server a process. */
+  readonly #admin: pg.Pool;
   #process: ChildProcess | null = null;
 
   private constructor(folder: string, port: number) {
     this.folder = folder;
     this.port = port;
     this.#guard = guard(folder);
+    this.#admin = new pg.Pool({ connectionString: this.urlOf('admin'), allowExitOnIdle: true });
+    // A crash of the server ends the idle connections. The pool then opens new ones.
+    this.#admin.on('error', () => {});
   }
 
   /** Starts a new server. Its superuser is `admin`. The user `app` may create schemas in the database `postgres`. */
   static async start(...settings: string[]): Promise<PostgresServer> {
     const server = new PostgresServer(newFolder(), (await freePorts(1))[0] as number);
-    await run(
-      'initdb',
-      '-D',
-      server.folder,
-      '-U',
-      'admin',
-      '-A',
-      'trust',
-      '--no-locale',
-      '-E',
-      'UTF8',
-      '--no-sync',
-    );
+    await initialize(server.folder);
     await server.run(...settings);
     await server.sql('create user app; grant create on database postgres to app');
     return server;
@@ -119,7 +154,7 @@ export class PostgresServer {
   /** Starts the server, also again. */
   async run(...settings: string[]): Promise<void> {
     const options = ['-D', this.folder, '-h', '127.0.0.1', '-p', String(this.port), '-k', ''];
-    const all = ['shared_buffers=32MB', ...settings].map((setting) => `--${setting}`);
+    const all = ['shared_buffers=32MB', 'jit=off', ...settings].map((setting) => `--${setting}`);
     this.#process = spawn(POSTGRES_PROGRAM, [...options, ...all], {
       ...USER,
       cwd: '/',
@@ -142,16 +177,10 @@ export class PostgresServer {
     await once(child, 'exit');
   }
 
-  /** Runs statements as the superuser. */
+  /** Runs statements as the superuser. Later calls share the connection, so use `set local`. */
   // biome-ignore lint/suspicious/noExplicitAny: tests compare the rows
   async sql(text: string, values: unknown[] = []): Promise<any[]> {
-    const client = new pg.Client(this.urlOf('admin'));
-    await client.connect();
-    try {
-      return (await client.query(text, values)).rows;
-    } finally {
-      await client.end();
-    }
+    return (await this.#admin.query(text, values)).rows;
   }
 
   /** Writes a file into the folder of the server. @returns its path */

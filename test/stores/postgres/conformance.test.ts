@@ -1,11 +1,13 @@
 import { describe } from 'vitest';
-import { soakOnly } from '../../support/more.ts';
 import { hasPostgres } from '../../support/postgres.ts';
 
 /** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
 const FILES = [
   'server/history-and-lists',
-  ...soakOnly('server/repairs', 'cli/actors', 'server/authorization', 'client/ref'),
+  'server/repairs',
+  'cli/actors',
+  'server/authorization',
+  'client/ref',
 ];
 
 describe.runIf(hasPostgres).each(FILES)('%s', async (file) => {

@@ -321,7 +321,7 @@ describe.skipIf(!hasPostgres)('workers with different code', () => {
       const { code } = new RollingDeploy(new ActorTypes([{ name: 'inbox', machine: inbox('NEW') }]));
       const to = `inbox/${inboxId}`;
       const message = JSON.stringify({ id: 'm', from: 'teller/a', to, event: '{"type":"NEW"}' });
-      await server.sql(`set search_path = ${storeSchema};
+      await server.sql(`set local search_path = ${storeSchema};
         select join_cluster('new', 'new', 'new', '127.0.0.1:1', '${JSON.stringify(code)}', 600000, null, 0);
         insert into outbox values (1, 1, 0, 0, ${partitionOf(to)}, 'm', '${message}')`);
       const holds = vi.spyOn(Outbox.prototype, 'settle');

@@ -137,12 +137,18 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const body = JSON.stringify(write(1));
     const calls = range(42).map((id) => ({ method: 'POST', path: `/actors/register/${id}`, body }));
     const commit = vi.spyOn(PostgresStore.prototype, 'commit');
-    const work = vi.spyOn(Owner.prototype, 'work');
+    const { work: realWork } = Owner.prototype;
+    // A slow batch ends early, too. So the clock stands still during a batch.
+    const work = vi.spyOn(Owner.prototype, 'work').mockImplementation(function (this: Owner, limit) {
+      const nowMs = performance.now();
+      const clock = vi.spyOn(performance, 'now').mockReturnValue(nowMs);
+      realWork.call(this, limit);
+      clock.mockRestore();
+    });
     onTestFinished(() => {
       commit.mockRestore();
       work.mockRestore();
     });
-    // A slow batch ends early, too.
     await vi.waitFor(async () => {
       commit.mockClear();
       const answers: { status: number }[] = (await ask('POST', '/batch', calls)).body;
@@ -519,7 +525,7 @@ describe.skipIf(!hasPostgres)('several workers', () => {
   it('that wait for partitions do not keep each other renewing', async () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
-    await server.sql(`set search_path = ${storeSchema};
+    await server.sql(`set local search_path = ${storeSchema};
       select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', '[]', 600000, null, 0); select acquire('dead', 256)`);
     const calls = vi.spyOn(Database.prototype, 'call');
     onTestFinished(() => calls.mockRestore());

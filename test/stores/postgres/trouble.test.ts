@@ -211,7 +211,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     await (await worker({ store, storeSchema })).stop();
     /** Starts from the sessions up to an index, as on another server. */
     const writeAfter = async (kept: number) => {
-      await server.sql(`set search_path = ${storeSchema};
+      await server.sql(`set local search_path = ${storeSchema};
         delete from sessions where last_index > ${kept}; update store set server = 'earlier', skipped = '{}'`);
       const node = await worker({ store, storeSchema });
       const { index } = await node.send('register', String(Math.random()), write(1));
@@ -226,7 +226,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
   it('keeps the indexes exact when a server starts with its clock centuries ahead', async () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
-    await server.sql(`set search_path = ${storeSchema};
+    await server.sql(`set local search_path = ${storeSchema};
       create function clock_timestamp() returns timestamptz language sql as 'select now() + 300 * interval ''1 year''';
       alter function join_cluster set search_path = ${storeSchema}, pg_catalog;
       update store set server = 'earlier'`);
