@@ -2,13 +2,18 @@ import { spawnSync } from 'node:child_process';
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, type TestContext, test } from 'vitest';
-import { SOAK } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { caught, type Ran, ran } from '../processes/ran.ts';
 
-/** Small programs, right and wrong, under `actorum test`. */
+/**
+ * Small programs, right and wrong, under `actorum test`. The gate has a wrong one for each workload and each fault.
+ * It finds the further anomalies in written histories (test/testing/histories/).
+ */
 
 /** The file in nodes/ with its variant; `valid` or the type of its anomaly; further options. */
 type Case = readonly [program: string, expected: string, options?: string];
+
+const inSoak = (...cases: Case[]) => soakOnly(...cases);
 
 const PARTITION = '--nemesis partition --nemesis-interval 0.15';
 const KILL = '--nemesis kill --nemesis-interval 0.15 --durable-args=';
@@ -19,22 +24,23 @@ const sets = (lost: string): Case[] => [
   ['set.mjs gossip', 'valid', `${PARTITION} --settle-time 2`],
   ['set.py cas', 'valid', RACES],
   ['set.mjs send-once', lost, PARTITION],
-  ['set.mjs replace', lost],
-  ['set.py no-cas', lost, RACES],
+  ...inSoak(['set.mjs replace', lost], ['set.py no-cas', lost, RACES]),
 ];
 const COUNTERS: readonly Case[] = [
   ['counter.mjs crdt', 'valid', `${PARTITION} --nemesis duplicate:0.5 --settle-time 2`],
   ['counter.py cas', 'valid', PARTITION],
   ['counter.mjs deltas', 'wrong-count', '--nemesis duplicate:0.5'],
-  ['counter.py no-cas', 'wrong-count', RACES],
+  ...inSoak(['counter.py no-cas', 'wrong-count', RACES]),
 ];
 const TRANSACTIONS: readonly Case[] = [
   ['txn.mjs serial', 'valid'],
   ['txn.py cas', 'valid', RACES],
   ['txn.mjs snapshot', 'valid', `${CROWDED} --consistency-models strong-snapshot-isolation`],
   ['txn.mjs snapshot', 'G2', CROWDED],
-  ['txn.mjs interleaved', 'G1b', `${CROWDED} --consistency-models read-committed`],
-  ['txn.py no-rollback', 'G1a', '--consistency-models read-uncommitted,read-committed'],
+  ...inSoak(
+    ['txn.mjs interleaved', 'G1b', `${CROWDED} --consistency-models read-committed`],
+    ['txn.py no-rollback', 'G1a', '--consistency-models read-uncommitted,read-committed'],
+  ),
 ];
 
 const CASES: { readonly [workload: string]: readonly Case[] } = {
@@ -53,7 +59,7 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
     ['ids.mjs omits-zero', 'availability', '--availability total'],
     ['ids.mjs snowflake', 'valid'],
     ['ids.mjs snowflake', 'duplicate-id', '--nemesis clock-skew@50'],
-    ['ids.mjs count', 'duplicate-id'],
+    ...inSoak(['ids.mjs count', 'duplicate-id']),
     ['ids.mjs name-and-count', 'duplicate-id', `${KILL} --concurrency 30n`],
     ['ids.py lww-kv', 'duplicate-id'],
     ['ids.mjs refuses', 'no-success'],
@@ -72,19 +78,23 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
     ['kafka.mjs primary', 'valid'],
     ['kafka.py cas', 'valid', PARTITION],
     ['kafka.mjs local', 'inconsistent-offsets'],
-    ['kafka.mjs exclusive', 'poll-skip'],
-    ['kafka.mjs twice', 'duplicate'],
-    ['kafka.py from-start', 'nonmonotonic-poll'],
-    ['kafka.py no-cas', 'lost-write', RACES],
+    ...inSoak(
+      ['kafka.mjs exclusive', 'poll-skip'],
+      ['kafka.mjs twice', 'duplicate'],
+      ['kafka.py from-start', 'nonmonotonic-poll'],
+      ['kafka.py no-cas', 'lost-write', RACES],
+    ),
   ],
   'txn-list-append': [
     ...TRANSACTIONS,
     ['txn.py seq-kv', 'valid', '--consistency-models strong-session-serializable'],
-    // Requests that queue at a node overlap all writes that they miss.
-    ['txn.py seq-kv', 'G-single-realtime', '--concurrency 1n'],
-    ['txn.mjs interleaved', 'G0', '--rate max --consistency-models read-uncommitted'],
+    ...inSoak(
+      // Requests that queue at a node overlap all writes that they miss.
+      ['txn.py seq-kv', 'G-single-realtime', '--concurrency 1n'],
+      ['txn.mjs interleaved', 'G0', '--rate max --consistency-models read-uncommitted'],
+    ),
   ],
-  'txn-rw-register': [...TRANSACTIONS, ['txn.py no-cas', 'lost-update', RACES]],
+  'txn-rw-register': [...TRANSACTIONS, ...inSoak(['txn.py no-cas', 'lost-update', RACES])],
 };
 
 /** These workloads share their checker with another one. */
@@ -115,7 +125,7 @@ describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
       .filter(([, expected]) => (expected === 'valid') === isValid)
       .map((one) => [one.join(', '), one] as const);
 
-  // The gate runs every wrong program, and a right one for most checkers.
+  // The gate runs one right program for most checkers.
   test.for(named(true).slice(0, SOAK ? undefined : Number(!VARIANTS.includes(workload))))(
     '%s',
     async ([, one], context) => {
