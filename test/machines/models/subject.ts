@@ -92,9 +92,13 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
       const coverage = new Coverage(machine);
       const taken = SOAK || kindOf === undefined ? paths() : firstOfEach(paths(), kindOf);
       for (const path of taken) takePath(path, coverage, reference);
+      const stepperAlone = driverOf(machine);
+      let isCovered = false;
       for (const { model, steps, seed, count } of walks) {
         const property = fc.property(choices(steps), (numbers) => {
-          takeWalk(model, numbers, coverage, reference);
+          // Stock XState measures the coverage, and is 14 times slower. The gate runs it only while something is missing.
+          isCovered ||= !SOAK && coverageFaults(coverage.report(), uncoverable).length === 0;
+          takeWalk(model, numbers, isCovered ? stepperAlone : coverage, reference);
         });
         fc.assert(property, { seed, numRuns: count });
       }
