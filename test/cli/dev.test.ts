@@ -48,7 +48,10 @@ function project() {
   return { save, start };
 }
 
-it('reloads when an import changes, keeps actors and timers, and outlasts a syntax error', async () => {
+// It starts six processes one after the other, and each compiles the machine.
+it('reloads when an import changes, keeps actors and timers, and outlasts a syntax error', {
+  timeout: 400_000,
+}, async () => {
   const { save, start } = project();
   // Node loads this file itself, and the loader of TypeScript does not list it.
   save('lib/step.mjs', 'export const STEP = 1;');

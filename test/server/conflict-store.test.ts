@@ -61,7 +61,12 @@ describe('mode vv', () => {
     const long = 'c'.repeat(900_000);
     await ask(n2, 'PUT /kv/k', long, withContext(a));
     n1 = await startConflictNode({ ...first, dataDir });
-    for (const node of [n1, n2]) await expect.poll(() => readValues(node, 'k'), PATIENT).toEqual(['b', long]);
+    for (const node of [n1, n2]) {
+      // Poll only the lengths. The message of each failed comparison would hold the long value, and stall both nodes.
+      const readLengths = async () => (await readValues(node, 'k'))?.map((value) => String(value).length);
+      await expect.poll(readLengths, { timeout: 100_000, interval: 200 }).toEqual([1, long.length]);
+      expect(await readValues(node, 'k')).toEqual(['b', long]);
+    }
     const both = await ask(n1, 'GET /kv/k');
     expect(both.body.conflict).toBe(true);
     await ask(n2, 'PUT /kv/k', 'd', withContext(both));
