@@ -1,10 +1,12 @@
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { count } from '../support/closing-line.ts';
+import { count, formatCpuTimes } from '../support/closing-line.ts';
+import { readCpuSeconds } from '../support/cpu-time.ts';
 
 const CI = fileURLToPath(new URL('../../.ci/run', import.meta.url));
 
@@ -134,4 +136,32 @@ describe('the last line of the tests', () => {
   it('counts errors outside of tests as failures', () => {
     expect(count([file(['passed'], 1, 2)], 3)).toEqual({ passed: 1, failed: 6 });
   });
+});
+
+describe('the CPU times', () => {
+  it('are listed from the most expensive file, with their sum', () => {
+    const modules = Object.entries({ cheap: 0.25, broken: undefined, costly: 12 }).map(
+      ([path, cpuSeconds]) => ({
+        relativeModuleId: path,
+        meta: () => (cpuSeconds === undefined ? {} : { cpuSeconds }),
+      }),
+    );
+    const [, ...rows] = formatCpuTimes(modules).trimEnd().split('\n');
+    expect(rows).toEqual(['   12.0  costly', '    0.3  cheap', '    0.0  broken', '   12.3  all files']);
+  });
+
+  it.runIf(process.platform === 'linux')(
+    'include a child process, while it runs and after its end',
+    async () => {
+      const before = readCpuSeconds();
+      const script = 'while (process.cpuUsage().user < 300_000); console.log(); process.stdin.resume()';
+      const child = spawn(process.execPath, ['-e', script]);
+      await once(child.stdout, 'data');
+      const whileRunning = readCpuSeconds();
+      child.stdin.end();
+      await once(child, 'exit');
+      expect(whileRunning - before).toBeGreaterThan(0.25);
+      expect(readCpuSeconds() - before).toBeGreaterThan(0.25);
+    },
+  );
 });
