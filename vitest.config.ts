@@ -10,7 +10,7 @@ const CATALOGUE = 'test/runtime/accelerate/catalogue.test.ts';
 
 /** These files take longest. At the end of a run, they would leave a core idle. */
 const LONGEST =
-  /\/(conformance|installed-package|models|faults|store|page|first-node.*|readme|namespaces|nodes|commands|planted|actor-run|dev|report|kill|owner)\.test\.ts$/;
+  /\/(conformance|installed-package|models|faults|trouble|store|page|pages|readme|namespaces|nodes|commands|planted|actor-run|dev|kill|explain|seeds|imports|served-conflict-store|tombstones\.property)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

@@ -12,7 +12,9 @@ export default class ClosingLine implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     const { passed, failed } = count(modules, unhandled.length);
     // The other reporters write their last lines in this turn of the event loop, so this line has to wait.
-    setImmediate(() => process.stdout.write(`${formatCpuTimes(modules)}\n${passed} passed, ${failed} failed\n`));
+    setImmediate(() =>
+      process.stdout.write(`${formatCpuTimes(modules)}\n${passed} passed, ${failed} failed\n`),
+    );
   }
 }
 
