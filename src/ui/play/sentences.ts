@@ -46,6 +46,8 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
   'raft.candidate.preVote': {
     'prevote.response': '~notes whether {from} would vote for it.',
     'prevote.request defersTo': 'lets {from} go first, so that they do not split the votes.',
+    'election.timeout mayFoundCluster':
+      'starts the first term with a majority, because some nodes stay silent.',
     'election.timeout': 'asks again who would vote for it, because too few nodes agreed.',
     'always hasMajority': 'starts term {term} and asks for votes, because a majority would vote for it.',
     'always hasLost': 'gives up, because too many nodes would not vote for it.',
