@@ -100,6 +100,36 @@ describe('a source', () => {
     expect(playing?.transitions.get('PLAY')).toMatchObject([{ target: undefined, actions: [] }]);
   });
 
+  it('reaches the later choices of delays and invocations, and a transition that a child guards', () => {
+    const choices = (first: string, second: string) => [
+      { guard: () => false, target: first },
+      { target: second },
+    ];
+    const machine = createMachine({
+      initial: 'waiting',
+      on: { STOP: '.stopped' },
+      states: {
+        waiting: { after: { 100: choices('loading', 'nested') }, on: { STOP: { guard: () => false } } },
+        loading: {
+          invoke: { src: 'load', onDone: choices('end', 'empty') },
+          on: { STOP: { guard: () => false } },
+        },
+        nested: {
+          initial: 'last',
+          states: { last: { type: 'final' } },
+          onDone: choices('end', 'skipped'),
+          on: { STOP: { guard: () => false } },
+        },
+        end: { type: 'final' },
+        empty: { type: 'final' },
+        skipped: { type: 'final' },
+        stopped: { type: 'final' },
+      },
+    });
+    const resting = findRestingStates(load(sourceOf(modelOf({ machine }))));
+    expect(modelOf({ machine }).states.filter(({ id }) => !resting.has(id))).toEqual([]);
+  });
+
   it('may contain any text and any params', () => {
     const machine = createMachine({
       id: 'odd "chart"',

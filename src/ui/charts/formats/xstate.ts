@@ -39,17 +39,24 @@ export const machine = createMachine(
 `;
 }
 
+type Handlers = { readonly [event: string]: unknown };
+type InvokeConfig = { readonly src?: unknown; readonly [field: string]: unknown };
 type StateConfig = {
-  readonly on?: { readonly [event: string]: unknown };
+  readonly on?: Handlers;
+  readonly after?: Handlers;
   readonly always?: unknown;
+  readonly onDone?: unknown;
+  readonly invoke?: InvokeConfig | readonly InvokeConfig[];
   readonly states?: { readonly [key: string]: StateConfig };
 };
 
 /**
- * Gives an event of its own to each transition that a guard would choose: the later ones of an event, and the
- * eventless ones. A simulation can then take each of them, and rest in every state.
+ * Gives an event of its own to each transition that a guard would choose: the later ones of an event, a delay or an
+ * invocation, and the eventless ones. A simulation can then take each of them, and rest in every state.
+ * @param inherited the events that the state's ancestors handle
  */
-function withChoicesAsEvents({ on = {}, always = [], states, ...rest }: StateConfig): StateConfig {
+function withChoicesAsEvents(config: StateConfig, inherited: readonly string[] = []): StateConfig {
+  const { on = {}, always = [], after, onDone, invoke, states, ...rest } = config;
   const handlers = new Map<string, unknown>();
   const addChoice = (event: string, transition: unknown, index: number) => {
     const { guard, ...unguarded } = isFields(transition)
@@ -61,19 +68,46 @@ function withChoicesAsEvents({ on = {}, always = [], states, ...rest }: StateCon
     if (handlers.has(name) || Object.hasOwn(on, name)) name += ` ${index + 1}`;
     handlers.set(name, unguarded);
   };
+  /** Returns the first transition, and adds an event for each later one. */
+  const keepFirst = (event: string, transitions: unknown) => {
+    const [first, ...later] = [transitions].flat();
+    for (const [index, transition] of later.entries()) addChoice(event, transition, index + 1);
+    return first;
+  };
+
   for (const [event, transitions] of Object.entries(on)) {
-    for (const [index, transition] of [transitions].flat().entries()) {
-      if (index === 0) handlers.set(event, transition);
-      else addChoice(event.replace('*', 'any'), transition, index);
-    }
+    const all = [transitions].flat();
+    // A guard that always holds would hide the ancestor's transition.
+    const hidesAncestor = inherited.includes(event) && all.every((one) => isFields(one) && 'guard' in one);
+    if (hidesAncestor) addChoice(event.replace('*', 'any'), all[0], 0);
+    else handlers.set(event, all[0]);
+    keepFirst(event.replace('*', 'any'), all);
   }
   for (const [index, transition] of [always].flat().entries()) addChoice('always', transition, index);
-  const inner = Object.entries(states ?? {}).map(([key, state]) => [key, withChoicesAsEvents(state)]);
-  return {
-    ...rest,
-    ...(handlers.size > 0 && { on: Object.fromEntries(handlers) }),
-    ...(states !== undefined && { states: Object.fromEntries(inner) }),
-  };
+
+  const result: { -readonly [Field in keyof StateConfig]: StateConfig[Field] } = rest;
+  if (after !== undefined) {
+    const delays = Object.entries(after).map(([delay, all]) => [delay, keepFirst(`after ${delay}`, all)]);
+    result.after = Object.fromEntries(delays);
+  }
+  // A state leaves in the step in which it is done. It must stay, if the reader is to choose.
+  const whenDone = [onDone ?? []].flat();
+  if (whenDone.length === 1) result.onDone = onDone;
+  else for (const [index, transition] of whenDone.entries()) addChoice('done', transition, index);
+  if (invoke !== undefined) {
+    result.invoke = [invoke].flat().map((one) => {
+      const outcomes = ['onDone', 'onError', 'onSnapshot'].filter((field) => one[field] !== undefined);
+      const firsts = outcomes.map((field) => [field, keepFirst(`${one.id ?? one.src} ${field}`, one[field])]);
+      return { ...one, ...Object.fromEntries(firsts) };
+    });
+  }
+  if (handlers.size > 0) result.on = Object.fromEntries(handlers);
+  if (states !== undefined) {
+    const events = [...inherited, ...Object.keys(on)];
+    const inner = Object.entries(states).map(([key, state]) => [key, withChoicesAsEvents(state, events)]);
+    result.states = Object.fromEntries(inner);
+  }
+  return result;
 }
 
 /** The names of the guards in a config. */
