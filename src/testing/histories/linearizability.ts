@@ -93,7 +93,8 @@ export function checkLinearizability(
   const keys = checked.map(toKeyResult);
   return {
     ...overall(keys),
-    operations: keys.reduce((sum, key) => sum + key.operations, 0),
+    // The step that gives a key its initial value is no operation.
+    operations: keys.reduce((sum, key) => sum + key.operations, initialValue === undefined ? 0 : -keys.length),
     states: keys.reduce((sum, key) => sum + key.states, 0),
     keys,
     uncheckedKeys: registers.filter((register) => !checked.includes(register)).map(({ key }) => key),
