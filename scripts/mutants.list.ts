@@ -69,6 +69,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'recovery of a voter',
   },
   {
+    name: 'lost disk: a recovering node leads alone',
+    file: 'machines/raft/raft.actions.ts',
+    search: 'isSoleVoter(context.membership, context.settings.id) && !recovery.isRecovering(context)',
+    replace: 'isSoleVoter(context.membership, context.settings.id)',
+    test: 'test/regressions/lost-disk-confirms-a-deposed-leader.test.ts',
+    title: 'does not lead alone',
+  },
+  {
     name: 'lost disk: late votes count',
     file: 'machines/raft/election.ts',
     search: 'if (event.nonce !== withNonce(context, {}).nonce) return {};',

@@ -290,5 +290,16 @@ export function answerWithTerm(
 ): readonly RaftEffect[] {
   const { by } = event;
   const answer = Object.hasOwn(ANSWER_TO_STALE, by) ? ANSWER_TO_STALE[by as RaftMessage['type']] : undefined;
-  return answer === undefined ? [] : [{ type: 'send', to: event.from, message: answer(context.term) }];
+  if (answer === undefined) return [];
+  const message = answer(context.term);
+  // The sender may lead the current term by now, and count this answer in its check of the quorum.
+  const isCounted = message.type === 'append.response' || message.type === 'snapshot.response';
+  const { recovering } = context.snapshots;
+  return [
+    {
+      type: 'send',
+      to: event.from,
+      message: isCounted && recovering !== 0 ? { ...message, recovering } : message,
+    },
+  ];
 }

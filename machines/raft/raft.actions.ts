@@ -145,8 +145,10 @@ export const raftActions = {
 };
 
 export const raftGuards = {
-  /** The only voter. Its own vote is a majority. */
-  isAlone: guard(({ settings, membership }) => isSoleVoter(membership, settings.id)),
+  /** The only voter, whose own vote is a majority. A recovering node may only lack the entry that added others. */
+  isAlone: guard(
+    (context) => isSoleVoter(context.membership, context.settings.id) && !recovery.isRecovering(context),
+  ),
   isDisruptive: guard('term.seen', election.isDisruptive),
   defersTo: guard('prevote.request', election.defersTo),
   isUpToDate: guard('prevote.request', election.isCandidateUpToDate),

@@ -5,8 +5,8 @@ import { markForwarded } from '../../machines/raft/reads.ts';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
 import { simulate } from '../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
-import { proposal, READ, write } from '../support/messages.ts';
-import { effectsOf } from '../support/raft-chart.ts';
+import { appendRequest, entry, proposal, READ, write } from '../support/messages.ts';
+import { effectsOf, RaftChart, sent } from '../support/raft-chart.ts';
 import { type Envelope, partition, RaftNetwork } from '../support/raft-network.ts';
 
 /**
@@ -101,6 +101,22 @@ describe('a deposed leader does not count a node without its disk', () => {
       expect(stats.faults['false-majority']).toBeGreaterThan(0);
     }
   });
+});
+
+it('a recovering node does not lead alone when it has only the start of a cluster that has grown', () => {
+  const chart = new RaftChart({ id: 'a', voters: [], incarnation: 2 });
+  const alone = { voters: ['a'], outgoing: [], learners: ['b'] };
+  const first = { ...entry(1), op: { type: 'members', membership: alone } } as const;
+  chart.hear(appendRequest({ from: 'b', term: 3, entries: [first], commitIndex: 1 }));
+  for (let i = 0; i < 3; i += 1) chart.step({ type: 'election.timeout' });
+  expect([chart.state, chart.context.snapshots.recovering]).toEqual(['follower.waiting', 2]);
+});
+
+it('a recovering node says so in its answer to a message of an earlier term', () => {
+  const chart = new RaftChart({ id: 'c', incarnation: 2 });
+  chart.hear(appendRequest({ from: 'a', term: 3 }));
+  const [answer] = sent(chart.hear(appendRequest({ from: 'a', term: 1 })), 'append.response');
+  expect(answer?.message).toMatchObject({ term: 3, recovering: 2 });
 });
 
 describe('late copies of the first election', () => {
