@@ -94,7 +94,10 @@ export function checkLinearizability(
   return {
     ...overall(keys),
     // The step that gives a key its initial value is no operation.
-    operations: keys.reduce((sum, key) => sum + key.operations, initialValue === undefined ? 0 : -keys.length),
+    operations: keys.reduce(
+      (sum, key) => sum + key.operations,
+      initialValue === undefined ? 0 : -keys.length,
+    ),
     states: keys.reduce((sum, key) => sum + key.states, 0),
     keys,
     uncheckedKeys: registers.filter((register) => !checked.includes(register)).map(({ key }) => key),
