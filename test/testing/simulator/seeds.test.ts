@@ -12,10 +12,10 @@ import { MORE, SOAK } from '../../support/more.ts';
 const SEEDS = SOAK ? 40 * MORE : 20;
 const GROUP = 20;
 /**
- * The first seeds that find the four planted bugs which the first 20 miss. A change of the simulator can move them:
+ * Seeds that find the planted bugs which the first 20 miss. A change of the simulator can move them:
  * `npm run mutants -- --only "sim by default"` tells, and `actorum sim` with the bug finds new ones.
  */
-const RARE = [29, 32, 189, 341];
+const RARE = [29, 32, 142, 189, 341];
 
 describe('a simulated cluster keeps every property', () => {
   const groups = Array.from({ length: SEEDS / GROUP }, (_, group) =>
