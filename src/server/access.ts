@@ -10,20 +10,23 @@ import { type ClientToken, isToken, type Rights } from '../host/token.ts';
 /** Access control for HTTP requests: tokens, host names, CORS and the rate limit. */
 
 export type AccessOptions = {
-  /** The tokens that clients may use; null if clients need none. */
+  /** The accepted bearer tokens; null if clients need no token. */
   readonly tokens: readonly ClientToken[] | null;
   /**
-   * Host names of this node. Web pages served under these names may also call it. IP addresses, names without a dot,
-   * and the names in the certificate are accepted as hosts without being listed.
+   * Host names to accept in the `Host` header. Web pages served from these hosts may also call this node. IP addresses,
+   * names without a dot, and the names in the TLS certificate are always accepted in the `Host` header.
    */
   readonly hosts: readonly string[];
-  /** The origins of other web pages that may call this node. `*` allows all origins, but without cookies. */
+  /** The origins that may make cross-origin (CORS) requests. `*` allows every origin, but only without cookies. */
   readonly origins: readonly string[];
   /** Whether the application has an `authorize` hook, which may admit clients without a token. */
   hasHook(): boolean;
-  /** The name or address on which the node listens. Unlike `hosts`, it does not admit pages from its other ports. */
+  /**
+   * The host that the node listens on. It is accepted in the `Host` header. Unlike with `hosts`, web pages served from
+   * other ports of this host may not call the node.
+   */
   readonly host: string;
-  /** The certificate of the node in PEM; null without TLS. */
+  /** The node's TLS certificate in PEM format; null without TLS. */
   readonly certificate: string | Buffer | null;
 };
 
@@ -44,8 +47,9 @@ export function findRights({ tokens }: AccessOptions, request: IncomingMessage):
 }
 
 /**
- * @param isOptional true to let a request pass if its token is missing or unknown
- * @throws HttpError 401 or 403 unless the request has a token with these rights
+ * Checks that the request's bearer token grants the `needed` rights.
+ * @param isOptional true to let the request pass if its token is missing or unknown
+ * @throws HttpError 401 if the token is missing or unknown, and 403 if its rights are insufficient
  */
 export function checkToken(
   access: AccessOptions,
@@ -73,16 +77,16 @@ export function checkToken(
 
 /** The response headers that scripts on other origins may read. */
 const EXPOSED = 'ETag, Actorum-Index, Actorum-Mode, Actorum-Forwarded, Retry-After, WWW-Authenticate, Allow';
-/** Chromium keeps the answer to a preflight request for at most two hours. */
+/** How long browsers may cache a CORS preflight response. Two hours is the maximum that Chromium allows. */
 const PREFLIGHT_SECONDS = 7200;
 
 /**
- * Returns a check that refuses requests from foreign origins, and adds CORS headers for allowed ones (Fetch Standard,
- * section 3.3). The check returns true if it has answered a preflight request.
+ * Returns a function that checks the `Origin` and `Host` headers of a request. The function rejects origins that are
+ * not allowed, and adds CORS headers for the others (Fetch Standard, section 3.3). It returns true if it has already
+ * responded, which it does for preflight requests.
  *
- * It also checks the `Host` header against DNS rebinding, in which an attacker's domain resolves to this node. Only
- * names that an attacker cannot own are accepted. If every request needs a token, any name is accepted, because the
- * attacker's page has no token.
+ * The `Host` check prevents DNS rebinding, in which an attacker's domain resolves to this node. It accepts only names
+ * that an attacker cannot own. If every request needs a token, it accepts any name, because the attacker has no token.
  */
 export function createOriginCheck({
   hosts,
@@ -122,13 +126,13 @@ export function createOriginCheck({
       const text = `requests from pages of other sites are refused; start the node with --allow-origin ${origin.slice(0, 200)} (allowOrigin) to allow this one`;
       throw new HttpError(403, ERROR.abort, text);
     }
-    // Set these on the raw response, because event streams bypass the headers of Fastify's reply.
+    // Set the CORS headers on the raw response, because event streams bypass Fastify's reply headers.
     const { raw } = reply;
     raw.setHeader('access-control-allow-origin', isListed ? origin : '*');
     raw.setHeader('access-control-expose-headers', EXPOSED);
     raw.appendHeader('vary', 'Origin');
     if (isListed) raw.setHeader('access-control-allow-credentials', 'true');
-    // Prevent cross-site request forgery: a form on any site can make the browser send its cookies.
+    // If the origin is allowed only by `*`, reject cookies. This prevents cross-site request forgery by an HTML form.
     else if (headers.cookie !== undefined && !own.has(stripPort(page)))
       throw new HttpError(
         403,
@@ -150,7 +154,10 @@ function stripPort(host: string): string {
   return host.replace(/:\d*$/, '').toLowerCase();
 }
 
-/** Returns a function that counts a request, and returns false once its address has exceeded `perSecond`. */
+/**
+ * Creates a fixed-window rate limiter. The returned function counts one request from an IP address, and returns false
+ * if that address has sent more than `perSecond` requests in the current second.
+ */
 export function createRateLimit(
   perSecond: number,
   nowMs: () => number = monotonicMs,

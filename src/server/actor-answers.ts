@@ -18,10 +18,10 @@ export type Audience = {
 };
 
 /**
- * Returns the JSON of a snapshot as this client may see it.
- * @param text a snapshot whose first field is `index`: the answer to a step or a read, or a history item
- * @param view the JSON of the actor alone. Needed if its fields do not directly follow `index` in `text`
- * @param hasTakes whether `text` already has the field `takes`, the event types that the actor accepts
+ * Returns the JSON of a snapshot, redacted and formatted for one client.
+ * @param text the snapshot as JSON, with `index` as its first field: a read or write response, or a history entry
+ * @param view the JSON of just the actor's state. Required unless its fields directly follow `index` in `text`
+ * @param hasTakes whether `text` already has the field `takes`, which lists the event types that the actor accepts
  */
 export function formatSnapshot(
   { machine, limited }: Audience,
@@ -38,13 +38,16 @@ export function formatSnapshot(
 
 type State = { readonly tags: readonly string[]; readonly fields: string; readonly takes: string };
 
-/** Bounds the cache of each machine, because parallel states can combine into very many state values. */
+/**
+ * The maximum number of state values cached per machine; a full cache is cleared. The cache needs a limit, because
+ * parallel states can produce a huge number of combinations.
+ */
 const MAX_STATES = 1000;
 const statesByMachine = new WeakMap<AnyStateMachine, Map<string, State>>();
 
 /**
- * Returns the tags of a state value, and its `tags`, `meta` and `takes` as JSON fields. With these, a client can answer
- * `hasTag`, `getMeta` and `can` without having the machine.
+ * Returns the tags of a state value, and JSON fragments with its `tags`, `meta` and `takes` (accepted event types).
+ * These fields let a client implement `hasTag`, `getMeta` and `can` without having the machine definition.
  */
 export function describeState(machine: AnyStateMachine, value: Json): State {
   const key = JSON.stringify(value);
@@ -85,13 +88,13 @@ function limitSnapshot(text: string, { context: select, show = [] }: Limited): s
   }
   if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
   else shown.output = show.includes('output') ? all.output : null;
-  // The hook's `context` function filters only the parent's context, so hide the contexts of children.
+  // The hook's `context` function redacts only the parent's context, so remove the contexts of child actors entirely.
   for (const child of all.children ?? []) delete child.context;
   if ('timers' in all && !hasDetails) {
     const error = all.error && { message: HIDDEN_ERROR, stack: null };
     Object.assign(shown, { timers: [], invocations: [], children: [], error });
   }
-  // Encode each event separately, so that it gets its own `$types`, which `withoutTypes` can remove.
+  // Encode each event separately, so that each carries its own `$types` annotation for `withoutTypes` to strip.
   const eventText = (event: { readonly type: string }, isWhole: boolean) =>
     richText(limitEvent(revive(event), isWhole));
   const events = [
@@ -102,7 +105,10 @@ function limitSnapshot(text: string, { context: select, show = [] }: Limited): s
   return `${richText({ ...shown, event: undefined, emitted: undefined }).slice(0, -1)}${events.join('')}}`;
 }
 
-/** Hides the text of a 409 error from a client with limited access, because it may quote an error of the machine. */
+/**
+ * Replaces the message of a 409 error for a client with limited access, because it may quote an error
+ * thrown by the actor's code.
+ */
 export function limitRefusal(error: HttpError, title: string, limited: Limited | null): HttpError {
   if (limited === null || limited.show?.includes('details') || error.status !== 409) return error;
   return new HttpError(409, error.code, `${title} refuses this request`, error.headers, error.details);

@@ -20,10 +20,12 @@ import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question 
 import { checkKey, scopeNumberedKey } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './route-helpers.ts';
 
-/** Validates, authorizes and runs changes and reads of one actor, for HTTP requests and for `startNode` alike. */
+/**
+ * Validates, authorizes and executes reads and writes of a single actor. Used by the HTTP routes and by `startNode`.
+ */
 
 export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'];
-/** Equals the default size limit of a request body. */
+/** The maximum length of an encoded event, input or replacement state, in characters. Longer ones get 413. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
 /** An error response lists at most this many schema violations. */
 const MAX_ISSUES = 20;
@@ -34,11 +36,11 @@ export type Caller = {
   readonly ask: Ask | null;
   /** Whether the caller accepts `RICH_JSON`, which preserves dates, maps and similar values. */
   readonly isRich: boolean;
-  /** Null for a call of an embedded node. */
+  /** The HTTP request headers; null for an in-process call through `startNode`. */
   readonly headers: IncomingHttpHeaders | null;
 };
 
-/** A request to change an actor, before validation. */
+/** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
 export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> &
   (
     | { readonly type: 'send'; readonly event: unknown }
@@ -49,9 +51,9 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
   );
 
 /**
- * Carries out a change of an actor.
- * @returns the index of the change, and the body of its answer as JSON
- * @throws HttpError when the call is malformed or refused, or its outcome is unknown
+ * Validates, authorizes and executes a write request for one actor.
+ * @returns the log index of the write, and the JSON response body
+ * @throws HttpError if the request is malformed or rejected, or if its outcome is unknown
  */
 export async function callActor(caller: Caller, given: ActorCall): Promise<{ index: number; body: string }> {
   const { actors, ask } = caller;
@@ -86,7 +88,8 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   let { view } = outcome;
   if (outcome.isPresent && ask !== null && view !== DELETED_VIEW) {
-    // A retry may return the actor's current state, which may belong to another user by now. So authorize it again.
+    // A retried request may return the actor's current state instead of the original response. The actor may belong to
+    // another user by now, so check that the caller may read that state.
     const grant = await authorizeSnapshot(caller, { action: 'read', type: call.actor, id: call.id }, view);
     if (grant === null) view = viewText(null, 'active', 'null');
     else limited = grant.limited ?? limited;
@@ -99,8 +102,9 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
 }
 
 /**
- * Asks the hook about the given snapshot instead of the actor's current state.
- * @param text JSON with the fields `value`, `status` and `context`
+ * Calls the `authorize` hook, and makes its `snapshot()` return the given snapshot instead of the
+ * actor's current state.
+ * @param text the snapshot as JSON, with the fields `value`, `status` and `context`
  * @returns null if the hook denies access
  */
 export async function authorizeSnapshot(
@@ -126,8 +130,8 @@ function buildQuestion(call: ActorCall): Question {
 }
 
 /**
- * Checks that the actor type exists, and that the hook allows the action.
- * @throws HttpError 401, 403 or 404
+ * Checks that the actor type exists, and that the `authorize` hook allows the action.
+ * @throws HttpError 401 or 403 if the hook denies it, and 404 for an unknown actor type
  */
 export async function admit(
   caller: Caller,
@@ -141,7 +145,8 @@ export async function admit(
 
 /**
  * Throws the error for an actor type that this node does not run.
- * @throws HttpError 503 if another worker has the type. Otherwise 404, which lists the types if the caller may see them
+ * @throws HttpError 503 if another PostgreSQL worker runs the type, and otherwise 404. The 404 message lists the known
+ *   types if the caller is allowed to see them
  */
 async function throwUnknownType({ actors, ask }: Caller, type: string): Promise<never> {
   if (await actors.hasElsewhere?.(type))
@@ -159,9 +164,9 @@ async function throwUnknownType({ actors, ask }: Caller, type: string): Promise<
 }
 
 /**
- * Reads an actor, with its timers, invocations and accepted event types.
- * @returns `text`: the JSON, or null if the actor does not exist; `written`: the index of its latest step; `index`: the
- *   index at which it was read
+ * Reads an actor's snapshot, including its timers, invocations and accepted event types.
+ * @returns `text`, the snapshot as JSON, or null if the actor does not exist; `written`, the log index of the actor's
+ *   last write; and `index`, the log index at which the read was served
  */
 export async function readActor(
   caller: Caller,
@@ -186,7 +191,7 @@ export async function readActor(
   return { text, written, index };
 }
 
-/** Reads the current state of an actor for the hook's `snapshot()`. */
+/** Reads an actor's current state. This implements the `snapshot()` function that the `authorize` hook receives. */
 export async function readSnapshot(
   actors: ActorService,
   type: string,
@@ -203,8 +208,9 @@ async function readOrFail(actors: ActorService, type: string, id: string, seen: 
 }
 
 /**
- * Validates the call's event or input, and replaces it with the output of the schema.
- * @throws HttpError 400 if it is invalid; 503 if only another version in a running deploy knows the event
+ * Validates the call's event or input against the machine's schema. Returns the call with the parsed value.
+ * @throws HttpError 400 if the value is invalid; 503 if, during a rolling deploy, only another version of the machine
+ *   knows the event type
  */
 async function validateCall(
   actors: ActorService,
@@ -226,7 +232,10 @@ async function validateCall(
   return { ...call, event };
 }
 
-/** An event for an unknown id would create the actor with the input `{ id }`, which its schema may refuse. */
+/**
+ * Sending an event to an actor that does not exist creates it with the input `{ id }`. Throws if the event would create
+ * the actor, and the input schema rejects that input.
+ */
 async function checkImplicitInput(
   actors: ActorService,
   schema: NonNullable<Schemas['input']>,
@@ -258,7 +267,7 @@ export function checkStatus(status: string | undefined): void {
 function checkEvent(event: unknown): void {
   if (!isFields(event) || typeof event.type !== 'string' || event.type === '')
     throw malformed('an event must be an object with a type, such as {"type": "PAY"}');
-  // XState sends these events itself when a delay or a promise ends. Only `xstate.route` is meant for callers.
+  // XState raises `xstate.*` events itself, for example when a timer fires. Clients may send only `xstate.route`.
   if (event.type.startsWith('xstate.') && event.type !== 'xstate.route')
     throw malformed(`${event.type} is an event that only XState may send`);
 }

@@ -41,9 +41,9 @@ const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
 const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire'] as const;
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
-/** The body limit of `POST /actors`: enough for 1,000 actors with long ids. */
+/** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
-/** The page size for further scans, when the hook has hidden too many actors to fill the client's page. */
+/** If the `authorize` hook hides so many actors that a page is not full, more are fetched in batches of this size. */
 const SCAN_PAGE_SIZE = 1000;
 
 export function addActorRoutes(routes: RouteContext): void {
@@ -68,8 +68,8 @@ export function addActorRoutes(routes: RouteContext): void {
     },
     POST: (request, reply) => {
       const body = parseRichBody(request);
-      // A path that ends in `/retry` may name a repair or be part of the id. The body decides: only an event has a
-      // `type`.
+      // In a path like `/actors/order/a/retry`, `retry` may be a command or part of the actor id. If the body has a
+      // `type`, it is an event, and `retry` is part of the id.
       const type = isFields(body) && body.type === undefined ? matchSuffix(request, REPAIRS) : null;
       const { actor, id } = parseTarget(request, type);
       return change(
@@ -114,7 +114,9 @@ export function addActorRoutes(routes: RouteContext): void {
   );
 }
 
-/** Parses the JSON body. For `RICH_JSON`, it also restores the dates, maps and other values that `$types` lists. */
+/**
+ * Parses the JSON body. For the content type `RICH_JSON`, also revives the dates, maps and so on listed in `$types`.
+ */
 function parseRichBody(request: FastifyRequest): unknown {
   const body = parseJsonBody(request);
   if (!request.headers['content-type']?.startsWith(RICH_JSON)) return body;
@@ -132,8 +134,8 @@ function readType(request: FastifyRequest): string {
 }
 
 /**
- * Returns the last path segment if it follows an id and is one of `suffixes`. An id that itself ends in such a segment
- * must percent-encode its slash.
+ * Returns the last path segment if it is one of `suffixes` and follows an actor id, and otherwise null. To address an
+ * actor whose id ends in such a suffix, such as `a/history`, clients must percent-encode the slash.
  */
 function matchSuffix<const T extends string>({ url }: FastifyRequest, suffixes: readonly T[]): T | null {
   const [path = ''] = url.split('?', 1);
@@ -145,7 +147,7 @@ type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'once'>;
 
 function parseTarget(request: FastifyRequest, suffix: string | null = null): Target {
   const actor = readType(request);
-  // Take the prefix from the URL, because the type may be percent-encoded there.
+  // Cut the `/actors/TYPE/` prefix from the raw URL instead of building it, because TYPE may be percent-encoded.
   const { url } = request;
   const prefix = url.startsWith(PREFIX) ? url.slice(0, url.indexOf('/', PREFIX.length) + 1) : PREFIX;
   return { actor, id: parseKey(request, prefix, suffix === null ? '' : `/${suffix}`) };
@@ -196,7 +198,9 @@ async function read(
   return text;
 }
 
-/** The `Actorum-Index` header: the latest index that the client has seen. Null asks for a linearizable read. */
+/**
+ * Parses `Actorum-Index`, the latest log index that the client has seen. Null (no header) means a linearizable read.
+ */
 function parseSeenIndex({ headers }: FastifyRequest): number | null {
   return parseIndex(headers['actorum-index'], 'Actorum-Index');
 }
@@ -210,7 +214,7 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const found = await caller.actors.history(actor, id, { after, limit }, parseSeenIndex(request));
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
-  // Authorize each step separately, because the actor may have belonged to another user at that time.
+  // Authorize each history entry separately, because the actor may have belonged to another user at that time.
   const grants = dependsOnActor
     ? await Promise.all(items.map(({ step }) => authorizeSnapshot(caller, question, step.view)))
     : items.map(() => audience);
@@ -224,8 +228,8 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
 }
 
 /**
- * Parses the filter and the page cursor of a request. With `olderThan`, the cursor also carries the cutoff time of the
- * first page. Otherwise a bulk repair could select actors again that it has just changed.
+ * Parses a request's actor filter and pagination cursor. With `olderThan`, the cursor also carries the cutoff time of
+ * the first page, so all pages use the same one. Otherwise a bulk update could select actors that it has just changed.
  */
 function parseSelection(
   { state, status, version, olderThan }: { readonly [name in (typeof FILTERS)[number]]?: string },
@@ -258,8 +262,8 @@ function parseFlag(text: string | undefined, name: string): boolean {
 }
 
 /**
- * Returns a page of the actors that the hook lets the caller read. A full page ends with a readable actor, so the
- * cursor does not reveal the id of a hidden one.
+ * Returns a page of actors, omitting those that the `authorize` hook does not let the caller read. A full page ends
+ * with a readable actor, so that the cursor does not reveal the id of a hidden one.
  */
 async function listReadable(
   { actors, ask }: Caller,
@@ -273,7 +277,7 @@ async function listReadable(
   const items: FoundActor[] = [];
   const isReadable = ({ actor: { id } }: FoundActor) =>
     ask({ action: 'read', type, id }).then(
-      // Raw rows cannot be filtered, so omit them for a caller with limited access.
+      // A raw stored row cannot be redacted. If rows are requested, omit actors that the caller may see only in part.
       ({ limited }) => limited === null || !options.withRows,
       (error) => (isDenial(error) ? false : Promise.reject(error)),
     );
@@ -286,7 +290,7 @@ async function listReadable(
       return { items: items.slice(0, options.limit), hasMore, index: page.index };
     after = page.items.at(-1)?.position ?? null;
     await yieldToEventLoop();
-    // Stop when the client has disconnected. Otherwise its retries would pile up scans.
+    // Stop scanning if the client has disconnected. Otherwise each of its retries would add another running scan.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
   }
 }
@@ -321,7 +325,10 @@ async function list(
   return { count: groups.reduce((sum, { count }) => sum + count, 0), groups, index };
 }
 
-/** Repairs or deletes one page of the actors that match a filter. Each actor commits separately. */
+/**
+ * Applies one action, such as retry, pause or delete, to a page of the actors that match a filter. This is not atomic:
+ * each actor is committed separately.
+ */
 async function repairAll(caller: Caller, request: FastifyRequest): Promise<object> {
   const actor = readType(request);
   const query = parseQuery(request, QUERIES.bulk);
@@ -340,7 +347,8 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const { filter, after, buildCursor } = parseSelection(query, given);
   buildRepair(type, { actor, id: '' }, fields);
   if (type === 'replace') checkState(fields);
-  // Ignore `Idempotency-Floor`: a plain key is scoped to each actor, but all actors would share a numbered one.
+  // Ignore `Idempotency-Floor`. Without it, the idempotency key is tracked per actor. With it, the key would be tracked
+  // per client, and the calls for different actors would all collide on the same key.
   const key = request.headers['idempotency-key'];
   const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
   const found = await listReadable(caller, actor, filter, { after, limit, withRows: false }, request);

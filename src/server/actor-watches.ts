@@ -16,15 +16,18 @@ import { beginEvents } from './route-helpers.ts';
 
 /** The three ways to watch actors: a stream for one actor, a stream for many, and a long poll for a condition. */
 
-/** An open stream is authorized again after this time, because the user's session may have ended. */
+/** How often an open stream is authorized again, in case the user's session has ended. */
 const RECHECK_MS = 60_000;
 
-/** A sink whose optional `fail` tells the client why the stream ends. Without `fail`, the stream just ends. */
+/**
+ * A sink with an optional `fail` method that reports an error to the client. Without it, errors just end the stream.
+ */
 type ActorSink = ChangeSink & { fail?(error: unknown): void };
 
 /**
- * Prepares a stream of an actor's snapshots, authorized and filtered for this client.
- * @throws HttpError when the client may not read the actor, or the steps since `after` are no longer stored
+ * Prepares a stream of an actor's snapshots. The `authorize` hook decides which of them, and which
+ * parts, the client sees.
+ * @throws HttpError if the client may not read the actor, or the snapshots since index `after` are no longer stored
  */
 export async function prepareActor(
   caller: Caller,
@@ -60,11 +63,11 @@ export async function prepareActor(
         checkedMs = monotonicMs();
         ({ audience, dependsOnActor } = await admit(caller, question));
       };
-      // Called for both changes and keep-alives, because a slow client gets no keep-alives.
+      // Both changes and keep-alives trigger this check, because a slow client gets no keep-alives.
       const recheckIfDue = () => {
         if (ask !== null && monotonicMs() - checkedMs >= RECHECK_MS) recheck().catch(fail);
       };
-      /** Authorizes one snapshot. The stream pauses until the hook has decided. */
+      /** Authorizes one snapshot, and sends it if allowed. The stream is paused until the `authorize` hook returns. */
       const decide = async (at: number, data: string) => {
         const isDeleted = parseHead(data).value === null;
         const grant = isDeleted ? audience : await authorizeSnapshot(caller, question, data);
@@ -101,15 +104,15 @@ function parseHead(text: string): ReturnType<typeof headOf> {
   return headOf(`{${text.slice(text.indexOf(',') + 1)}`);
 }
 
-/** One stream watches at most this many actors. */
+/** The maximum number of actors that one stream can watch. Requests for more get 400. */
 export const MAX_WATCHED = 1000;
 /**
- * A stream is closed when this many bytes are unread. The limit is high, because each watched actor may add one more
- * snapshot to a full buffer.
+ * The maximum number of bytes buffered for a slow client before its stream is closed. The limit is high, because each
+ * watched actor may still write one snapshot after the buffer has signalled backpressure.
  */
 const MAX_UNREAD_BYTES = 32 * 1024 * 1024;
 
-/** `POST /actors`: streams the snapshots of many actors as server-sent events, each from its own start index. */
+/** Handles `POST /actors`: watches many actors over one stream of server-sent events. Each has its own start index. */
 export async function watchMany(
   routes: RouteContext,
   caller: Caller,
@@ -120,8 +123,8 @@ export async function watchMany(
   const streams = await Promise.all(
     parseWatchedActors(request).map(({ type, id, since }) =>
       prepareActor(caller, type, id, since ?? null).catch((error) => {
-        // Overload or an outage fails the whole request, so that the client tries another node. Other errors fail one
-        // actor.
+        // On overload or an outage, fail the whole request, so that the client tries another node. Any other error is
+        // reported for this actor only.
         if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
         return toHttpError(error);
       }),
@@ -129,9 +132,9 @@ export async function watchMany(
   );
   const response = beginEvents(routes, reply);
   if (response === null) return reply;
-  /** The resume callbacks of actors that wait for the response to drain, in FIFO order. */
+  /** The resume callbacks of the actor streams that are paused until the response drains, in FIFO order. */
   const blocked = new Set<() => void>();
-  /** The close callback of each watched actor, by its position in the request. */
+  /** Maps each watched actor's position in the request to the callback that closes its stream. */
   const closers = new Map<number, () => void>();
   let isFull = false;
   const closeAll = () => {
@@ -166,8 +169,9 @@ export async function watchMany(
       if (isFull) blocked.add(resume);
       return !isFull;
     };
-    // The store keeps no record of deleted actors, so a watch of a missing actor can resume only from a recent index.
-    // The client therefore gets progress updates while the actor may be missing.
+    // `reached` is the last index reported to the client, or infinity once the actor is known to exist. A deleted or
+    // missing actor has no stored history, so its watch can resume only from a recent index. The client therefore gets
+    // progress updates for as long as the actor may not exist.
     let reached = stream.index;
     stream.open({
       change(index, data) {
@@ -223,9 +227,9 @@ const MAX_WAIT_MS = 300_000;
 export type WaitQuery = { readonly [name in 'state' | 'tag' | 'status' | 'wait' | 'since']?: string };
 
 /**
- * Long poll: answers with the first snapshot that matches the query's state, tag and status. Without any of these, it
- * waits until the actor is done.
- * @throws HttpError 409 when the actor ends or fails without a match, and 412 on timeout
+ * Long poll: responds with the first snapshot that matches the query's `state`, `tag` and `status`. If the query has
+ * none of these, waits until the actor is done.
+ * @throws HttpError 409 if the actor ends or fails without matching, and 412 on timeout
  */
 export async function waitFor(
   caller: Caller,
@@ -256,7 +260,8 @@ export async function waitFor(
     throw new HttpError(409, ERROR.abort, problem, {}, last);
   };
   const { text, written } = present;
-  // Use the current snapshot only if there was no step after `since`. Otherwise an earlier step may be the first match.
+  // Check the current snapshot only if the actor has not changed after `since`. Otherwise replay its history from
+  // `since`, because an earlier snapshot may be the first match.
   if (text !== null && written <= (since ?? written) && take(written, text)) return text;
   const stream = await prepareActor(caller, type, id, since ?? present.index);
   const timers = new NamedTimers();
@@ -292,7 +297,10 @@ export async function waitFor(
   });
 }
 
-/** @throws HttpError 400 if the machine has no such state or tag, because the wait could never succeed */
+/**
+ * Builds a predicate that tests a snapshot against the `state`, `tag` and `status` of a long poll.
+ * @throws HttpError 400 if the machine has no such state or tag, because the poll could never succeed
+ */
 function compileCondition(
   { name, machine }: ActorType,
   query: WaitQuery,

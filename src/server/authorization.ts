@@ -5,16 +5,18 @@ import { HttpError } from '../actors/errors.ts';
 import { describeError } from '../actors/values.ts';
 import { isFields } from '../protocol/values.ts';
 
-/** The `authorize` hook of an application. See docs/access.md. */
+/**
+ * Types and helpers for the application's `authorize` hook, which allows or denies HTTP requests. See docs/access.md.
+ */
 
-/** An actor as the hook sees it, with its whole context. */
+/** An actor's snapshot as the `authorize` hook sees it, with the full context. */
 export type AuthorizedSnapshot = {
   readonly value: StateValue;
   readonly status: string;
   readonly context: AnyEventObject['context'];
 };
 
-/** The action that a client requests, which the hook allows or denies. */
+/** An action that a client requests, and its target. The `authorize` hook allows or denies it. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
       | { readonly action: 'read' | 'history' | 'delete' | 'retry' | 'pause' | 'resume' | 'replace' | 'fire' }
@@ -25,40 +27,45 @@ export type Question =
   | { readonly action: 'kv.read' | 'kv.write' | 'kv.list'; readonly key: string }
   | { readonly action: 'types' | 'metrics' | 'backup' | 'trace' | 'operate' };
 
-/** The argument of the hook. Only the fields of its `action` are set. */
+/** The argument of the `authorize` hook. Which optional fields are set depends on `action`. */
 export type AccessRequest = {
   readonly action: Question['action'];
-  /** The type of the actor, or of the actors to list or count. */
+  /** The actor type that the request targets, such as `order`. */
   readonly type?: string;
   readonly id?: string;
-  /** For `send`: the event as the machine will get it, after its schema. */
+  /** For `send`: the event, after schema validation and any transformation by the schema. */
   readonly event?: AnyEventObject;
-  /** For `create`: the input as the machine will get it, after its schema. */
+  /** For `create`: the actor's input, after schema validation and any transformation by the schema. */
   readonly input?: unknown;
-  /** The key; for `kv.list`, the prefix. */
+  /** For `kv.read` and `kv.write`: the key. For `kv.list`: the key prefix. */
   readonly key?: string;
   readonly headers: IncomingHttpHeaders;
-  /** The request, with what the middleware of your own server has added. All calls of a batch have the same object. */
+  /** The Node.js request, including any properties added by your middleware. All calls in a batch share this object. */
   readonly request: IncomingMessage;
-  /** The rights of the client's token from the token file; null without one. */
+  /** The rights that the token file grants to the client's bearer token; null if the token is missing or unknown. */
   readonly token: 'read' | 'write' | null;
-  /** Reads the actor. Undefined if it does not exist, or the request concerns no single actor. */
+  /**
+   * Reads the target actor. Returns undefined if it does not exist, or if the request does not target a single actor.
+   */
   snapshot(): Promise<AuthorizedSnapshot | undefined>;
 };
 
-/** A verdict that lets the client see only a part of an actor. */
+/** A result of the `authorize` hook that allows the request, but lets the client see only part of the actor. */
 export type Limited = {
-  /** Returns the part of the context that the client may see. Its argument is a copy. */
+  /** Receives a copy of the actor's context, and returns the part that the client may see. */
   readonly context: (context: AuthorizedSnapshot['context']) => unknown;
   /**
-   * The further fields that the client may see. They are hidden by default, because they may reveal the context. Unless
-   * listed, `emitted` and `events` (in the history) show only event types. `details` covers error messages, timers and
-   * invocations.
+   * Additional parts of the snapshot that the client may see. They are hidden by default, because they may leak the
+   * context. `emitted` and `events` reveal the payloads of emitted events and of events in the history; otherwise only
+   * the event types are shown. `details` reveals error messages, timers and invocations.
    */
   readonly show?: readonly ('output' | 'emitted' | 'events' | 'details')[];
 };
 
-/** `true` allows the request, and `Limited` allows it for a part of the actor. Any other value denies it. */
+/**
+ * The result of the `authorize` hook. `true` allows the request. A `Limited` object allows it, but hides part of the
+ * actor. Any other value denies it.
+ */
 export type Verdict =
   | boolean
   | undefined
@@ -67,7 +74,8 @@ export type Verdict =
   | { readonly deny: string; readonly status?: 401 | 403 };
 
 /**
- * Decides each request of the HTTP interface. Export it as `authorize` from a module of `--actors`, or give it to `startNode`.
+ * A hook that allows or denies each HTTP request. Pass it to `startNode`, or export it as `authorize` from one of
+ * the `--actors` modules.
  *
  * @example
  * export const authorize: Authorize = async ({ headers, action, type, id }) =>
@@ -75,22 +83,22 @@ export type Verdict =
  */
 export type Authorize = (request: AccessRequest) => Verdict | Promise<Verdict>;
 
-/** The result of the hook when it allows an action. */
+/** The access that a client gets when the `authorize` hook allows its request. */
 export type Grant = {
-  /** Null if the client may see the whole actor. */
+  /** The parts of the actor that the client may see; null if it may see everything. */
   readonly limited: Limited | null;
-  /** The hook called `snapshot()`, so its verdict may change with the actor's next step. */
+  /** True if the hook called `snapshot()`. Its decision may then change whenever the actor's state changes. */
   readonly dependsOnActor: boolean;
 };
 
 /**
- * Asks the hook on behalf of one client.
- * @param snapshot what the hook's `snapshot()` returns instead of the actor's current state
- * @throws HttpError 401 or 403 when the hook refuses, and 500 when it fails
+ * Calls the `authorize` hook for one client's request.
+ * @param snapshot if given, the hook's `snapshot()` returns this instead of the actor's current state
+ * @throws HttpError 401 or 403 if the hook denies the request, and 500 if the hook itself fails
  */
 export type Ask = (question: Question, snapshot?: AuthorizedSnapshot) => Promise<Grant>;
 
-/** A `Limited` verdict denies these actions, because their responses cannot be filtered by actor context. */
+/** Actions whose responses cannot be redacted. For these, a `Limited` result from the hook counts as a denial. */
 const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
 
 /**
@@ -134,7 +142,10 @@ function denied(text: string, status: unknown = 403): HttpError {
   return new HttpError(401, ERROR.abort, text, { 'www-authenticate': 'Bearer' });
 }
 
-/** Builds the 500 error for a failed hook. The cause goes into `stack`, which is logged but not sent to the client. */
+/**
+ * Builds the 500 error for a hook that has failed. The original error goes into `stack`, which is logged but
+ * never sent to the client.
+ */
 export function hookFailed(error: unknown, code: number): HttpError {
   const failure = new HttpError(
     500,
@@ -145,7 +156,7 @@ export function hookFailed(error: unknown, code: number): HttpError {
   return failure;
 }
 
-/** Whether the error is a denial by the hook, as opposed to a failure. */
+/** Whether the error means that access was denied (401 or 403), rather than that something failed. */
 export function isDenial(error: unknown): boolean {
   return error instanceof HttpError && (error.status === 401 || error.status === 403);
 }

@@ -4,15 +4,15 @@ import type { BackupPages } from '../actors/backup-store.ts';
 import { isFields } from '../protocol/values.ts';
 
 /**
- * The backup format: the whole state at one index, as JSON Lines. The first line is a header. Each further line is a
- * `BackupRecord`. The last line has the SHA-256 of all bytes before it.
+ * The backup file format: a JSON Lines file with the store's entire state at one log index. The first line is a header,
+ * and each following line is a `BackupRecord`. The last line holds the SHA-256 of all preceding bytes.
  */
 
 const FORMAT = { format: 'actorum-backup', version: 2 } as const;
 
 /**
- * Yields the text of a backup in chunks.
- * @param pages the records, each as JSON
+ * Yields the contents of a backup file in chunks.
+ * @param pages batches of records, each record already encoded as JSON
  */
 export async function* formatBackup(
   header: { readonly cluster: string; readonly index: number; readonly time: number },
@@ -61,8 +61,9 @@ export class BackupReader {
 
   /**
    * Consumes the next chunk of the file.
-   * @returns the records that this chunk completes, as JSON. They are unverified until `end` has returned
-   * @throws Error when the file is no backup, or is damaged
+   * @returns the records completed by this chunk, as JSON. Do not trust them until `end` has returned, because the
+   *   checksum is in the last line
+   * @throws Error if the file is not a backup, or is corrupt
    */
   take(bytes: Buffer): readonly string[] {
     const records: string[] = [];
@@ -81,7 +82,7 @@ export class BackupReader {
     return records;
   }
 
-  /** @throws Error unless the backup is complete */
+  /** Call this after the last chunk. Returns the backup's summary, or throws if the file is truncated or corrupt. */
   end(): BackupContent {
     if (this.content.bytes === 0) throw new Error('the backup is empty');
     if (this.#hasEnded && this.#unfinished.length === 0) return this.content;

@@ -11,16 +11,19 @@ import { formatBackup } from './backup-file.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 import { failure } from './route-helpers.ts';
 
-/** `/backup` and `/restore`, which `actorum backup` and `actorum restore` use. */
+/** The `/backup` and `/restore` routes, which serve the commands `actorum backup` and `actorum restore`. */
 
 /**
- * Limits concurrent backups, because each one pins a snapshot on disk. Administrators and other clients are counted
- * separately.
+ * The maximum number of concurrent backups; further requests get 429. Each backup pins a snapshot on disk. The limit
+ * applies separately to admin clients and to all other clients.
  */
 const MAX_BACKUPS = 4;
 /** A backup is aborted if its client reads nothing for this long. */
 const IDLE_MS = 60_000;
-/** One restore request must fit into a message between nodes, and must hold the largest actor as escaped JSON. */
+/**
+ * The maximum body size of one `/restore` request. It is small enough to fit in one message between nodes, and large
+ * enough for the largest possible actor as escaped JSON.
+ */
 const MAX_PART_BYTES = 15 * 1024 * 1024;
 const INDEX_GAP = 2 ** 32;
 
@@ -63,7 +66,8 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
       try {
         await sent;
       } catch (error) {
-        // Once the headers are sent, an error can only close the connection. The client notices the missing checksum.
+        // After the headers are sent, an error just closes the connection. The client detects that by
+        // the missing checksum.
         if (!reply.sent) throw error;
       } finally {
         open[kind] -= 1;
@@ -89,10 +93,11 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
 }
 
 /**
- * Chooses the index at which a restored cluster continues, so that it reuses no index of the old cluster. This is the
- * current time in microseconds, which also exceeds the indexes after earlier restores. If the clock is behind the
- * backup's index, it adds at least `INDEX_GAP` to that index. `join_cluster` in stores/postgres/schema.ts has the same
- * rule.
+ * Chooses the log index at which a restored cluster continues. It must not reuse any index of the old cluster, which
+ * may have kept running after the backup was taken at index `used`.
+ * The result is the current time in microseconds, which also exceeds the indexes chosen by earlier restores. If
+ * that is not above `used`, the result is at least `used + INDEX_GAP`. `join_cluster` in stores/postgres/schema.ts
+ * applies the same rule.
  */
 function chooseRestoreIndex(used: number): number {
   const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);

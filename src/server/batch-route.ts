@@ -8,14 +8,17 @@ import { isFields, nestsTooDeep } from '../protocol/values.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from './route-context.ts';
 
 /**
- * `POST /batch`: many calls for single keys and actors in one request. Each runs through the handler of its own route, so
- * it has the same checks, the same authorization and the same answer.
+ * `POST /batch` runs many key and actor calls in one HTTP request. Each call goes through its normal route handler, so
+ * it is validated, authorized and answered exactly like a separate request.
  */
 
 export const MAX_CALLS = 256;
-/** The answers of a batch total at most this many characters. The client must repeat the remaining calls one by one. */
+/**
+ * The maximum total length of the response bodies in a batch, in characters. Calls whose response does not fit get 504,
+ * and the client must retry them individually.
+ */
 const MAX_LENGTH = 8 * 1024 * 1024;
-/** A batch reads this many actors at a time, and stops at `MAX_LENGTH`, because one actor may take 12 MB. */
+/** The maximum number of concurrent actor reads in one batch. This bounds memory, because one actor can be 12 MB. */
 const ACTOR_READS = 16;
 /** The headers that each call may set. All others, such as credentials, come from the batch request. */
 export const CALL_HEADERS: readonly string[] = [
@@ -29,7 +32,7 @@ export const CALL_HEADERS: readonly string[] = [
   'traceparent',
 ];
 const METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE'] satisfies Method[];
-/** These two patterns accept only the characters that HTTP allows in a path and in a header value. */
+/** Matches the path of one key or actor. Like `HEADER` below, it accepts only characters that are valid in HTTP. */
 const PATH = /^\/(?:kv|actors\/([^/]+))\/[!-~]*$/;
 const HEADER = /^[\t -~\x80-\xff]*$/;
 const NO_QUERY = Object.freeze({});

@@ -17,14 +17,16 @@ import { type Timers, timerOf } from '../runtime/ports.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
 import type { NodeStatus, ServedNode } from '../stores/raft/served-node.ts';
 
-/** Where the changes come from: the keys of a node, or its actors. */
+/** A source of changes for watch streams: either a node's keys or its actors. */
 export type ChangeSource = Pick<ServedNode, 'changes'> & {
   status(): Pick<NodeStatus, 'revision' | 'restoredAt' | 'leader'>;
-  /** Reads from disk all changes of a key after an index; null if some of them are no longer stored. */
+  /** Reads all changes to `key` after index `after` from disk. Returns null if some of them are no longer stored. */
   past(key: string, after: number): Iterable<RecordedChange> | null;
 };
 
-/** The change source for keys. Old values are not stored, so `past` succeeds only if the key has not changed. */
+/**
+ * The change source for keys. Old values are not stored, so `past` returns null if the key has changed since `after`.
+ */
 export function keySource(node: Pick<ServedNode, 'changes' | 'status' | 'get'>): ChangeSource {
   return {
     changes: node.changes,
@@ -43,7 +45,7 @@ export function actorSource(node: Pick<ServedNode, 'actors' | 'status'>): Change
   };
 }
 
-/** The changes that a client wants: those of one key, or of all keys that start with `prefix`. */
+/** What a client watches: a single key, or all keys that start with `prefix`. */
 export type Watched = { readonly key: string } | { readonly prefix: string };
 
 /** The part of an HTTP response that a stream uses. */
@@ -59,10 +61,10 @@ export type EventSink = {
 
 type Options = {
   readonly timers: Timers;
-  /** The memory limit for the buffer of recent changes. */
+  /** The size of the in-memory buffer of recent changes, from which slow or reconnecting clients catch up. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
-  /** Formats the data of an event. `key` is null for a client that watches a single key. */
+  /** Formats the `data` field of a server-sent event. `key` is null if the client watches a single key. */
   readonly formatData?: (change: RecordedChange, key: string | null) => string;
 };
 
@@ -88,16 +90,18 @@ export function asEvents(response: EventSink): ChangeSink {
 }
 
 /**
- * Streams changes of keys to clients. A slow client has no buffer of its own: when it is ready again, it catches up
- * from the shared `ChangeHistory`. If the history has already dropped its next change, its connection is closed.
+ * Streams changes to watching clients. Changes are not queued per client: once a slow client can receive again, it
+ * catches up from the shared `ChangeHistory` buffer. If the changes it needs are gone by then, it is disconnected.
  */
 export class ChangeStreams {
   readonly #node: ChangeSource;
   readonly #options: Options;
   readonly #history: ChangeHistory;
-  /** Every change, for the streams that watch a prefix. */
+  /** Emits every change. Streams that watch a prefix subscribe to it. */
   readonly #changes = new Subject<RecordedChange>();
-  /** The changes of each watched key, so that a change does not visit the streams of other keys. */
+  /**
+   * Maps each watched key to a subject that emits its changes, so that a change reaches only the streams for its key.
+   */
   readonly #changesByKey = new Map<string, Subject<RecordedChange>>();
   readonly #keepAlives = new Subject<void>();
   /** Emits to end all open streams. */
@@ -115,8 +119,8 @@ export class ChangeStreams {
       this.#changesByKey.get(change.key)?.next(recorded);
       this.#changes.next(recorded);
     });
-    // Keep-alives let both sides detect dead connections. If this node has no leader at two keep-alives in a row, it
-    // ends its streams, because it may be missing changes that other nodes have.
+    // Send keep-alives, so that both sides can detect dead connections. If this node has no leader at two consecutive
+    // keep-alives, end all streams instead, because the node may be partitioned and missing changes.
     const name = `keep ${options.formatData === undefined ? 'keys' : 'actors'} alive`;
     const leadership = timerOf(options.timers, name, options.keepAliveMs).pipe(
       repeat(),
@@ -138,7 +142,7 @@ export class ChangeStreams {
     return this.#subscription.closed;
   }
 
-  /** Whether a client that has all changes up to `index` can get all later ones. */
+  /** Whether all changes after `index` are still available, so that a stream can resume from there. */
   reachesBack(watched: Watched, index: number): boolean {
     return index >= this.#history.floor || this.#past(watched, index) !== null;
   }
@@ -169,25 +173,27 @@ export class ChangeStreams {
     stream.start();
   }
 
-  /** Ends all streams, and opens no more. The clients can resume at another node. */
+  /** Ends all streams, and rejects new ones. Clients can resume on another node. */
   close(): void {
     this.#subscription.unsubscribe();
     this.#ends.next();
   }
 
   #past(watched: Watched, after: number): Iterable<RecordedChange> | null {
-    // An index from before a restore cannot be resumed: the client may have seen writes that the backup lacks.
+    // A stream cannot resume from before a backup was restored: its client may have seen writes that the backup lacks.
     const isLost = after < this.#node.status().restoredAt;
     return 'key' in watched && !isLost ? this.#node.past(watched.key, after) : null;
   }
 
-  /** Ends all streams after a snapshot has replaced the state, because the changes within it are unknown. */
+  /**
+   * Ends all streams after a Raft snapshot is installed, because a snapshot does not contain the individual changes.
+   */
   #restart(): void {
     this.#history.reset(this.#node.status().revision);
     this.#ends.next();
   }
 
-  /** The changes of the watched key. For a prefix these are all changes, and the stream filters them. */
+  /** Returns the changes to the watched key. For a prefix, returns all changes, and the stream filters them itself. */
   #observeChanges(watched: Watched): Observable<RecordedChange> {
     if (!('key' in watched)) return this.#changes;
     const changes = this.#changesByKey.get(watched.key) ?? new Subject();
@@ -196,7 +202,7 @@ export class ChangeStreams {
   }
 }
 
-/** The event of a changed or deleted key. */
+/** Formats the `data` field of the server-sent event for a key that was written or deleted. */
 function formatKeyChange({ value }: RecordedChange, key: string | null): string {
   const name = key === null ? '' : `"key":${JSON.stringify(key)},`;
   return `{${name}${value === null ? '"deleted":true' : `"value":${value}`}}`;
@@ -210,9 +216,9 @@ class ChangeStream {
   readonly #formatData: NonNullable<Options['formatData']>;
   /** All watched changes up to this index have been sent to the client. */
   #index: number;
-  /** The response buffer is full, so the stream waits for `drain`. */
+  /** True while the response buffer is full and the stream is waiting for `drain`. */
   #isBehind = false;
-  /** The client has read nothing since the last keep-alive. */
+  /** True if the response buffer has been full since the last keep-alive. The next keep-alive then disconnects. */
   #isStuck = false;
 
   constructor(
@@ -252,7 +258,7 @@ class ChangeStream {
       this.#isStuck = true;
       return;
     }
-    // Advance the client's index, so that it can resume later even if its own keys rarely change.
+    // Report the latest index, so that a client whose keys rarely change still has a recent index to resume from.
     this.#index = Math.max(this.#index, this.#history.latest);
     this.#isBehind = !this.#response.progress(this.#index);
   }
@@ -265,7 +271,8 @@ class ChangeStream {
 
   /** Sends missed changes until the client is up to date, or the response buffer is full. */
   #catchUp(): void {
-    // Prefer the key's own stored changes. Scanning the shared history for each of many watched actors costs more.
+    // Prefer reading the key's changes from disk. With many watched actors, that is cheaper than scanning the shared
+    // buffer once per actor.
     const past = this.#index < this.#history.latest ? this.#past(this.#index) : null;
     if (past === null && this.#index < this.#history.floor) return void this.#response.destroy();
     if (past !== null) {

@@ -16,7 +16,7 @@ const NO_BACKUP =
   'the conflict store has no backup, because no node knows the whole state; copy the keys with GET /kv. ' +
   'A node with an empty directory gets them from the others';
 
-/** The routes of the Raft store, each with the reason why this store refuses it. */
+/** Routes that the conflict store does not support. Maps each URL pattern to the error message for the client. */
 const REFUSED_ROUTES = {
   '/actors': NO_ACTORS,
   '/actors/*': NO_ACTORS,

@@ -13,13 +13,13 @@ import { addClientResource, type Handler, type RouteContext } from './route-cont
 import { ENVELOPE_BYTES, failure, parsePage } from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
 
-/** `/kv` of the conflict store. Each node answers from its own state. */
+/** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
 
 const PREFIX = '/kv/';
 
 const NO_CONDITIONS =
   'nodes accept writes without asking each other. Use Actorum-Context in mode vv, or Raft';
-/** The headers of the Raft store, each with the reason why the conflict store cannot honour it. */
+/** Request headers that only the Raft store supports, each with the error message that the conflict store returns. */
 const REFUSED_HEADERS = [
   ['If-Match', NO_CONDITIONS],
   ['If-None-Match', NO_CONDITIONS],
@@ -55,7 +55,7 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
   addRegisterRoute(routes, (key) => whenDurable(node, key, describeRegister(node, key)));
 }
 
-/** @throws HttpError 400 for a header that would have no effect */
+/** Throws an `HttpError` 400 if the request has a header that this store or mode would otherwise silently ignore. */
 function checkHeaders({ mode }: ConflictNode, request: FastifyRequest): void {
   const { headers, method } = request;
   const refused = REFUSED_HEADERS.find(({ header }) => headers[header] !== undefined);
@@ -106,7 +106,10 @@ function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
   return whenDurable(node, prefix, { items, next: hasMore ? items.at(-1)?.key : null });
 }
 
-/** Reads a key's siblings. The context also covers replaced and deleted versions, which other nodes may still hold. */
+/**
+ * Reads a key's siblings (concurrent values) and its causal context. The context also covers overwritten and deleted
+ * versions, because other nodes may still hold them.
+ */
 function readSiblings(node: ConflictNode, key: string) {
   const versions = node.versions(key);
   const values = read(versions).map(({ value }) => value);
@@ -128,7 +131,10 @@ function describeRegister(node: ConflictNode, key: string): Register {
   return { chart: 'siblings-register', state, versions, context: readSiblings(node, key).context };
 }
 
-/** Resolves with `state`, which the caller has just read, once all changes behind it are on disk. */
+/**
+ * Waits until all earlier writes are on disk, then returns `state`. Callers pass what they have just read, so that a
+ * client never sees a value that a crash could lose.
+ */
 async function whenDurable<T>(node: ConflictNode, key: string, state: T): Promise<T> {
   const outcome = await node.request({ type: 'kv_read', key }, ENVELOPE_BYTES);
   if (outcome.type === 'error' && outcome.code !== ERROR.keyDoesNotExist) throw failure(outcome);
@@ -141,11 +147,13 @@ async function change(node: ConflictNode, op: StoreOperation & { readonly key: s
   if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };
   const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
   if (!isRefused || outcome === OVERLOADED || node.failure !== null) throw failure(outcome);
-  // The key has too many siblings. A retry would fail too, so do not answer with 503.
+  // The write was rejected because the key has too many siblings. Do not return 503, because a retry would fail too.
   throw operationFailed({ code: ERROR.abort, text: outcome.text });
 }
 
-/** Decodes `Actorum-Context` into the versions that a change replaces; empty without that header. */
+/**
+ * Decodes the `Actorum-Context` header into the version vector that this write supersedes. Empty without the header.
+ */
 function parseContext(node: ConflictNode, key: string, { headers }: FastifyRequest): VersionVector {
   const context = headers['actorum-context'];
   if (context === undefined) return [];

@@ -14,8 +14,8 @@ import { addResource, type RouteContext } from './route-context.ts';
 
 export function addConsoleRoutes(routes: RouteContext): void {
   const { types } = routes.actors;
-  // The page is public, because a browser cannot send a token when it navigates. It has no data, and asks for the
-  // token.
+  // The console page is public, because a browser cannot send a bearer token when it navigates. The page contains no
+  // data, and prompts the user for a token.
   const everybody = { GET: null } as const;
   // A relative redirect also works when the node is mounted under a path prefix.
   addResource(routes, '/ui', { GET: (_request, reply) => reply.redirect('ui/') }, everybody);
@@ -66,7 +66,8 @@ async function sendPage({ headers }: FastifyRequest, reply: FastifyReply): Promi
   );
   reply.type('text/html; charset=utf-8').headers({
     'cache-control': 'no-cache',
-    // The page sets the rest of its policy in a meta tag, where browsers ignore `frame-ancestors`.
+    // The rest of the Content Security Policy is in the page's meta tag. Browsers accept
+    // `frame-ancestors` only in a header.
     'content-security-policy': "frame-ancestors 'none'",
     'referrer-policy': 'no-referrer',
     etag: page.etag,

@@ -6,12 +6,12 @@ import { inexactNumber, isPlainlyStorable, nestsTooDeep, storageFault } from '..
 
 /** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
 
-/** The longest key, in bytes of UTF-8. */
+/** The maximum length of a key or an actor id, in UTF-8 bytes. Longer ones get 400. */
 export const KEY_LIMIT_BYTES = 1024;
 
 const IDEMPOTENCY_KEY_LIMIT = 255;
 
-/** The part of the path between `prefix` and `suffix`, decoded. Slashes in it need no encoding. */
+/** Returns the percent-decoded part of the path between `prefix` and `suffix`. It may contain unescaped slashes. */
 export function parseKey(request: FastifyRequest, prefix: string, suffix = ''): string {
   const { url } = request;
   const end = url.indexOf('?');
@@ -27,7 +27,7 @@ export function parseKey(request: FastifyRequest, prefix: string, suffix = ''): 
   return checkKey(key, 'key');
 }
 
-/** @param name the word for the key in error messages, such as `id` */
+/** Validates a key or an actor id, and returns it. `name` is what error messages call it: `key` or `id`. */
 export function checkKey(key: string, name: string): string {
   if (key === '') throw malformed(`the ${name} is empty; it must have 1 to ${KEY_LIMIT_BYTES} bytes`);
   if (key === '.' || key === '..') {
@@ -42,7 +42,7 @@ export function checkKey(key: string, name: string): string {
   throw malformed(`the ${name} has ${bytes} bytes; at most ${KEY_LIMIT_BYTES} are allowed`);
 }
 
-/** Parses the JSON body, and refuses values that would not survive storage unchanged. */
+/** Parses the JSON body. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */
 export function parseJsonBody({ body }: FastifyRequest): Json {
   if (typeof body !== 'string' || body === '') throw malformed('the body is empty; it must be a JSON value');
   if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
@@ -66,7 +66,8 @@ export function parseJsonBody({ body }: FastifyRequest): Json {
 }
 
 /**
- * Returns the query parameters. It refuses those not in `names`, so that a misspelled filter cannot select everything.
+ * Returns the query parameters. Rejects any that are not in `names`, because ignoring a misspelled filter
+ * would select everything.
  */
 export function parseQuery<const Name extends string>(
   { query, url }: FastifyRequest,
@@ -95,10 +96,11 @@ export function parseIndex(text: unknown, name: string): number | null {
 }
 
 /**
- * Parses `Idempotency-Key`; null if the request has none.
+ * Parses the `Idempotency-Key` header. Returns null if the request has none.
  *
- * A client with many requests numbers them: `Idempotency-Key: CLIENT-17`. With `Idempotency-Floor: 12` it promises
- * never to retry a number below 12. The cluster can then drop those results at once instead of after an hour.
+ * A client may number its requests: `Idempotency-Key: CLIENT-17`. By also sending `Idempotency-Floor: 12`, it promises
+ * never to retry a request numbered below 12. The cluster can then discard the stored responses to those requests
+ * immediately, instead of keeping them for an hour.
  */
 export function parseIdempotencyHeaders({ headers }: FastifyRequest): IdempotencyKey | null {
   const name = headers['idempotency-key'];
@@ -107,7 +109,10 @@ export function parseIdempotencyHeaders({ headers }: FastifyRequest): Idempotenc
     : parseIdempotencyKey(name, parseIndex(headers['idempotency-floor'], 'Idempotency-Floor'));
 }
 
-/** @see parseIdempotencyHeaders */
+/**
+ * Parses an idempotency key. `ackedBelow` is the value of the `Idempotency-Floor` header, if there is one.
+ * @see parseIdempotencyHeaders
+ */
 export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = null): IdempotencyKey {
   if (typeof name !== 'string' || name === '' || name.length > IDEMPOTENCY_KEY_LIMIT) {
     throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
@@ -122,14 +127,18 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
 }
 
 /**
- * Scopes a numbered idempotency key to one actor or key, for a client that the hook restricts. Otherwise one record
- * would cover all targets, and a client that guesses another client's id could disturb its requests.
+ * Scopes a numbered idempotency key (`CLIENT-17`) to one actor or key, by prefixing its client id with `target`. This
+ * is needed for clients that the `authorize` hook restricts. Otherwise such a client could guess another client's id,
+ * and interfere with that client's requests to actors that it cannot access itself.
  */
 export function scopeNumberedKey(target: string, key: IdempotencyKey): IdempotencyKey {
   return key.number === 0 && key.ackedBelow === 0 ? key : { ...key, clientId: `${target}\n${key.clientId}` };
 }
 
-/** Parses a list of ETags into indexes, or `*`. It accepts `W/`, which a compressing proxy adds to ETags. */
+/**
+ * Parses a header with a list of ETags into log indexes, or `*`. Accepts weak ETags (`W/`), because compressing proxies
+ * weaken the ETags that this node sends.
+ */
 export function parseEtags(header: string | undefined, name: string): readonly number[] | '*' | null {
   if (header === undefined) return null;
   const text = header.trim();

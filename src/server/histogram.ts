@@ -6,10 +6,11 @@ type Labels = { readonly [name: string]: string };
 export type Observe = (seconds: number) => void;
 
 /**
- * Registers a Prometheus histogram. The one in prom-client validates and hashes the labels of every observation, which
- * costs 4 % of a node's CPU time. Here the caller resolves the labels once, and keeps the returned function.
- * @param buckets the upper bounds, ascending
- * @returns a function that maps label values to their `Observe`
+ * Registers a Prometheus histogram. It replaces prom-client's `Histogram`, which validates and hashes the labels on
+ * every observation, at a cost of 4% of a node's CPU time.
+ * @param buckets the upper bounds of the buckets, in ascending order
+ * @returns a function that takes label values, and returns the `Observe` function for that series. Callers
+ *   can cache the result
  */
 export function addHistogram(
   registry: Registry,

@@ -24,21 +24,21 @@ import { OpenResponses } from './open-responses.ts';
 import { RequestLog } from './request-log.ts';
 import { addResource, type Backend, type OpenBackend, type RouteContext } from './route-context.ts';
 
-/** The HTTP interface of a node, for applications and operators. */
+/** A node's HTTP server, which serves both the client API and the admin API. */
 
 export type HttpOptions = {
   readonly backend: OpenBackend;
   readonly host: string;
-  /** 0 for any free port. */
+  /** The port to listen on; 0 picks any free port. */
   readonly port: number;
   readonly log: Logger;
-  /** Certificate and key in PEM; null for HTTP without TLS. */
+  /** The certificate and private key in PEM format; null for plain HTTP. */
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | null;
-  /** The tokens that clients may use (`readClientTokens`); null if clients need none. */
+  /** The accepted bearer tokens, from `readClientTokens`; null if clients need no token. */
   readonly tokens?: AccessOptions['tokens'];
-  /** Names under which clients reach this node. IP addresses and names without a dot are always accepted. */
+  /** Host names to accept in the `Host` header. IP addresses and names without a dot are always accepted. */
   readonly hosts?: readonly string[];
-  /** The origins of other web pages that may call this node. */
+  /** The origins that may make cross-origin (CORS) requests to this node. */
   readonly origins?: readonly string[];
   /** Overrides the `authorize` hook that the actor modules export. */
   readonly authorize?: Authorize | undefined;
@@ -46,24 +46,29 @@ export type HttpOptions = {
 };
 
 export type Limits = {
-  /** The maximum size of a request body. */
+  /** The maximum size of a request body. Larger requests get 413. */
   readonly bodyBytes: number;
-  /** The maximum number of unanswered requests. Further ones get 429. */
+  /** The maximum number of requests in flight, not counting streams. Further requests get 429. */
   readonly openRequests: number;
-  /** The memory limit for unread responses. Above it, the connection with the oldest one is closed. */
+  /**
+   * The maximum total size of the responses that are buffered for slow clients. When it is exceeded, the connection
+   * with the oldest buffered response is closed.
+   */
   readonly unreadBytes: number;
-  /** The rate limit for each client address. Further requests get 429. */
+  /** The maximum number of requests per second from one IP address. Further requests get 429. */
   readonly requestsPerSecond: number;
   readonly connections: number;
-  /** A client must send the headers, and the whole request, within these times. */
+  /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
   readonly headersMs: number;
   readonly requestMs: number;
-  /** The memory limit for the buffer of recent changes, from which watching clients resume. */
+  /** The size of the in-memory buffer of recent changes, from which a watch resumes after its client reconnects. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
   /** Requests that take longer than this are logged. */
   readonly slowMs: number;
-  /** At shutdown, open connections are served for this long, so that clients get `Connection: close` and move on. */
+  /**
+   * At shutdown, keep serving for up to this long, so that clients see `Connection: close` and switch to another node.
+   */
   readonly drainMs: number;
 };
 
@@ -85,15 +90,18 @@ export type HttpServer = {
   /** `http://HOST:PORT` */
   readonly url: string;
   readonly actors: ActorService;
-  /** Answers a request that another server has received. Its URL must begin with the path of a route. */
+  /** Handles a request received by another HTTP server. The caller must strip any mount prefix from the URL first. */
   handle(request: IncomingMessage, response: ServerResponse): void;
   /** All routes, as URL patterns such as `/actors/:type`. */
   readonly routes: readonly { readonly method: string; readonly url: string }[];
-  /** Stops accepting connections, and finishes all requests that are under way. */
+  /** Stops accepting connections, and waits for the requests in flight to finish. */
   close(): Promise<void>;
 };
 
-/** @throws Error when the address cannot be used */
+/**
+ * Starts the HTTP server.
+ * @throws Error if it cannot listen on the given address
+ */
 export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const { host, port, log, tls = null, tokens = null, hosts = [], origins = [] } = options;
   const limits = { ...LIMITS, ...options.limits };
@@ -190,9 +198,9 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
 async function drain(app: FastifyInstance, openResponses: OpenResponses, limits: Limits): Promise<void> {
   await pollUntil(async () => (await countConnections(app)) === 0, limits.drainMs);
   const closed = app.close();
-  // Wait briefly for the first request on connections that have just been accepted.
+  // A connection that was just accepted may not have delivered its first request yet, so wait briefly for it.
   await pollUntil(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
-  // Wait for open requests. After that, only idle connections and clients that do not read are left.
+  // Wait for the requests in flight. Any connection left after that is idle or has a stalled client, so close it.
   await pollUntil(() => openResponses.count === 0, limits.requestMs);
   app.server.closeAllConnections();
   await closed;
@@ -217,11 +225,11 @@ function createChecks(
   };
 }
 
-/** Runs `add`, then adds `/openapi.json`, which describes the added routes. Returns all routes. */
+/** Calls `add` to register the routes, then adds `/openapi.json` to describe them. Returns the list of all routes. */
 function addRoutes(routes: RouteContext, backend: Backend, add: () => void): HttpServer['routes'] {
   const all: HttpServer['routes'][number][] = [];
   routes.app.addHook('onRoute', ({ method, url }) => {
-    // Skip routes with an array of methods: they only answer 405.
+    // Skip routes that are registered for an array of methods. They exist only to return errors such as 405.
     if (typeof method === 'string' && method !== 'HEAD') all.push({ method, url });
   });
   add();
@@ -247,12 +255,12 @@ function createErrorConverter(requestLog: RequestLog) {
   };
 }
 
-/** Whether the request is a long poll for an actor, which is expected to be slow. */
+/** Whether the request is a long poll that waits for an actor to reach a state. Such requests are slow by design. */
 function isWait({ url, routeOptions }: FastifyRequest): boolean {
   return routeOptions.url === '/actors/:type/*' && /[?&](?:wait|state|tag|status)=/.test(url);
 }
 
-/** Passes a request that the application's own server has received to this node's routes. */
+/** Dispatches a request from the application's own HTTP server to this node's routes. */
 function handOver({ server }: FastifyInstance, request: IncomingMessage, response: ServerResponse): void {
   // Fastify would wait forever for a body that a middleware has already consumed.
   const isRead = request.readableEnded && request.method !== 'GET' && request.method !== 'HEAD';
@@ -287,7 +295,7 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
     routerOptions: { maxParamLength: 4096 },
     requestTimeout: limits.requestMs,
     forceCloseConnections: 'idle',
-    // Requests on open connections are still served while the node closes.
+    // Keep serving requests on existing connections during shutdown.
     return503OnClosing: false,
     // No route has a JSON schema, so skip Fastify's schema compilers, which take 60 ms to load.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
@@ -301,9 +309,9 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
       ? Fastify({ ...options, http: server })
       : Fastify({ ...options, https: { ...server, ...tls } })
   ) as FastifyInstance;
-  // Treat every body as JSON, whatever its content type, because curl sends a form type by default.
+  // Accept any content type, because curl sends JSON as a form type by default. The handlers parse the JSON.
   app.removeAllContentTypeParsers();
-  // List the common types beside `*`, because Fastify caches its parser lookup only for explicit types.
+  // Register the common content types as well as `*`, because Fastify caches parser lookups only for explicit types.
   for (const type of ['*', 'application/json', RICH_JSON])
     app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => done(null, body));
   return app;

@@ -24,7 +24,7 @@ export type { AccessRequest, Authorize, Limited, Verdict } from './authorization
 export type { ActorSnapshot, NodeOptions, PostgresPool };
 
 /**
- * A node of a cluster inside your own program (`actorum/node`).
+ * `actorum/node`: runs a cluster node inside your own process.
  *
  * @example
  * const node = await startNode({ dataDir: 'data', actors: { order } });
@@ -39,24 +39,31 @@ type MachineOf<A extends Machines, T extends keyof A> = Extract<
 >;
 
 export type CallOptions = {
-  /** A call that is repeated with the same key within an hour is applied once, and gets the same answer. */
+  /** Makes retries safe. Calls with the same key within an hour are applied only once, and return the same result. */
   readonly idempotencyKey?: string;
-  /** Applies the call only if the actor's latest step has this index. Otherwise the call fails with status 412. */
+  /**
+   * Applies the call only if the actor's latest snapshot has this `index`. Otherwise the call fails with status 412.
+   */
   readonly ifIndex?: number;
 };
 
-/** The error of a failed call. It has the same status and fields as the HTTP response (docs/http.md). */
+/** The error thrown by a failed call. It has the same status and fields as an HTTP error response (docs/http.md). */
 export class ActorCallFailed extends Error {
   override readonly name = 'ActorCallFailed';
   readonly status: number;
-  /** One of the codes of docs/protocol.md. */
+  /** The error code, as listed in docs/protocol.md. */
   readonly code: number;
-  /** False: the call was not applied and never will be. `unknown`: it may have been; retry with its idempotency key. */
+  /**
+   * Whether the call took effect. `false`: it did not, and never will. `'unknown'`: it may have, so retry it only with
+   * the same idempotency key.
+   */
   readonly applied: false | 'unknown';
-  /** Set when the actor rejects an event: its state value, and in `takes` the event types that it accepts. */
+  /**
+   * If the actor rejected an event, `value` is its current state value, and `takes` lists the event types it accepts.
+   */
   readonly value?: unknown;
   readonly takes?: readonly string[];
-  /** Set when an event or an input violates its schema: the violations. */
+  /** The validation errors, if the event or input did not match its schema. */
   readonly issues?: readonly Issue[];
 
   constructor(error: Pick<HttpError, 'message' | 'status' | 'code' | 'applied' | 'details'>) {
@@ -68,7 +75,9 @@ export class ActorCallFailed extends Error {
   }
 }
 
-/** A call that changes the status of an actor, and resolves with its snapshot. */
+/**
+ * The signature of `retry`, `pause` and `resume`. Each changes an actor's status, and resolves with its new snapshot.
+ */
 type Repair<A extends Machines> = <T extends keyof A & string>(
   type: T,
   id: string,
@@ -77,49 +86,53 @@ type Repair<A extends Machines> = <T extends keyof A & string>(
 
 /**
  * A running node. Each call is routed to the node that owns the actor, and rejects with `ActorCallFailed` on failure.
- * Calls are validated against the schemas, but skip the `authorize` hook.
+ * Events and inputs are validated against the machine's schemas. The `authorize` hook is not called.
  */
 export type EmbeddedNode<A extends Machines = Machines> = {
   readonly id: string;
-  /** The address of the HTTP interface, for `connect` of `actorum/client`. */
+  /** The base URL of this node's HTTP API. Pass it to `connect` from `actorum/client`. */
   readonly url: string;
-  /** Sends an event to an actor. The event may contain dates, maps and any other value that a context can store. */
+  /**
+   * Sends an event to an actor. The event may contain any value that can be stored in a context,
+   * such as a Date or a Map.
+   */
   send<T extends keyof A & string>(
     type: T,
     id: string,
     event: EventFromLogic<MachineOf<A, T>>,
     options?: CallOptions,
   ): Promise<ActorSnapshot<MachineOf<A, T>>>;
-  /** Creates an actor with this input, or with `{ id }`. Fails with status 409 if it exists. */
+  /** Creates an actor. `input` defaults to `{ id }`. Fails with status 409 if the actor already exists. */
   create<T extends keyof A & string>(
     type: T,
     id: string,
     options?: CallOptions & { readonly input?: InputFrom<MachineOf<A, T>> },
   ): Promise<ActorSnapshot<MachineOf<A, T>>>;
-  /** Restarts an actor that an error has suspended. */
+  /** Restarts an actor that was suspended because of an error. */
   readonly retry: Repair<A>;
-  /** Pauses an actor: it refuses events, and its timers, invocations and messages wait. */
+  /** Pauses an actor. Until it is resumed, it rejects events, and its timers, invocations and messages are on hold. */
   readonly pause: Repair<A>;
   /** Resumes a paused actor. */
   readonly resume: Repair<A>;
-  /** Gives an actor another state value, another context, or both. No action runs. */
+  /** Overwrites an actor's state value, its context, or both, without running any actions. */
   replace<T extends keyof A & string>(
     type: T,
     id: string,
     state: Replacement,
     options?: CallOptions,
   ): Promise<ActorSnapshot<MachineOf<A, T>>>;
-  /** Deletes an actor, and ends its timers and invocations. */
+  /** Deletes an actor, and cancels its timers and invocations. */
   delete(type: keyof A & string, id: string, options?: CallOptions): Promise<{ readonly index: number }>;
   /**
-   * The HTTP interface as a listener for your own server. It passes requests outside of `prefix` to `next`, or answers 404.
+   * Returns a request listener that serves the HTTP API from your own server. Requests whose path is not under `prefix`
+   * are passed to `next`, or get 404 if there is no `next`.
    *
    * @example
    * createServer(node.handler('/api')).listen(3000);
    * app.use('/api', node.handler()); // Express removes the prefix itself
    */
   handler(prefix?: string): (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
-  /** Transfers leadership to another node, finishes the open requests, and stops. */
+  /** Shuts down gracefully: hands this node's actors over to other nodes, and finishes the requests in flight. */
   stop(): Promise<void>;
 };
 

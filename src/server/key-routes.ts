@@ -42,17 +42,17 @@ import {
 } from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
 
-/** `/kv`: the keys of the store and their changes. */
+/** The `/kv` routes of the Raft store, which read, write, list and watch keys. */
 
 const PREFIX = '/kv/';
-/** How long a node may take to apply an index that the client has seen elsewhere. */
+/** How long a request waits for this node to apply the log index that it needs. After that, it gets 503. */
 const CATCH_UP_MS = 5_000;
 
 export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: ChangeStreams): void {
   const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
     watch(routes, request, reply, (after) => prepareStream(node, streams, watched, after));
 
-  /** Calls `run` once the hook, if there is one, has allowed the request. */
+  /** Authorizes the request with the application's `authorize` hook, if one applies, and then calls `run`. */
   const allowed = <T>(
     request: FastifyRequest,
     action: `kv.${'read' | 'write' | 'list'}`,
@@ -130,8 +130,8 @@ async function read(
 }
 
 /**
- * Runs a write or a deletion.
- * @param isChecked whether the `authorize` hook restricts this client
+ * Writes or deletes a key, and returns the response body.
+ * @param isChecked whether this client is subject to the `authorize` hook
  */
 async function change(
   node: ServedNode,
@@ -164,7 +164,7 @@ async function change(
   return `{"index":${index}}`;
 }
 
-/** Answers with a page of the keys that start with `prefix`, from this node's state once it has caught up. */
+/** Responds with one page of the keys that start with `prefix`. Waits for this node to catch up, then reads locally. */
 async function list(
   node: ServedNode,
   prefix: string,
@@ -192,14 +192,18 @@ async function list(
   );
 }
 
-/** @see ActorService.watch */
+/**
+ * Prepares a stream of the changes after index `after`, or of all future changes if `after` is null.
+ * @see ActorService.watch
+ */
 export async function prepareStream(
   node: ServedNode,
   streams: ChangeStreams,
   watched: Watched,
   after: number | null,
 ): Promise<PreparedStream> {
-  // Contact a quorum first. A partitioned node would otherwise open a stream that stays silent without any error.
+  // Do a linearizable read first. Otherwise a partitioned node would open a stream that never delivers
+  // a change or an error.
   const latest = await latestIndex(node);
   const index = after ?? latest;
   await catchUp(node, index);
@@ -208,7 +212,7 @@ export async function prepareStream(
   return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, watched, index)) };
 }
 
-/** Returns the cluster's current index, by a linearizable read. */
+/** Performs a linearizable read, and returns its log index, which covers all writes completed so far. */
 export async function latestIndex(node: ServedNode): Promise<number> {
   const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
   if (index === null || outcome.type === 'error') throw failure(outcome);
@@ -216,8 +220,8 @@ export async function latestIndex(node: ServedNode): Promise<number> {
 }
 
 /**
- * Waits until this node has applied `index`.
- * @throws HttpError 503 on timeout, or during a restore
+ * Waits until this node has applied the log up to `index`.
+ * @throws HttpError 503 on timeout, or while a backup is being restored
  */
 export async function catchUp(node: ServedNode, index: number): Promise<void> {
   if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))

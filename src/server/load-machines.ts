@@ -9,8 +9,9 @@ import { inWords, UsageError } from '../util/usage.ts';
 export type Exports = Readonly<Record<string, unknown>>;
 
 /**
- * Loads the machines that these modules export. If a module exports `authorize`, every machine gets that hook.
- * @throws UsageError when a module exports neither a machine nor the hook, or cannot be loaded
+ * Loads the machines exported by `files`. If one of the modules exports an `authorize` hook, it is
+ * attached to every machine.
+ * @throws UsageError if a module cannot be loaded, or exports neither a machine nor the hook
  */
 export async function loadMachines(
   files: readonly string[],
@@ -19,7 +20,7 @@ export async function loadMachines(
   const hooks = new Map<unknown, string>();
   for (const file of files) {
     const exported = await loadWatching(file);
-    // CommonJS modules have their exports in `default`. Missing the hook there would leave the node unprotected.
+    // A CommonJS module has its exports under `default`. Look there too, or the node would run without its hook.
     const hook = exported.authorize ?? (exported.default as Exports | null | undefined)?.authorize;
     const isHook = hook !== undefined && machinesIn({ hook }, file).length === 0;
     if (isHook && typeof hook !== 'function')
@@ -40,15 +41,16 @@ export async function loadMachines(
 }
 
 /**
- * Loads a module, and attaches to each of its machines the list of all machines that the module has created. A child
- * that is spawned inline has no registered name, so a restarted node looks it up in this list by its id.
+ * Loads a module, and records every machine that is created while it loads. The list is attached to each of these
+ * machines. After a restart, the node needs it to find the machine of a child that was spawned inline, because such a
+ * child has only a machine id and no name registered in `setup`.
  */
 export async function loadWatching(file: string): Promise<Exports> {
   let watch: ReturnType<typeof watchMachines> | null = null;
   try {
     watch = watchMachines(createRequire(resolve(file))('xstate'));
   } catch {
-    // XState 5 cannot be resolved from the module. `loadModule` reports that with a better message.
+    // The module cannot resolve XState 5. Ignore that here, because `loadModule` reports it with a better message.
   }
   const exported = await loadModule(file).finally(() => watch?.stop());
   for (const machine of watch?.machines ?? [])
@@ -57,8 +59,8 @@ export async function loadWatching(file: string): Promise<Exports> {
 }
 
 /**
- * Returns the machines among the exports of a module.
- * @throws UsageError when there is none
+ * Returns the machines that a module exports.
+ * @throws UsageError if it exports none
  */
 export function requireMachines(exported: Exports, file: string): readonly Exported[] {
   const found = machinesIn(exported, basename(file).replace(/\..*$/, ''));

@@ -24,14 +24,14 @@ export type Metrics = {
 };
 
 /**
- * Creates the metrics of the process and of HTTP.
- * @param addOthers registers the metrics of the store
+ * Creates the Prometheus registry, with the process metrics and the HTTP request metrics.
+ * @param addOthers registers the store's own metrics
  */
 export function createMetrics(addOthers: (registry: Registry) => void): Metrics {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
-  // promtool rejects these gauges, because `_total` is reserved for counters. Other metrics give the same values by
-  // type.
+  // Remove these default gauges: promtool rejects them, because the suffix `_total` is reserved for counters. The
+  // gauges without that suffix report the same counts, broken down by type.
   for (const what of ['handles', 'requests', 'resources'])
     registry.removeSingleMetric(`nodejs_active_${what}_total`);
   addOthers(registry);
@@ -89,7 +89,7 @@ export function createMetricHelpers(registry: Registry) {
   return {
     gauge: reading(Gauge),
     counter: reading(Counter),
-    /** @param times in milliseconds */
+    /** Registers a latency histogram. `times` emits durations in milliseconds, which are recorded in seconds. */
     latencies(name: string, help: string, times: Observable<number>): void {
       const observe = addHistogram(registry, `actorum_${name}`, help, LATENCY_BUCKETS)();
       times.subscribe((ms) => observe(ms / 1000));
@@ -97,7 +97,7 @@ export function createMetricHelpers(registry: Registry) {
   };
 }
 
-/** @param streams the number of clients that watch changes */
+/** Registers the Raft store's metrics. `streams` returns the number of open watch streams. */
 export function addRaftMetrics(registry: Registry, node: ServedNode, streams: () => number): void {
   const { actors, notices, measurements } = node;
   const { gauge, latencies } = createMetricHelpers(registry);
@@ -138,7 +138,10 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
   );
 }
 
-/** @param matchOf returns the Raft match index of a peer; omitted by the other stores */
+/**
+ * Registers the per-peer transport metrics.
+ * @param matchOf returns a peer's Raft match index. Only the Raft store passes it
+ */
 export function addPeerMetrics(
   registry: Registry,
   peers: () => readonly PeerState[],
@@ -185,7 +188,10 @@ type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
   backlog(): Backlog | null;
 };
 
-/** Every node reports the number of stored actors. Only the node that runs the actors reports the other metrics. */
+/**
+ * Registers the actor metrics. Every node reports the number of stored actors. The other metrics, such as step
+ * durations, cover only the actors that run on this node.
+ */
 export function addActorMetrics(
   registry: Registry,
   { types, counts, backlog, notices, measurements }: ActorFigures,

@@ -3,15 +3,18 @@ import type { Socket } from 'node:net';
 import { TransientMap } from '../util/transient-map.ts';
 import type { EventSink } from './change-streams.ts';
 
-/** One connection may pipeline at most this many requests, so that it cannot starve other clients. */
+/**
+ * The maximum number of pipelined requests on one connection. Beyond it, the connection is closed, so that one client
+ * cannot starve the others.
+ */
 const MAX_PIPELINED = 1000;
 
-/** Tracks each request until it is answered or its connection closes, and limits the memory of unread responses. */
+/** Counts the HTTP requests in flight, and limits the total memory of the responses buffered for slow clients. */
 export class OpenResponses {
-  /** The number of open requests, including the one that is being handled. */
+  /** The number of requests in flight, including the one currently being handled. */
   count = 0;
   readonly #connections = new WeakMap<Socket, ServerResponse[]>();
-  /** The sizes of the answers that the operating system has not accepted yet, oldest first. */
+  /** Maps each response that is still buffered in this process to its size in bytes, oldest response first. */
   readonly #unread = new TransientMap<ServerResponse, number>();
   /** Connections that carry a stream. A request pipelined behind a stream would never be answered. */
   readonly #streaming = new WeakSet<Socket>();
@@ -20,7 +23,7 @@ export class OpenResponses {
   #latest = { text: '', bytes: Buffer.alloc(0) };
   #freeBytes: number;
 
-  /** @param unreadBytes the memory limit for the unread responses of all connections together */
+  /** @param unreadBytes the maximum total size of buffered responses, across all connections */
   constructor(server: Server, unreadBytes: number) {
     this.#freeBytes = unreadBytes;
     server.prependListener('request', ({ socket }, response) => {
@@ -36,7 +39,10 @@ export class OpenResponses {
     });
   }
 
-  /** Reserves memory for a response. If there is too little, it closes the connections with the oldest unread ones. */
+  /**
+   * Counts a response against the memory limit. If it does not fit, makes room by closing the connections with the
+   * oldest buffered responses.
+   */
   reserve(response: ServerResponse, bytes: number): void {
     if (response.req.socket.destroyed) return;
     this.#release(response);
@@ -51,8 +57,8 @@ export class OpenResponses {
   }
 
   /**
-   * Starts a streaming response, which must be the last response on its connection.
-   * @returns a sink whose unread bytes count towards the memory limit; null if the connection is closed
+   * Starts a streaming response. If another request is pipelined behind it, the connection is closed instead.
+   * @returns a sink whose buffered bytes count towards the memory limit; null if the connection is closed
    */
   stream(response: ServerResponse): EventSink | null {
     const { socket } = response.req;
@@ -84,7 +90,10 @@ export class OpenResponses {
     };
   }
 
-  /** Encodes an event once for all streams that send it. An unsent string would take three bytes per character. */
+  /**
+   * Encodes `text` as UTF-8, and caches the last result, so that all streams sending the same event share one buffer.
+   * If the string were written directly, Node.js would allocate three bytes per character for each stream.
+   */
   #bytesOf(text: string): Buffer {
     if (text !== this.#latest.text) this.#latest = { text, bytes: Buffer.from(text) };
     return this.#latest.bytes;
@@ -101,8 +110,8 @@ export class OpenResponses {
     const open: ServerResponse[] = [];
     this.#connections.set(socket, open);
     socket.once('close', () => {
-      // Node.js emits no `close` for a pipelined response that is still queued. Emit it, so that its listeners clean
-      // up.
+      // Node.js does not emit `close` on pipelined responses that are still queued. Emit it here, so that their
+      // cleanup listeners run.
       for (const response of [...open]) if (response.socket === null) response.destroy().emit('close');
     });
     return open;

@@ -14,7 +14,7 @@ import {
   type Schema,
 } from './route-schemas.ts';
 
-/** Builds the OpenAPI 3.1 document of a node: its routes, with the events and inputs of its machines. */
+/** Builds a node's OpenAPI 3.1 document. It describes the routes, and each actor type's event and input schemas. */
 export function buildDocument(
   routes: readonly { readonly method: string; readonly url: string }[],
   types: ActorTypes,
@@ -31,7 +31,8 @@ export function buildDocument(
     for (const operation of operations[`${method} ${url}`] ?? []) {
       add(path + (operation.suffix ?? ''), method, operation);
       if (url !== '/actors/:type/*') continue;
-      // In OpenAPI a concrete path hides a templated one, so each actor type must repeat all operations.
+      // In OpenAPI, a concrete path takes precedence over a templated one. So the path of each actor type must list
+      // every operation, even those that have no type-specific schema.
       for (const [position, type] of types.all.entries()) {
         const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${position}`;
         const body = buildBodySchema(operation.id, type, (part, schema) =>
@@ -133,7 +134,7 @@ function addComponent(
   return { $ref };
 }
 
-/** Converts a Standard Schema's input type to JSON Schema. Returns `{}` if its library cannot do that. */
+/** Converts a Standard Schema's input type to JSON Schema. Returns `{}` if the schema's library cannot convert it. */
 function convertSchema(schema: StandardSchemaV1): Schema {
   const { vendor, jsonSchema } = schema['~standard'] as StandardSchemaV1.Props &
     Partial<StandardJSONSchemaV1.Props>;
@@ -144,7 +145,7 @@ function convertSchema(schema: StandardSchemaV1): Schema {
     if (vendor === 'valibot')
       return toJsonSchema(schema as never, { target, typeMode: 'input', errorMode: 'ignore' }) as Schema;
   } catch {
-    // The document then allows any value. The node still validates requests with the original schema.
+    // Fall back to `{}`, which documents any value as valid. Requests are still validated with the original schema.
   }
   return {};
 }

@@ -10,7 +10,7 @@ import { parseJsonBody } from './headers.ts';
 import { latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
-/** The routes for operators of the Raft store: health, readiness, members and the leader. */
+/** The Raft store's admin and health routes: `/health`, `/ready`, `/members`, `/peers` and `/leader`. */
 
 const REQUEST_BYTES = 1024;
 const READY_MS = 1000;
@@ -35,8 +35,8 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
         const status = checkHealth();
         if (closing.aborted) throw unavailable('this node is shutting down');
         if (status.leader === null) throw unavailable('this node knows no leader');
-        // A linearizable read shows that the leader has a quorum. Its timeout is short, because load balancers give up
-        // early.
+        // A successful linearizable read proves that the leader has a quorum. Use a short timeout, because load
+        // balancers do not wait long for a readiness probe.
         const index = await Promise.race([latestIndex(node), pause(READY_MS)]);
         if (index === undefined) throw unavailable(`the leader has not answered within ${READY_MS} ms`);
         return { ...status, index };
@@ -87,7 +87,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
 
 /**
  * Validates and runs an admin operation (docs/protocol.md).
- * @returns the fields of the reply without its type
+ * @returns the body of the reply, without its `type` field
  */
 async function ask(
   node: ServedNode,

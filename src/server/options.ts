@@ -15,71 +15,99 @@ import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import type { Authorize } from './authorization.ts';
 
-/** The options of `startNode`. `actorum serve` has the same ones: `--data-dir` is `dataDir`. */
+/** The options of `startNode`. `actorum serve` has the same options as flags: `dataDir` becomes `--data-dir`. */
 export type NodeOptions = {
-  /** The name of this node; `n1` by default, and a random one on PostgreSQL. */
+  /** The name of this node. Default: `n1`, or a random name if the store is PostgreSQL. */
   readonly id?: string | undefined;
   /**
-   * Stores the actors in PostgreSQL instead of the embedded Raft store. Give a `postgres://` URL, or your application's
-   * connection pool, which the node never closes. See docs/postgres.md.
+   * Stores the actors in PostgreSQL instead of the embedded Raft store. Pass a `postgres://` URL or your application's
+   * connection pool. The node never closes a pool that you pass. See docs/postgres.md.
    */
   readonly store?: string | PostgresPool | undefined;
-  /** The schema for the tables in PostgreSQL; `actorum` by default. */
+  /** The PostgreSQL schema that holds the tables. Default: `actorum`. */
   readonly storeSchema?: string | undefined;
-  /** Other workers take over the actors of a worker that has not reached PostgreSQL for this long; 3,000 by default. */
+  /**
+   * The duration of a PostgreSQL worker's lease. If a worker cannot reach the database for this long, other workers
+   * take over its actors. Default: 3,000 ms.
+   */
   readonly leaseMs?: number | undefined;
-  /** The address at which other PostgreSQL workers reach this one, if it differs from `listen`. */
+  /** With PostgreSQL: the address that other workers use to reach this worker, if it differs from `listen`. */
   readonly advertise?: string | undefined;
-  /** The initial members and their peer addresses: `{ n1: '10.0.0.1:7071' }`. Default: this node alone. */
+  /**
+   * The initial members, as a map from node name to peer address: `{ n1: '10.0.0.1:7071' }`. Default: only this node.
+   */
   readonly cluster?: { readonly [node: string]: string } | undefined;
-  /** Become a member of a running cluster, through the HTTP address of any member. */
+  /** Joins a running cluster. The value is the HTTP URL of any of its members. */
   readonly join?: string | undefined;
-  /** Serve the conflict store instead of Raft: each node answers by itself. See docs/conflict-store.md. */
+  /**
+   * Runs the leaderless conflict store instead of Raft. Every node then accepts reads and writes without contacting
+   * other nodes. See docs/conflict-store.md.
+   */
   readonly workload?: 'lww-kv' | undefined;
-  /** `lww` (default): the latest timestamp wins, and concurrent writes are lost. `vv`: they stay as siblings. */
+  /**
+   * How the conflict store resolves concurrent writes to a key. `lww` (last write wins, the default) keeps only the
+   * write with the latest timestamp. `vv` (version vectors) keeps all of them as siblings.
+   */
   readonly mode?: Mode | undefined;
-  /** Skews the clock of this node of the conflict store, for experiments. It may be negative. */
+  /**
+   * Conflict store only: an offset that is added to this node's clock, to experiment with clock skew. May be negative.
+   */
   readonly clockOffsetMs?: number | undefined;
-  /** The interval between comparisons with each other node of the conflict store; 500 by default. */
+  /** Conflict store only: how often this node runs anti-entropy with each peer to sync their keys. Default: 500 ms. */
   readonly gossipIntervalMs?: number | undefined;
-  /** The conflict store keeps the tombstone of a deleted key for at least this long; an hour by default. */
+  /** Conflict store only: the minimum time to keep the tombstone of a deleted key. Default: one hour. */
   readonly tombstoneGraceMs?: number | undefined;
-  /** The directory for durable state; `actorum-data/<id>` by default. */
+  /** The directory in which this node stores its data. Default: `actorum-data/<id>`. */
   readonly dataDir?: string | undefined;
-  /** The machines that the cluster runs, by actor type. Give an array to run several versions of one type. */
+  /** Maps each actor type to its XState machine. Pass an array of machines to run several versions of one type. */
   readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] } | undefined;
-  /** The address of the HTTP interface; `127.0.0.1:7070` by default. Port 0 takes any free port. */
+  /** The listen address of the HTTP API. Port 0 picks any free port. Default: `127.0.0.1:7070`. */
   readonly http?: string | undefined;
-  /** The address on which this node listens for peers. Default: the one in `cluster`, or the port of `http` plus 1. */
+  /**
+   * The listen address for connections from other nodes. Default: this node's address in `cluster`, or else the `http`
+   * address with the next higher port.
+   */
   readonly listen?: string | undefined;
   /** Nodes connect only to peers with the same cluster name; `actorum` by default. */
   readonly clusterName?: string | undefined;
-  /** PEM files: the certificate and the key of this node, and the CA that has signed the certificates of all nodes. */
+  /** Paths of PEM files: this node's certificate, its private key, and the CA that signed all node certificates. */
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string } | undefined;
-  /** A file with client tokens, one per line, each followed by `read`, `write` or `admin`. */
+  /** The path of a file of client tokens. Each line has a token followed by its rights: `read`, `write` or `admin`. */
   readonly tokenFile?: string | undefined;
   /**
-   * Origins of web pages that may call this node, such as `https://app.example.com`. `*` allows all, without cookies.
+   * The origins that may make cross-origin (CORS) requests to this node, such as `https://app.example.com`. `*` allows
+   * every origin, but only for requests without cookies.
    */
   readonly allowOrigin?: string | readonly string[] | undefined;
-  /** Names under which clients reach this node, such as that of a proxy. IP addresses and `localhost` always work. */
+  /**
+   * Host names to accept in the `Host` header, such as a proxy's name. IP addresses and `localhost`
+   * are always accepted.
+   */
   readonly allowHost?: string | readonly string[] | undefined;
-  /** Decides each request of the HTTP interface (docs/access.md). For `actorum serve`, a module of `--actors` exports it. */
+  /**
+   * A hook that allows or denies each HTTP request (docs/access.md). With `actorum serve`, export it as `authorize`
+   * from one of the `--actors` modules.
+   */
   readonly authorize?: Authorize | undefined;
   /** Allows listening on an address other than loopback without TLS. */
   readonly insecure?: boolean | undefined;
-  /** The maximum number of requests per second from one client address; no limit by default. */
+  /** The maximum number of requests per second from one IP address. Further requests get 429. Default: no limit. */
   readonly rateLimit?: number | undefined;
   /** The lowest level that is logged to stderr; `warn` by default. */
   readonly logLevel?: LogLevel | undefined;
   readonly logFormat?: LogFormat | undefined;
-  /** A follower waits at least this long without hearing from a leader before it starts an election; 400 by default. */
+  /**
+   * The minimum time that a follower waits without hearing from a leader before it starts an election. Default: 400 ms.
+   */
   readonly electionTimeoutMs?: number | undefined;
-  /** The interval between heartbeats of the leader; 80 by default. It must be below the election timeout. */
+  /** The interval between the leader's heartbeats. Must be less than the election timeout. Default: 80 ms. */
   readonly heartbeatMs?: number | undefined;
-  /** The deadline of one step of an actor: at most 3/4 of the election timeout, and 5/8 of it by default. */
+  /**
+   * The maximum time that an actor may take to process one event. With Raft, it defaults to 5/8 of the election
+   * timeout, and may be at most 3/4 of it.
+   */
   readonly stepTimeoutMs?: number | undefined;
-  /** The maximum number of invoked promises that this node runs at once; 1,024 by default. */
+  /** The maximum number of invoked promises that this node runs concurrently. Further ones wait. Default: 1,024. */
   readonly maxPromises?: number | undefined;
 };
 
@@ -101,7 +129,7 @@ export const DEFAULTS = {
 
 const YEAR_MS = 365 * 24 * 60 * 60 * 1000;
 
-/** A string schema. `takes` describes the allowed values, and completes the error message "it takes …". */
+/** Builds a schema for a string option. `takes` describes the valid values, for the error message "it takes …". */
 const text = (takes: string, fits = (given: string) => given !== '') =>
   v.pipe(v.string(takes), v.check(fits, takes));
 const file = text('the path of a file');
@@ -183,13 +211,16 @@ const FIELDS = {
 const SCHEMA = v.object(FIELDS, 'an object');
 type Fields = v.InferOutput<typeof SCHEMA> & { readonly id: string };
 
-/** Returns an option's name for error messages: `tls.cert` in `startNode`, and `--tls-cert` on the command line. */
+/** Formats an option's name for error messages, such as `tls.cert` for `startNode` or `--tls-cert` for the CLI. */
 export type FormatOption = (field: keyof NodeOptions | `tls.${'cert' | 'key' | 'ca'}`) => string;
 
 /** The validated options of a node, with the contents of the certificate and token files. */
 export type ServeOptions = ReturnType<typeof checkOptions>;
 
-/** @throws UsageError that names the option, its value and what is allowed */
+/**
+ * Validates the options, fills in defaults, and reads the certificate and token files.
+ * @throws UsageError for an invalid option. The message names the option, its value and the allowed values
+ */
 export function checkOptions(options: NodeOptions, formatOption: FormatOption = (field) => field) {
   const given = parseFields(options, formatOption);
   const conflict = checkConflictStore(given, formatOption);
@@ -219,8 +250,8 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   const postgres = checkPostgres(given, formatOption);
   const members = checkMembers(given, formatOption);
   const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
-  // By default the node listens for peers on its HTTP host, at the next port. A PostgreSQL worker on loopback takes any
-  // free port, because workers publish their addresses in the database.
+  // By default, listen for peers on the HTTP host, at the HTTP port plus 1. A PostgreSQL worker on loopback can use any
+  // free port instead, because other workers look up its address in the database.
   const hasAnyPort = http.port === 0 || (postgres !== null && isLoopback(given.http));
   const usual = formatHostAndPort({ ...http, port: hasAnyPort ? 0 : http.port + 1 });
   const listen = given.listen ?? members[id] ?? usual;
@@ -242,9 +273,9 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   return {
     formatOption,
     id,
-    /** Null for the embedded Raft store. */
+    /** The PostgreSQL settings; null if the node uses another store. */
     postgres,
-    /** Null unless the node serves the conflict store. */
+    /** The settings of the conflict store; null if the node uses another store. */
     conflict,
     members,
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
@@ -253,21 +284,21 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     maxPromises: given.maxPromises,
     http,
     listen,
-    /** Whether the node may fall back to any free port if `listen` is taken. */
+    /** Whether the node may fall back to any free port if the `listen` port is in use. */
     isAnyPort: listen === usual && isLoopback(given.http),
     clusterName: given.clusterName,
     tls,
     tokens,
     access: normalizeAccess(given),
-    /** Peers must know one of these secrets; null if they use certificates, or do not authenticate. */
+    /** The shared secrets that peers may authenticate with. Null if peers use certificates or do not authenticate. */
     secrets,
     isOpen,
     rateLimit: given.rateLimit,
     logLevel: given.logLevel,
     logFormat: given.logFormat,
     settings: {
-      // Frequent checkpoints rewrite hot keys often. Rare ones hold more changes in memory, and lengthen the replay at
-      // start-up.
+      // The checkpoint interval is a trade-off. A short one rewrites hot keys more often. A long one holds more changes
+      // in memory, and makes log replay at start-up slower.
       checkpointEntries: 50_000,
       checkpointBytes: 6 * 1024 * 1024,
       // Keep enough of the log that a follower can still catch up after a long snapshot transfer.
@@ -282,8 +313,8 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
 function normalizeAccess({ allowHost, allowOrigin, authorize }: Fields) {
   return {
     hosts: allowHost.map((name) => name.replace(/:\d+$/, '')),
-    // Match what browsers send: lower case, and no default port. Other schemes, such as `capacitor:`, keep their
-    // spelling.
+    // Normalize HTTP origins to the form that browsers send: lower case, without the default port. Origins with other
+    // schemes, such as `capacitor:`, only lose a trailing slash.
     origins: allowOrigin.map((origin) =>
       /^http/i.test(origin) ? new URL(origin).origin : origin.replace(/\/$/, ''),
     ),
@@ -319,8 +350,8 @@ function parseFields(options: NodeOptions, formatOption: FormatOption): Fields {
 }
 
 /**
- * @returns null for another store
- * @throws UsageError for an option that belongs to another store
+ * Returns the settings of the conflict store, or null if the options select another store.
+ * @throws UsageError if options for the conflict store are mixed with options for another store
  */
 function checkConflictStore(given: Fields, formatOption: FormatOption): ConflictSettings | null {
   const isGiven = (field: keyof Fields) => given[field] !== undefined;
@@ -353,8 +384,8 @@ function checkConflictStore(given: Fields, formatOption: FormatOption): Conflict
 }
 
 /**
- * @returns null unless `store` is set
- * @throws UsageError for an option that belongs to another store
+ * Returns the PostgreSQL settings, or null if `store` is not set.
+ * @throws UsageError if options for PostgreSQL are mixed with options for another store
  */
 function checkPostgres(given: Fields, formatOption: FormatOption) {
   const { store, storeSchema: schema = DEFAULTS.storeSchema, leaseMs = DEFAULTS.leaseMs, advertise } = given;
@@ -381,8 +412,8 @@ function checkPostgres(given: Fields, formatOption: FormatOption) {
 }
 
 /**
- * Refuses connections between machines without TLS, unless `insecure` allows them.
- * @returns whether other machines can reach this node
+ * Checks that the node uses TLS if it listens on a non-loopback address, unless `insecure` is set.
+ * @returns whether other hosts can reach this node
  */
 function checkExposure({ http, tls, insecure }: Fields, listen: string, formatOption: FormatOption): boolean {
   const orInsecure = `${formatOption('insecure')} in a network that you trust`;
@@ -395,12 +426,13 @@ function checkExposure({ http, tls, insecure }: Fields, listen: string, formatOp
 }
 
 /**
- * Returns the step timeout, which must be shorter than the election timeout. A step blocks the leader's heartbeats, so
- * a longer one would depose the leader, and then each successor that retries it.
+ * Validates and returns the step timeout: the maximum time that an actor may take to process one event.
+ * It must be shorter than the election timeout, because the leader sends no heartbeats during a step. A longer step
+ * would trigger an election, and another one each time a new leader retried the step.
  */
 function checkStepTimeout(given: Fields, formatOption: FormatOption): number {
   const { stepTimeoutMs: ms, electionTimeoutMs, store, leaseMs = DEFAULTS.leaseMs } = given;
-  // On PostgreSQL a step blocks the renewal of the lease, so the lease is the limit.
+  // A PostgreSQL worker cannot renew its lease during a step, so a step may take at most half the lease duration.
   if (store !== undefined) {
     if (ms === undefined || 2 * ms <= leaseMs) return ms ?? Math.min(250, Math.floor(leaseMs / 2));
     throw new UsageError(

@@ -28,14 +28,14 @@ import type { ServeOptions } from './options.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 import { logNotice, openInterface, type Serving } from './running-node.ts';
 
-/** A worker that has left keeps serving for this long, so that the others can learn of its departure. */
+/** After a worker has left the cluster, it keeps serving for this long, until the other workers have noticed. */
 const LINGER_MS = 100;
 const READY_POLL_MS = 10;
 
 /**
- * Starts a worker of `actorum serve --store`.
- * @param ownsProcess false for a worker embedded in an application, whose uncaught errors it must leave alone
- * @throws UsageError when the database or an address cannot be used
+ * Starts a worker: a node that stores its actors in PostgreSQL (`actorum serve --store`).
+ * @param ownsProcess false if the worker is embedded in an application. It then does not intercept uncaught errors
+ * @throws UsageError if the database or an address cannot be used
  */
 export async function serveOnPostgres(
   options: ServeOptions & { readonly postgres: object },
@@ -128,7 +128,8 @@ export async function serveOnPostgres(
     };
     const server = await openInterface(options, createBackend(parts), log);
     listening.next(true);
-    // `leave` runs first, so that requests that still arrive here are forwarded to the partitions' new owners.
+    // Cleanup runs in reverse order, so the worker leaves the cluster before its HTTP server closes. Requests that
+    // arrive in between are forwarded to the workers that have taken over its actors.
     opened.push(server.close, leave);
     let isClosed = false;
     return {
@@ -155,8 +156,8 @@ export async function serveOnPostgres(
 }
 
 /**
- * Opens the transport between workers. Without certificates or tokens, they authenticate with a secret from the
- * database.
+ * Opens the TCP transport between workers. If neither certificates nor admin tokens are configured, workers
+ * authenticate with `secret`, which is stored in the database.
  */
 function openTransport(
   { listen, tls, secrets, postgres, formatOption }: ServeOptions,

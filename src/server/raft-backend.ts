@@ -20,7 +20,7 @@ export function raftBackend(node: ServedNode): OpenBackend {
     const streams = new ChangeStreams(keySource(node), options);
     const actorStreams = new ChangeStreams(actorSource(node), {
       ...options,
-      // A smaller buffer is enough for actors, because streams can read older steps from their stored histories.
+      // Actor streams need a smaller buffer than key streams, because they can read older changes from disk.
       historyBytes: options.historyBytes / 8,
       formatData: ({ value }) => value ?? 'null',
     });
@@ -61,7 +61,9 @@ function createBackupStore(node: ServedNode): BackupStore {
 
 function createActorService(node: ServedNode, streams: ChangeStreams): ActorService {
   const { actors } = node;
-  /** Waits until this node has applied the index `seen`, or without one, everything committed so far. */
+  /**
+   * Waits until this node has applied the log up to index `seen`. If `seen` is null, waits for all committed entries.
+   */
   const reach = async (seen: number | null) => catchUp(node, seen ?? (await latestIndex(node)));
   const revision = () => node.status().revision;
   return {
@@ -69,7 +71,8 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
     request: (op, bytes) => node.request(op, bytes),
     async read(actor, id, seen) {
       if (seen !== null) await catchUp(node, seen);
-      // The local read returns null if the actor needs a migration. The request then goes to the leader, which runs it.
+      // The local read returns null if the actor must first be migrated to another version of its machine. Only the
+      // leader can migrate it, so the read is then sent to the leader.
       const outcome = seen === null ? null : actors.readActor(actor, id);
       if (outcome !== null) return { outcome, index: revision() };
       return node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES);

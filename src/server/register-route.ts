@@ -2,24 +2,27 @@ import type { Json } from '../../machines/json.ts';
 import { parseKey, parseQuery } from './headers.ts';
 import { addClientResource, type RouteContext } from './route-context.ts';
 
-/** The state of one key as a statechart, for the console. */
+/** One key, described as the state of a register statechart, for the web console to draw. */
 export type Register = {
   readonly chart: 'linear-register' | 'lww-register' | 'siblings-register';
-  /** The active state of that chart. */
+  /** The name of the active state in `chart`. */
   readonly state: string;
-  /** The values, each with the index, the timestamp in seconds, or the version vector of its write. */
+  /**
+   * The key's current values. Each has the version of the write that stored it: a log index (Raft), a timestamp in
+   * seconds (last write wins), or a version vector.
+   */
   readonly versions: readonly ({ readonly value: Json } & (
     | { readonly index: number }
     | { readonly ts: number }
     | { readonly vector: { readonly [actor: string]: number } }
   ))[];
-  /** In mode vv: the context that covers all these versions. */
+  /** In version-vector mode only: the causal context. A write that sends it replaces all of `versions`. */
   readonly context?: string;
 };
 
 const PREFIX = '/registers/';
 
-/** Adds `/registers/{key}`, which needs the same rights as a read of that key. */
+/** Adds `GET /registers/{key}`, which requires the same rights as reading the key. */
 export function addRegisterRoute(routes: RouteContext, describe: (key: string) => Promise<Register>): void {
   addClientResource(routes, `${PREFIX}*`, {
     GET: async (request) => {

@@ -5,7 +5,7 @@ import type { Logger } from '../host/log.ts';
 /** At most this many requests are logged per second. Otherwise an outage would flood the log. */
 const MAX_LINES_PER_SECOND = 10;
 
-/** Logs requests that fail or take long. */
+/** Logs failed and slow requests. */
 export class RequestLog {
   readonly #log: Logger;
   readonly #nowMs: () => number;

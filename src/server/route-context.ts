@@ -16,35 +16,37 @@ export type RouteContext = {
   readonly openResponses: OpenResponses;
   /** Aborted when the node begins to shut down. */
   readonly closing: AbortSignal;
-  /** @throws HttpError 401 or 403 unless the client has these rights */
+  /** Checks the request's bearer token. Throws an `HttpError` 401 or 403 unless the token grants `rights`. */
   readonly authorize: (request: FastifyRequest, rights: Rights) => void;
-  /** Like `authorize`, but a client without a known token passes if the application has a hook to decide. */
+  /**
+   * Like `authorize`, but lets a missing or unknown token pass if the application's own hook will check the request.
+   */
   readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
-  /** Binds the application's hook to this request. Null without a hook, and for an admin token. */
+  /** Binds the application's `authorize` hook to a request. Returns null if there is no hook, or for an admin token. */
   readonly bindHook: (request: FastifyRequest) => Ask | null;
   /** Converts any error to an `HttpError`, and logs it if its status is 5xx. */
   readonly toHttpError: (error: unknown, request: FastifyRequest, reply: FastifyReply) => HttpError;
-  /** The handlers that `addClientResource` has registered, by URL pattern. `/batch` dispatches to them. */
+  /** Maps each URL pattern registered by `addClientResource` to its handlers. `/batch` dispatches its calls to them. */
   readonly clientRoutes: Map<string, Handlers>;
 };
 
 /** The part of the HTTP interface that depends on the store. */
 export type Backend = {
   readonly actors: ActorService;
-  /** The OpenAPI operations of the routes that differ from those of the Raft store. */
+  /** Overrides for the OpenAPI document, for routes that behave differently than in the Raft store. */
   readonly operations?: Operations;
   /** Adds the store's routes. The server adds the console, `/batch`, `/metrics` and `/openapi.json` itself. */
   addRoutes(routes: RouteContext): void;
   addMetrics(registry: Registry): void;
-  /** Whether this node forwards writes to another node, which the client could contact directly. */
+  /** Whether this node forwards writes to another node. If so, clients are told, so that they can go there directly. */
   forwards?(): boolean;
-  /** Ends all streams, and opens no more. */
+  /** Ends all watch streams, and rejects new ones. */
   closeStreams(): void;
 };
 
 export type OpenBackend = (streams: {
   readonly timers: Timers;
-  /** The memory limit for the buffer of recent changes. */
+  /** The size of the in-memory buffer of recent changes, from which a watch resumes after its client reconnects. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
 }) => Backend;
@@ -57,7 +59,7 @@ export type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
 type Handlers = { readonly [method in Method]?: Handler };
 type NeededRights = { readonly [method in Method]?: Rights | null };
 
-/** The `action` that the hook gets for each operator route. Routes that are not listed use `operate`. */
+/** Maps admin routes to the `action` that is passed to the `authorize` hook. Unlisted routes use `operate`. */
 const ACTIONS: {
   readonly [url: string]: Extract<Question['action'], 'types' | 'metrics' | 'backup' | 'trace'>;
 } = {
@@ -70,10 +72,11 @@ const ACTIONS: {
 };
 
 /**
- * Adds the routes of one URL. Other methods get 405 with an `Allow` header. The application's hook runs before the
- * handler, so a handler cannot forget it.
- * @param rights the rights that each method needs; null makes it public. Default: `read` for GET, otherwise `write`
- * @param bodyLimit in bytes; overrides the node's limit
+ * Registers the handlers of one URL. Other methods get 405 with an `Allow` header. Unless a method is public, the token
+ * check and the application's `authorize` hook run automatically before its handler.
+ * @param rights the rights required for each method; null makes a method public. Default: `read` for
+ *   GET, otherwise `write`
+ * @param bodyLimit the maximum body size in bytes; overrides the node's limit
  */
 export function addResource(
   routes: RouteContext,
@@ -88,7 +91,10 @@ export function addResource(
   });
 }
 
-/** Like `addResource`, for keys and actors. Each handler must call the hook itself, with the key or the actor. */
+/**
+ * Like `addResource`, but for key and actor routes. It does not call the `authorize` hook: each handler must do that
+ * itself, because only the handler knows which key or actor is accessed.
+ */
 export function addClientResource(
   routes: RouteContext,
   url: string,

@@ -11,16 +11,16 @@ import { asEvents, type EventSink } from './change-streams.ts';
 import { parseEtags, parseIndex } from './headers.ts';
 import type { RouteContext } from './route-context.ts';
 
-/** What the routes of keys and of actors share: conditions, pages, streams of events, and errors. */
+/** Helpers shared by the key and actor routes: conditional requests, pagination, server-sent events and errors. */
 
 const DEFAULT_PAGE = 100;
 const MAX_PAGE = 1000;
-/** The estimated size of an operation without its key and value. */
+/** The estimated size of an encoded operation, excluding its key and value. */
 export const ENVELOPE_BYTES = 100;
 
 type Query = { readonly [name: string]: string | undefined };
 
-/** Sets `ifIndex` and the idempotency key on `op`. It mutates `op`, because a spread is several times slower. */
+/** Sets `ifIndex` and the idempotency key on `op`. Mutates `op`, because copying it is several times slower. */
 export function withConditions<Op extends object>(
   op: Op,
   ifIndex: number | null,
@@ -33,8 +33,8 @@ export function withConditions<Op extends object>(
 }
 
 /**
- * Parses `If-Match` and `If-None-Match` into the index that the target's last write must have. Returns 0 if the target
- * must not exist, and null without a condition.
+ * Parses the `If-Match` and `If-None-Match` headers of a write request. Returns the log index at which the key or actor
+ * must have last been written, 0 if it must not exist, or null if the write is unconditional.
  */
 export function parseCondition({ headers }: FastifyRequest): number | null {
   const expected = parseEtags(headers['if-match'], 'If-Match');
@@ -48,15 +48,15 @@ export function parseCondition({ headers }: FastifyRequest): number | null {
   if (expected.length !== 1 || version === undefined) {
     throw malformed('If-Match must be one ETag for a change, such as "17"');
   }
-  // Internally, index 0 means "must not exist". No write has that index, so this ETag can never match.
+  // Reject the ETag "0" here. No write has index 0, and the store would interpret 0 as "must not exist".
   if (version === 0) throw preconditionFailed('no key was last written at index 0');
   return version;
 }
 
 /**
  * Sets the headers of a paginated response, and returns its JSON body.
- * @param items each as JSON
- * @param more further JSON fields, each preceded by a comma
+ * @param items the items of the page, each already encoded as JSON
+ * @param more extra JSON fields for the body, each preceded by a comma
  */
 export function formatPage(
   reply: FastifyReply,
@@ -82,7 +82,10 @@ export function parsePage(request: FastifyRequest): {
   return { limit, after: after || null };
 }
 
-/** Sends changes as server-sent events: those after `Last-Event-ID` or `since`, or all from now on. */
+/**
+ * Streams changes as server-sent events. The stream starts after the index in the `Last-Event-ID` header or the `since`
+ * parameter. Without either, it sends only new changes.
+ */
 export async function watch(
   routes: RouteContext,
   request: FastifyRequest,
@@ -98,7 +101,9 @@ export async function watch(
   return reply;
 }
 
-/** Sends the headers of a stream of server-sent events. Returns null if the connection is closed. */
+/**
+ * Writes the response headers for server-sent events, and returns the sink. Returns null if the connection is closed.
+ */
 export function beginEvents(
   { openResponses }: RouteContext,
   reply: FastifyReply,
@@ -118,7 +123,9 @@ export function beginEvents(
   return sink;
 }
 
-/** Converts an error outcome, or an outcome of an unexpected type, to an `HttpError`. */
+/**
+ * Converts the result of a failed store operation to an `HttpError`. Any other result is treated as an internal error.
+ */
 export function failure(outcome: Answer['outcome']): HttpError {
   return operationFailed(
     outcome.type === 'error' ? outcome : { code: ERROR.crash, text: `unexpected outcome ${outcome.type}` },

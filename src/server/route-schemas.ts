@@ -1,8 +1,8 @@
 import type { Mode } from '../../machines/conflict-store/operations.ts';
 
 /**
- * Describes the routes with JSON Schema 2020-12 and OpenAPI 3.1. The handlers take their allowed query parameters from
- * here, and `openapi.ts` builds the document from it.
+ * Describes the routes with JSON Schema 2020-12 and OpenAPI 3.1. The route handlers get their allowed query parameters
+ * from this module, and `openapi.ts` builds the OpenAPI document from it.
  */
 
 export type Schema = { readonly [keyword: string]: unknown };
@@ -58,7 +58,7 @@ export const PARAMETERS = {
 type Parameter = keyof typeof PARAMETERS;
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 
-/** The parameters that each route takes. It refuses all others. */
+/** The query parameters that each route accepts. Any other parameter is rejected with 400. */
 export const QUERIES = {
   key: ['since'],
   keys: ['prefix', 'limit', 'after', 'since'],
@@ -146,7 +146,7 @@ const repair = (name: string, summary: string, body: Schema = fields({})): Opera
   answer: named('Step'),
 });
 
-/** The operations of each route, by its method and its URL in the router. */
+/** Maps each route, such as `GET /kv/*`, to its OpenAPI operations. */
 export type Operations = { readonly [route: string]: readonly Operation[] };
 
 export const OPERATIONS: Operations = {
@@ -345,7 +345,9 @@ export const OPERATIONS: Operations = {
 
 const SIBLINGS = { values: listOf(ANY), conflict: FLAG, context: TEXT };
 
-/** The operations of the conflict store that differ from those of the Raft store. */
+/**
+ * Returns the OpenAPI operations for the routes that behave differently in the conflict store than in the Raft store.
+ */
 export function conflictOperations(mode: Mode): Operations {
   const { headers, read, item, written, deleted } = {
     lww: {

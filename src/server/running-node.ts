@@ -8,24 +8,27 @@ import { type HttpServer, openHttp } from './http.ts';
 import type { ServeOptions } from './options.ts';
 import type { OpenBackend } from './route-context.ts';
 
-/** The start-up code and types that all three stores share. */
+/** Start-up code and types shared by the Raft, PostgreSQL and conflict stores. */
 
-/** A node with its HTTP server. */
+/** A running node and its HTTP server. */
 export type Serving = Omit<HttpServer, 'close'> & {
   readonly id: string;
-  /** Where the node keeps its data, as text for messages: a directory or a database. */
+  /** The node's data directory or database, in a form suitable for log messages. */
   readonly store: string;
-  /** Set only for the Raft store. */
+  /** The underlying Raft node; undefined for the other stores. */
   readonly node?: NetworkNode;
   /** Emits the reason when the node fails permanently. */
   readonly failures: Observable<string>;
   /** Resolves with null when the node can serve requests, or with the reason why it never will. */
   ready(): Promise<string | null>;
-  /** Hands the node's actors over to other nodes, finishes the open requests, and stops. */
+  /** Shuts down gracefully: hands this node's actors over to other nodes, and finishes the requests in flight. */
   close(): Promise<void>;
 };
 
-/** @throws UsageError when the address cannot be used */
+/**
+ * Starts the node's HTTP server.
+ * @throws UsageError if the server cannot listen on the configured address
+ */
 export function openInterface(options: ServeOptions, backend: OpenBackend, log: Logger): Promise<HttpServer> {
   const { http, tls, tokens, rateLimit, formatOption } = options;
   const limits = { requestsPerSecond: rateLimit };

@@ -22,16 +22,19 @@ import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
 import { logNotice, openInterface, type Serving } from './running-node.ts';
 
-/** The file in a data directory with the name of the cluster, and the addresses of its nodes. */
+/** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
 const FILE = 'addresses.json';
-/** How long a starting node listens for existing members. It exceeds their reconnect delay plus one heartbeat. */
+/**
+ * How long a starting node waits for members of an existing cluster to connect to it. This is longer than their
+ * reconnect delay plus one heartbeat interval.
+ */
 const LISTENING_MS = 1000;
 
 /**
- * Starts a node of `actorum serve`.
- * @param ownsProcess false for a node embedded in an application, whose uncaught errors it must leave alone
- * @returns null if the data is damaged or belongs to another node; the log says what to do
- * @throws UsageError when an address or the directory cannot be used
+ * Starts a node on the store that the options select: Raft, PostgreSQL or the conflict store.
+ * @param ownsProcess false if the node is embedded in an application. It then does not intercept uncaught errors
+ * @returns null if the data directory is damaged or belongs to another node. The reason is logged
+ * @throws UsageError if an address or the data directory cannot be used
  */
 export async function serve(
   options: ServeOptions,
@@ -52,7 +55,7 @@ export async function serve(
   if (storage === null) return null;
   const { id, members, joinUrl, tls, tokens, settings, formatOption } = options;
   const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
-  // Only a new node needs an invitation. A restarted one reads its cluster from the data directory.
+  // Only a new node fetches the invitation (cluster name and peer addresses). A restarted node has it on disk.
   const isNew = storage.identity === null;
   const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, formatOption);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
@@ -130,7 +133,7 @@ export async function serve(
       (error: Error) => {
         const text = `${formatOption('join')} ${joinUrl}: ${error.message}`;
         if (stopping.signal.aborted) return;
-        // Halt only if the node was never added. A learner can keep running, because the leader contacts it.
+        // Halt only if this node was never added to the cluster. Once it is a member, the leader will contact it.
         if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
         else log.error(text);
       },
@@ -152,7 +155,10 @@ export async function serve(
   };
 }
 
-/** Starts a node of the conflict store. It is ready at once, because it needs no other node. @see serve */
+/**
+ * Starts a node of the leaderless conflict store. The node needs no quorum, so it is ready immediately.
+ * @see serve
+ */
 async function serveConflictStore(
   options: ServeOptions,
   settings: ConflictSettings,
@@ -164,12 +170,14 @@ async function serveConflictStore(
     refusesAtOnce: true,
   });
   if (storage === null) return null;
-  // Membership is fixed. The data directory supplies it if the options name no members, and refuses different ones.
+  // Membership is fixed at the first start. If the options list no members, use those stored in the data directory. If
+  // they list different members, `open` fails.
   const nodes =
     Object.keys(members).length === 0 ? (storage.identity?.cluster ?? [id]) : listMemberNames(members, id);
   const disk = await open(storage, id, nodes, log);
   if (disk === null) return null;
-  // Put the mode and the members into the cluster name, so that the transport refuses a peer that disagrees on them.
+  // Include the mode and the members in the cluster name, so that the transport rejects peers that are
+  // configured differently.
   const clusterName = `${options.clusterName} (lww-kv in mode ${settings.mode} on ${nodes.toSorted().join(', ')})`;
   let node: ConflictNode | null = null;
   const transport = await openTransport(options, members, {
@@ -210,8 +218,9 @@ async function serveConflictStore(
 }
 
 /**
- * Whether an existing cluster connects to this node, which is about to found a new cluster alone. If so, the node is a
- * member that has lost its data directory. It must rejoin, or it would acknowledge writes that the others never get.
+ * Reports whether members of an existing cluster try to connect to this node, which is about to bootstrap a single-node
+ * cluster. If they do, this node is a member that has lost its data directory. It must rejoin instead of bootstrapping,
+ * or it would acknowledge writes that the other members never receive.
  */
 async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> {
   const { id, members, clusterName, listen } = options;
@@ -231,16 +240,17 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
 }
 
 /**
- * Guards against split brain on a node that has founded a cluster alone. The node may have lost its directory while its
- * old cluster was unreachable. If a cluster founded under the same node name contacts it later, the node halts, unless
- * its own membership has changed since.
+ * Guards against split brain on a node that has bootstrapped a single-node cluster. The node may really be a member of
+ * an older cluster that was unreachable when the node restarted with an empty data directory.
+ * So the node halts if it is contacted by another cluster that was bootstrapped under the same node name. It does not
+ * halt once its own membership has changed.
  */
 async function guardFounder(
   node: NetworkNode,
   { id, dataDir, formatOption }: ServeOptions,
   log: Logger,
 ): Promise<void> {
-  // True while the membership is still the initial one. `admin recover` also counts as a change.
+  // True until the first membership change. `actorum admin recover` counts as a membership change.
   const isAlone = () => node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0;
   node.notices.subscribe(({ stranger }) => {
     if (stranger?.cluster.split('.')[0] !== hashMembers([id]) || !isAlone()) return;
@@ -259,8 +269,8 @@ async function guardFounder(
           `add ${formatOption('join')} with the address of another member to its options`,
       ),
     );
-  // Stored peer addresses suggest that the node has halted here before. Give those peers time to connect before
-  // serving.
+  // If a single-node cluster has saved peer addresses, this guard has probably halted the node before. Give those peers
+  // time to connect before serving clients.
   if (isAlone() && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
     await sleep(LISTENING_MS);
 }
@@ -275,7 +285,10 @@ function isMember(node: NetworkNode): boolean {
   return voters.includes(node.id) || learners.includes(node.id);
 }
 
-/** @throws UsageError when the address cannot be used */
+/**
+ * Opens the TCP transport to the other nodes, and keeps their addresses saved in the data directory.
+ * @throws UsageError if the node cannot listen on its peer address
+ */
 async function openTransport(
   { dataDir, listen, isAnyPort, members, tls, secrets, formatOption }: ServeOptions,
   peers: Addresses,
@@ -319,7 +332,10 @@ function readSavedInvitation(dataDir: string): Invitation | null {
   }
 }
 
-/** @returns null, after closing the storage, if the directory has failed or belongs to another node or cluster */
+/**
+ * Opens the storage for the node `id`. If the data directory is unusable, or belongs to another node or cluster, logs
+ * the reason, closes the storage and returns null.
+ */
 function open(
   storage: NodeStorage,
   id: string,

@@ -5,11 +5,14 @@ import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from 
 import { Tracer } from '../trace/tracer.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
-/** While more than this many bytes are unread, trace records are dropped. The client is told how many. */
+/**
+ * The maximum number of bytes buffered for a slow client. Beyond it, trace records are dropped, and the client later
+ * receives the number of dropped records.
+ */
 const UNREAD_LIMIT_BYTES = 4 * 1024 * 1024;
 
 /**
- * `/trace`: everything that this node does from now on, as docs/trace.md describes it. `actorum inspect` reads it.
+ * Adds `GET /trace`, which streams a live trace of this node to `actorum inspect`. See docs/trace.md for the format.
  * @param members returns the names of the cluster's nodes
  */
 export function addTraceRoute(
