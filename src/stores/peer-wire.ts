@@ -9,7 +9,10 @@ import { FORMAT } from '../storage/superblock.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';
 
-/** The messages between a node of `actorum serve` and its peers: encoded, validated, and recorded for `/trace`. */
+/**
+ * Encodes and decodes the messages that a node of `actorum serve` exchanges with its peers. It also validates incoming
+ * messages, and records all traffic for the `/trace` endpoint.
+ */
 export class PeerWire {
   readonly tracers = new Set<Tracer>();
   readonly #id: string;
@@ -27,7 +30,8 @@ export class PeerWire {
 
   send(src: string, to: string, body: { readonly [name: string]: Json }): void {
     for (const tracer of this.tracers) tracer.sent(src, to, body as { readonly type: string });
-    // Keep these in order: a heartbeat must not overtake entries, nor a shortened resend its snapshot chunk.
+    // Append and snapshot requests must be delivered in order. A heartbeat must not overtake log entries, and the
+    // shortened retry of a snapshot chunk must not overtake the original chunk.
     const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
     this.#transport.send(to, encodeForPipe(src, to, body), isOrdered);
   }
@@ -51,7 +55,7 @@ export class PeerWire {
     return messages;
   }
 
-  /** Records all steps and messages of this node, until the returned function is called. */
+  /** Starts recording this node's state transitions and messages. Returns a function that stops the recording. */
   trace(tracer: Tracer): () => void {
     const steps = this.#streams.steps.subscribe((step) => tracer.step(this.#id, step));
     this.tracers.add(tracer);
@@ -61,7 +65,10 @@ export class PeerWire {
     };
   }
 
-  /** Warns once for each sender and message type, because the sender retries an unreadable message forever. */
+  /**
+   * Warns about a message that cannot be decoded. The sender retries it forever, so the warning is emitted only once
+   * per sender and message type.
+   */
   #reportUnreadable(type: string, from: string): void {
     const [what, sender] = [type === 'snapshot.request' ? 'a snapshot' : type, JSON.stringify(from)];
     const text =

@@ -22,36 +22,39 @@ import { PeerWire } from '../peer-wire.ts';
 import { decodeContext, encodeContext } from './contexts.ts';
 
 export type ConflictSettings = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 'tombstoneGraceMs'> & {
-  /** An offset that is added to the wall clock when a write gets its timestamp. */
+  /** Milliseconds to add to the wall clock when timestamping a write. It simulates clock skew. */
   readonly clockOffsetMs: number;
 };
 
 export type ConflictNodeOptions = ConflictSettings & {
   readonly id: string;
-  /** All nodes of the cluster, this one included. They never change. */
+  /** The ids of all nodes in the cluster, including this one. The membership is fixed. */
   readonly nodes: readonly string[];
-  /** Must be the same on all nodes, because the checksum of a context includes it. */
+  /**
+   * The cluster name. It must be the same on all nodes, because they use it to validate the causal contexts (encoded
+   * version vectors) that clients send.
+   */
   readonly clusterName: string;
   readonly storage: OpenedDisk;
   readonly transport: PeerTransport;
 };
 
-/** The client name for requests that this process submits itself. */
+/** The client id of the requests that this process submits to its own replica. */
 const CLIENT = 'application';
 
 /**
- * A node of `actorum serve --workload lww-kv`: the replica of the conflict store with real clocks and sockets, and
- * requests as promises. No request waits for another node.
+ * A node of `actorum serve --workload lww-kv`. It connects a conflict store replica to real clocks and sockets, and
+ * offers a promise-based API. Requests are served locally and never wait for another node.
  */
 export class ConflictNode {
   readonly id: string;
   readonly nodes: readonly string[];
   readonly mode: Mode;
-  /** Why the node refuses all requests, such as a failed disk; null if it serves them. `failures` emits it once. */
+  /** The reason why the node rejects all requests, such as a disk failure. Null while the node is healthy. */
   failure: string | null = null;
   readonly failures: Observable<string>;
   readonly notices: Observable<Notice>;
-  /** How long each sync of the disk has taken, in milliseconds. */
+  /** Emits the duration of each disk sync, in milliseconds. */
   readonly syncs = new Subject<number>();
   readonly #replica: ConflictStoreReplica;
   readonly #transport: PeerTransport;
@@ -59,7 +62,7 @@ export class ConflictNode {
   readonly #streams = new Streams();
   readonly #timers = new NamedTimers();
   readonly #contextScope: string;
-  /** The callbacks of unanswered requests, by message id. */
+  /** Maps the message id of each pending request to its completion callback. */
   readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
   #lastId = 0;
   #isTurnDue = false;
@@ -88,8 +91,8 @@ export class ConflictNode {
       this.#streams,
     );
     this.#replica = replica;
-    // A single-node cluster that loses its directory counts from 1 again, so an old context would cover new writes.
-    // Binding its contexts to the incarnation prevents that.
+    // If a single-node cluster loses its data directory, its version counters restart at 1, and a client's old causal
+    // context would wrongly supersede new writes. Tying contexts to the incarnation id makes old ones invalid.
     this.#contextScope = replica.isAlone ? replica.incarnationId : clusterName;
     this.notices = this.#streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
@@ -111,14 +114,15 @@ export class ConflictNode {
     return this.#open.size;
   }
 
-  /** The number of keys in both modes, tombstones included. */
+  /** The number of stored keys, including tombstones. Counts both last-writer-wins and version-vector keys. */
   get size(): number {
     return this.#replica.size;
   }
 
   /**
-   * Applies an operation at once. Resolves when it and all earlier changes are on disk, and never rejects.
-   * @param bytes the length of the request
+   * Applies an operation immediately. The promise resolves once the operation and all earlier writes are on disk. It
+   * never rejects.
+   * @param bytes the size of the request in bytes
    */
   request(op: StoreOperation, bytes: number): Promise<ClientOutcome> {
     if (this.failure !== null) {
@@ -134,25 +138,32 @@ export class ConflictNode {
     });
   }
 
-  /** Reads a key in mode lww. The entry may not be on disk yet, so await a `request` before showing it to a client. */
+  /**
+   * Reads a key in last-writer-wins mode. The entry may not be durable yet: await a call to `request` before returning
+   * it to a client.
+   */
   entry(key: string): LwwEntry | null {
     return this.#replica.entry(canonical(key));
   }
 
-  /** Reads a key in mode vv. As with `entry`, the result may not be on disk yet. */
+  /**
+   * Reads the concurrent versions of a key in version-vector mode. They may not be durable yet: await a call to
+   * `request` before returning them to a client.
+   */
   versions(key: string): Versions {
     return this.#replica.versions(canonical(key));
   }
 
   /**
-   * Returns a page of live keys in UTF-8 order. It scans all keys, because the replica orders them by hash.
-   * @param after the last key of the previous page; null for the first
+   * Returns a page of non-deleted keys in UTF-8 order. This is a full scan, because the replica stores keys in hash
+   * order.
+   * @param after the last key of the previous page, or null for the first page
    */
   listKeys(prefix: string, after: string | null, limit: number): string[] {
     const start = after === null ? '' : sortable(after);
     const found: { readonly key: string; readonly order: string }[] = [];
     const keepFirst = () => found.sort((a, b) => (a.order < b.order ? -1 : 1)).splice(limit);
-    /** The first key known to fall beyond the page. Later keys are skipped. */
+    /** An upper bound for the page, set once enough keys have been found. Keys that sort after it are skipped. */
     let end: string | undefined;
     for (const name of this.#replica.names(this.mode)) {
       const key: unknown = JSON.parse(name);
@@ -166,7 +177,7 @@ export class ConflictNode {
     return found.map(({ key }) => key);
   }
 
-  /** Whether this node has keys or tombstones that clients have written in a mode. */
+  /** Reports whether this node stores any key or tombstone that was written in the given mode. */
   hasKeys(mode: Mode): boolean {
     return this.#replica.names(mode).next().done !== true;
   }
@@ -175,7 +186,10 @@ export class ConflictNode {
     return encodeContext(this.#contextScope, key, vector);
   }
 
-  /** @returns null unless a node of this cluster has made the context for this key */
+  /**
+   * Decodes a client's context string into a version vector. Returns null if the string was not issued by this cluster
+   * for this key.
+   */
   decodeContext(key: string, context: string): VersionVector | null {
     return decodeContext(this.#contextScope, key, context);
   }
@@ -195,12 +209,12 @@ export class ConflictNode {
     return this.#transport.peers();
   }
 
-  /** Stops after it has answered the open requests, and has sent their changes. */
+  /** Shuts the node down, after answering pending requests and sending their writes to the peers. */
   async close(): Promise<void> {
     const hasFailed = this.failure !== null;
     this.failure ??= 'it has stopped';
     if (!hasFailed) {
-      // The disk may fail during the last sync.
+      // Also stop waiting on a failure, because the drain never completes if the final disk sync fails.
       await new Promise<void>((resolve) => {
         this.failures.subscribe(() => resolve());
         this.#replica.drain(resolve);
@@ -215,7 +229,7 @@ export class ConflictNode {
     return this.versions(key).some(({ version }) => version !== null);
   }
 
-  /** Schedules the end of the turn, so that messages and requests that arrive together share one disk sync. */
+  /** Defers the replica's flush (`endTurn`), so that messages and requests that arrive together share one disk sync. */
   #endTurnSoon(): void {
     if (this.#isTurnDue) return;
     this.#isTurnDue = true;

@@ -5,17 +5,21 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { MAX_COUNT } from '../../../machines/register/owner.ts';
 
 /**
- * A context is a version vector as an opaque text: `VECTOR.CHECKSUM`, both in base64url.
+ * A causal context is a version vector encoded as an opaque string for clients: `VECTOR.CHECKSUM`, both in base64url.
  *
- * The checksum covers the cluster, the key and the vector. So a node detects a context that was edited, cut off, or read
- * from another key. It is no signature, because nodes that have never met must accept each other's contexts. The
- * replica limits the harm of a false vector with a correct checksum (docs/decisions/0012-version-vector-actors.md).
+ * The checksum covers the cluster, the key and the vector, so a node can detect a context that was edited, truncated,
+ * or issued for another key. It is not a signature, because nodes that have never communicated must accept each other's
+ * contexts. A client can therefore forge a context; docs/decisions/0012-version-vector-actors.md explains how the
+ * replica limits the damage.
  */
 
-/** Longer vectors are compressed. With hundreds of siblings they would exceed the 16 KiB of a request's headers. */
+/**
+ * A version vector whose JSON exceeds this size is compressed. Otherwise a key with hundreds of concurrent versions
+ * would have a context that exceeds the 16 KiB limit on HTTP headers.
+ */
 const MAX_PLAIN_BYTES = 512;
 const MAX_INFLATED_BYTES = 1024 * 1024;
-/** The first byte of a vector that is not compressed. */
+/** The character `[`. An uncompressed vector is a JSON array, so it starts with this byte. */
 const BRACKET = 0x5b;
 const CHECKSUM_LENGTH = 12;
 
@@ -23,14 +27,17 @@ const VECTOR = v.array(
   v.strictTuple([v.string(), v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_COUNT))]),
 );
 
-/** @param scope names the cluster in which the context is valid */
+/**
+ * Encodes the version vector of a key as an opaque string for clients.
+ * @param scope identifies the cluster in which the string is valid
+ */
 export function encodeContext(scope: string, key: string, vector: VersionVector): string {
   const plain = Buffer.from(JSON.stringify(vector));
   const bytes = plain.length > MAX_PLAIN_BYTES ? deflateSync(plain) : plain;
   return addChecksum(scope, key, bytes.toString('base64url'));
 }
 
-/** @returns null unless `encodeContext` has made the text for this scope and this key */
+/** The inverse of `encodeContext`. Returns null if the string is malformed, or was encoded for another scope or key. */
 export function decodeContext(scope: string, key: string, context: string): VersionVector | null {
   const [encoded = ''] = context.split('.');
   if (context !== addChecksum(scope, key, encoded)) return null;

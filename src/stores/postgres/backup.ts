@@ -17,13 +17,19 @@ import {
   Writes,
 } from './rows.ts';
 
-/** The number of rows in a page. A large row may have 12 MB. */
+/**
+ * The number of rows to fetch at a time during a backup. Rows larger than `LARGE_BYTES` use the `large` page size,
+ * because a single row can reach 12 MB.
+ */
 const PAGE_ROWS = { small: 64, large: 2 } as const;
 const LARGE_BYTES = 100_000;
-/** The server ends a backup or a part of a restore when its worker is idle for this long. */
+/** Idle timeouts for backup and restore transactions. PostgreSQL aborts a transaction that is idle for longer. */
 const IDLE_MS = { backup: 90_000, restore: 10_000 } as const;
 
-/** Backups in the format of the Raft store, so that actors can move between the two. */
+/**
+ * Implements backup and restore for PostgreSQL. The format is the same as the Raft store's, so actors can be migrated
+ * between the two stores.
+ */
 export function backupStore(database: Database, cluster: string): BackupStore {
   return {
     backup: (send) =>
@@ -40,8 +46,8 @@ export function backupStore(database: Database, cluster: string): BackupStore {
         .transaction('read committed', IDLE_MS.restore, (query) => restore(query, op))
         .catch((error: unknown): Outcome => {
           if (!(error instanceof DatabaseFailure)) throw error;
-          // These SQLSTATE classes blame the backup: a record given twice, malformed data, a broken constraint, or an
-          // exceeded limit.
+          // These SQLSTATE classes mean that the backup itself is invalid: a duplicate record (21), malformed data
+          // (22), a constraint violation (23), or an exceeded limit (54).
           if (/^(21|22|23|54)/.test(error.code))
             return refused(`the database refuses a record: ${error.message}`);
           return {
@@ -56,7 +62,10 @@ export function backupStore(database: Database, cluster: string): BackupStore {
 }
 
 async function* readPages(query: Query): AsyncGenerator<readonly string[], void> {
-  /** Reads a table in pages: first the small rows, then the large ones. @param texts the columns that can be long */
+  /**
+   * Yields the results of a query as pages of backup records: all small rows first, then all large rows.
+   * @param texts the text columns whose combined size determines whether a row is large
+   */
   async function* all<Row>(
     select: string,
     texts: readonly string[],
@@ -94,8 +103,8 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
       step: encodeStep(decodeStepColumns(step)),
     }),
   );
-  // Indexes from different workers cannot be compared. So each message gets index 0, and its row number gives the
-  // order.
+  // Commit indexes from different workers are not comparable, so export every outbox message with index 0 and use the
+  // row number to preserve the order.
   yield* all<{ message: string; place: number }>(
     'select message, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
     ['message'],
@@ -125,8 +134,8 @@ const DONE: Outcome = { type: 'restore_ok' };
 const refused = (text: string): Outcome => ({ type: 'error', code: ERROR.abort, text });
 
 /**
- * Applies a part of a restore. From its first part to its end no worker has a session, and reads fail. A worker that wants
- * to join aborts a restore that has made no progress for ten seconds.
+ * Handles one restore request: loading a chunk of the backup, finishing, or aborting. While a restore is in progress,
+ * no worker has a session and all reads fail. If a restore stalls for ten seconds, the next worker to join aborts it.
  */
 async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
   type Status = { id: string; parts: number; is_open: boolean };
@@ -175,7 +184,9 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
   return DONE;
 }
 
-/** Begins a restore by ending all sessions. @returns false if the store has actors or messages */
+/**
+ * Starts a restore by ending all worker sessions. Returns false if the database already contains actors or messages.
+ */
 async function begin(query: Query): Promise<boolean> {
   const isEmpty = async () =>
     (await query('(select from $schema.actor_rows limit 1) union all (select from $schema.outbox limit 1)'))
@@ -186,7 +197,7 @@ async function begin(query: Query): Promise<boolean> {
   );
   // Check again, because a worker may have committed before its session ended.
   if (!(await isEmpty())) return false;
-  // Remove the leftover steps of deleted actors. Their names and indexes could collide with those of restored steps.
+  // Remove the leftover history of deleted actors, whose primary keys could collide with those of the restored history.
   await query('delete from $schema.steps; delete from $schema.garbage');
   return true;
 }

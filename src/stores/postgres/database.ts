@@ -9,12 +9,12 @@ import { MIGRATIONS } from './schema.ts';
 import { enforce } from './security.ts';
 import { parseUrl } from './url.ts';
 
-/** The error of a failed statement. */
+/** The error thrown when a SQL statement or a connection attempt fails. */
 export class DatabaseFailure extends Error {
   override readonly name = 'DatabaseFailure';
-  /** The SQLSTATE, or the code of a system error. */
+  /** The SQLSTATE code, or a system error code such as ECONNREFUSED. */
   readonly code: string;
-  /** The statement has certainly had no effect. */
+  /** True if the statement is known to have had no effect. If false, it may have been committed. */
   readonly isDefinite: boolean;
 
   constructor(error: unknown, wasSent: boolean) {
@@ -25,42 +25,52 @@ export class DatabaseFailure extends Error {
         : message || errors?.[0]?.message || code,
     );
     this.code = code;
-    // SQLSTATE classes 08 and 57 end the connection, perhaps during the commit. Like 58, XX and system errors, they are
-    // indefinite.
+    // The outcome is unknown after an OS error (E...), a connection loss or shutdown (SQLSTATE classes 08 and 57), or
+    // an internal server error (58 and XX), because any of these can occur during the commit.
     this.isDefinite = !wasSent || (/^[\dA-Z]{5}$/.test(code) && !/^(E|08|57|58|XX)/.test(code));
   }
 }
 
-/** Runs a statement, in which `$schema` stands for the schema. @throws DatabaseFailure */
+/**
+ * Runs a SQL statement, after replacing `$schema` with the schema name.
+ * @throws DatabaseFailure
+ */
 export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
 
 export type DatabaseOptions = {
   readonly store: string | PostgresPool;
   readonly schema: string;
-  /** The timeout for the statements of `query`: leases, loads and commits. */
+  /** The timeout for `Database.query`, which runs lease renewals, actor loads and commits. */
   readonly timeoutMs: number;
-  /** The name of the option `store` in error messages. */
+  /** The user-facing name of the `store` option, for use in error messages. */
   readonly option: string;
   readonly log: Logger;
 };
 
 /**
- * Reads of clients have their own connections, so that they cannot keep a worker from renewing its lease. A backup
- * keeps its connection for as long as its client reads; the pool has room for eight backups and one restore.
+ * The sizes of the three connection pools. `owner` serves lease renewals, loads and commits. `reads` serves client
+ * reads, and is separate so that they cannot starve lease renewals. `transactions` has room for eight backups and one
+ * restore; a backup holds its connection until the download ends.
  */
 const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;
 type Use = keyof typeof CONNECTIONS;
 const CONNECT_MS = 3000;
-/** After `sslmode` has fallen back to its second choice, new connections use that choice for this long. */
+/**
+ * With `sslmode=prefer` or `allow`, a rejected connection is retried with TLS toggled. New connections then keep using
+ * that fallback setting for this long.
+ */
 const FALLBACK_MS = 10_000;
-/** The errors after which `sslmode` falls back: the server has no TLS, the handshake has failed, or the user is refused. */
+/**
+ * Matches the connection errors that trigger a retry with TLS toggled: no TLS support on the server, a failed
+ * handshake, or rejected authentication.
+ */
 const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
 const READ_MS = 30_000;
 const OLDEST_SERVER = 13;
 
 /**
- * This store uses its own parsers, because the application may have replaced the driver's. All its integers fit into a
- * double.
+ * Parsers for column values, by type OID. The driver's global parsers are not used, because the application may have
+ * overridden them. All integers in the schema fit in a JavaScript number.
  */
 const PARSERS = new Map<number, (text: string) => unknown>([
   [pg.types.builtins.BOOL, (text) => text === 't'],
@@ -71,22 +81,25 @@ const PARSERS = new Map<number, (text: string) => unknown>([
 ]);
 const TYPES = { getTypeParser: (oid: number) => PARSERS.get(oid) ?? String } as pg.CustomTypesConfig;
 
-/** The connections of a worker to its database. */
+/** Manages a worker's PostgreSQL connection pools, and runs SQL statements on them. */
 export class Database {
-  /** The database without user and password, for messages. */
+  /** A description of the database for logs and error messages. It contains no credentials. */
   readonly title: string;
   readonly #options: DatabaseOptions;
   readonly #pools: { readonly [use in Use]: pg.Pool };
-  /** The connections that are in use: for each, the function that destroys it, and its purpose. */
+  /** The checked-out connections. Each key is a function that destroys one connection, and the value names its pool. */
   readonly #busy = new Map<() => void, Use>();
   /**
-   * Set when a statement of `query` times out, and cleared when a later one gets an answer. Meanwhile reads fail at
-   * once.
+   * The error from the latest `query` timeout, or null if a later `query` has completed in time. While this is set,
+   * `read` fails immediately with this error.
    */
   #timeoutFailure: DatabaseFailure | null = null;
-  /** Counts those timeouts. A connection that was last used before the latest one is probably dead, and is replaced. */
+  /**
+   * The number of `query` timeouts so far. Connections last used before the latest timeout are presumed dead and
+   * replaced.
+   */
   #timeouts = 0;
-  /** Whether `sslmode` has a second choice of TLS. New connections use that choice until `#fallbackUntilMs`. */
+  /** True if `sslmode` is `prefer` or `allow`, so that a rejected connection can be retried with TLS toggled. */
   readonly #hasFallback: boolean = false;
   #fallbackUntilMs = 0;
   #cluster: string | undefined;
@@ -110,12 +123,11 @@ export class Database {
       constructor() {
         super({ ...next(), connectionTimeoutMillis });
         enforce(this, config);
-        // Close the socket after an error. The driver leaves it open after errors of its own, such as a missing
-        // password.
+        // Close the socket on error. The driver leaks it after client-side errors, such as a missing password.
         this.connection.once('error', () => this.connection.stream.destroy());
       }
     }
-    // Ignore the errors of idle connections. The next statement meets the same fault, and reports it.
+    // Ignore errors on idle connections. If the problem persists, the next statement fails and reports it.
     const createPool = (max: number) =>
       new pg.Pool({ Client, max, connectionTimeoutMillis }).on('error', ignore);
     this.#pools = {
@@ -126,7 +138,7 @@ export class Database {
     this.title = `the database ${database ?? 'without a name'} at ${host}:${port}`;
   }
 
-  /** Runs a statement for leases, loads and commits, with a short timeout. */
+  /** Runs a latency-critical SQL statement (a lease renewal, an actor load or a commit) with a short timeout. */
   readonly query: Query = async <Row>(text: string, values?: readonly unknown[]) => {
     const [{ timeoutMs }, beganMs] = [this.#options, monotonicMs()];
     try {
@@ -134,7 +146,7 @@ export class Database {
       this.#timeoutFailure = null;
       return rows;
     } catch (error) {
-      // A timer may fire a little early.
+      // Treat a failure after 90% of the timeout as a timeout, because timers can fire slightly early.
       if (monotonicMs() - beganMs > 0.9 * timeoutMs) this.#onTimeout();
       else this.#timeoutFailure = null;
       throw error;
@@ -142,8 +154,8 @@ export class Database {
   };
 
   /**
-   * Runs a statement for a client's read, or for other work that may take long. It fails when a statement of `query`
-   * times out.
+   * Runs a client read or another potentially slow SQL statement on the `reads` pool. It fails early if a `query` call
+   * times out, because the database is then presumed unreachable.
    */
   readonly read: Query = <Row>(text: string, values?: readonly unknown[]) =>
     this.#timeoutFailure !== null
@@ -152,20 +164,20 @@ export class Database {
           throw this.#timeoutFailure ?? error;
         });
 
-  /** Calls a function of the schema that returns one value. */
+  /** Calls a SQL function defined in schema.ts, and returns its scalar result. */
   async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
     const [row] = await this.query<{ value: T }>(`select ${formatCall(name, values)} as value`, values);
     return (row as { value: T }).value;
   }
 
-  /** Calls a function of the schema that returns rows. */
+  /** Calls a set-returning SQL function defined in schema.ts, and returns its rows. */
   rows<Row>(name: string, values: readonly unknown[], query = this.query): Promise<Row[]> {
     return query<Row>(`select * from ${formatCall(name, values)}`, values);
   }
 
   /**
-   * Runs statements in one transaction. The server ends it when the worker is idle for `idleMs`.
-   * @throws DatabaseFailure, or what `run` throws
+   * Calls `run` inside a transaction. PostgreSQL aborts the transaction if it is idle for `idleMs`.
+   * @throws DatabaseFailure, or any error thrown by `run`
    */
   transaction<T>(mode: string, idleMs: number, run: (query: Query) => Promise<T>): Promise<T> {
     return this.#with('transactions', 10 * READ_MS, async (query) => {
@@ -177,9 +189,10 @@ export class Database {
   }
 
   /**
-   * Checks the server, and brings the schema up to date. Several workers may do that at once.
-   * @returns the name of the cluster, and the secret of its workers
-   * @throws UsageError that says what to change
+   * Checks the server's version and settings, and applies pending schema migrations. Safe to call from several workers
+   * concurrently.
+   * @returns the cluster name, and the shared secret that workers use to authenticate each other
+   * @throws UsageError if the database is unusable; the error includes advice on how to fix it
    */
   async prepare(): Promise<{ readonly cluster: string; readonly secret: string }> {
     try {
@@ -201,9 +214,13 @@ export class Database {
     }
   }
 
-  /** Why this program cannot work with a schema of this version and cluster; null if it can. */
+  /**
+   * Returns an error if the schema is newer than this program supports, or now belongs to a different cluster. Returns
+   * null if the schema is compatible.
+   */
   checkCompatibility(version: number, cluster = this.#cluster): UsageError | null {
-    // A schema that was created again has a new secret, so its workers could not connect to this one.
+    // A different cluster name means that the schema was dropped and recreated. The shared secret has then changed too,
+    // so new workers could not connect to this worker.
     if (cluster !== this.#cluster)
       return this.#refusal(`its schema ${this.#options.schema} was created again`, 'restart this worker');
     if (version <= MIGRATIONS.length) return null;
@@ -211,7 +228,7 @@ export class Database {
     return this.#refusal(problem, 'a newer actorum has migrated it, so run that one');
   }
 
-  /** Aborts the running statements, and closes the connections. A pool that belongs to the application stays open. */
+  /** Aborts running statements and closes all connections. A pool supplied by the application is left open. */
   async close(): Promise<void> {
     for (const destroy of this.#busy.keys()) destroy();
     if (typeof this.#options.store === 'string')
@@ -219,8 +236,8 @@ export class Database {
   }
 
   /**
-   * Treats all connections as dead. A host that has vanished closes none, so each would otherwise have to time out by
-   * itself.
+   * Handles a `query` timeout by treating all connections as dead. An unreachable host does not close its connections,
+   * so each one would otherwise have to time out separately.
    */
   #onTimeout(): void {
     const text = `it has not answered within ${this.#options.timeoutMs} ms`;
@@ -229,7 +246,7 @@ export class Database {
     for (const [destroy, use] of this.#busy) if (use === 'reads') destroy();
   }
 
-  /** Takes a connection from the pool. It discards those that have been idle since before the latest timeout. */
+  /** Checks out a connection from `pool`, discarding any that were last used before the latest `query` timeout. */
   async #connect(pool: pg.Pool): Promise<pg.PoolClient> {
     const { store, timeoutMs } = this.#options;
     for (;;) {
@@ -247,7 +264,7 @@ export class Database {
     return monotonicMs() < this.#fallbackUntilMs;
   }
 
-  /** With `sslmode=prefer` or `allow`, a server that refuses a connection is asked again with the other choice of TLS. */
+  /** Checks out a connection. With `sslmode=prefer` or `allow`, a rejected attempt is retried once with TLS toggled. */
   async #connectEitherWay(pool: pg.Pool): Promise<pg.PoolClient> {
     const wasFallingBack = this.#isFallingBack;
     try {
@@ -257,7 +274,8 @@ export class Database {
       this.#fallbackUntilMs = wasFallingBack ? 0 : monotonicMs() + FALLBACK_MS;
       return pool.connect().catch((second) => {
         this.#fallbackUntilMs = 0;
-        // Report the more helpful error: a wrong password, and not that the server refuses the second choice of TLS.
+        // Both attempts failed, so throw the more useful error. For example, prefer "wrong password" to an error that
+        // only says that the server rejects the other TLS setting.
         throw /^28000|does not support SSL/.test(getErrorCode(second)) &&
           !/does not support SSL/.test(getErrorCode(first))
           ? first
@@ -270,7 +288,7 @@ export class Database {
     const client = await this.#connect(this.#pools[use]).catch((error) => {
       throw new DatabaseFailure(error, false);
     });
-    // Without a listener, a connection that breaks between two statements would end the process.
+    // Without an error listener, a connection that breaks between two statements would crash the process.
     client.on('error', ignore);
     const destroy = () => void (this.#busy.delete(destroy) && client.release(true));
     this.#busy.set(destroy, use);
@@ -288,7 +306,7 @@ export class Database {
       if (this.#busy.delete(destroy)) client.off('error', ignore).release();
       return result;
     } finally {
-      // Destroy the connection unless it was released above. That also rolls an open transaction back.
+      // Destroy the connection unless it was released above. This also rolls back any open transaction.
       destroy();
     }
   }
@@ -319,7 +337,7 @@ export class Database {
     if (fsync === 'off') warn(`${this.title} has fsync=off, so a loss of power can destroy it; turn it on`);
   }
 
-  /** The version of the schema; 0 if it has no tables yet. */
+  /** Returns the schema's migration version, or 0 if its tables have not been created yet. */
   async #version(query: Query): Promise<number> {
     const tables = await query("select from pg_tables where schemaname = $1 and tablename = 'store'", [
       this.#options.schema,
@@ -336,7 +354,7 @@ export class Database {
     await query('select pg_advisory_xact_lock($1)', [hash(0, `actorum ${schema}`)]);
     const version = await this.#version(query);
     if (version === MIGRATIONS.length) return;
-    // Check first, because CREATE SCHEMA IF NOT EXISTS needs the right to create schemas even if this one exists.
+    // Avoid CREATE SCHEMA IF NOT EXISTS, which requires the CREATE privilege even when the schema already exists.
     const schemas = await query('select from pg_namespace where nspname = $1', [schema]);
     if (schemas.length === 0) await query('create schema $schema');
     for (const migration of MIGRATIONS.slice(version))
@@ -385,7 +403,7 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
   [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
 ];
 
-/** Takes a connection with a timeout, because the application's pool may have none of its own. */
+/** Checks out a connection, and fails after `ms`. A pool supplied by the application may have no timeout of its own. */
 function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
   const [connecting, timers] = [pool.connect(), new NamedTimers()];
   return new Promise((resolve, reject) => {
@@ -397,7 +415,7 @@ function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
   });
 }
 
-/** The code of an error of the driver, or its message if it has none. */
+/** Returns the code of a driver error, or its message if it has no code. */
 function getErrorCode(error: unknown): string {
   const { code, message } = error as Error & { code?: string };
   return code ?? message;

@@ -8,38 +8,43 @@ import { resolveNodes } from '../../actors/xstate-internals.ts';
 import { hash } from '../../util/hash.ts';
 
 /**
- * A summary of a worker's machines, which its session publishes. For each type it has a fingerprint of the version and
- * the states, which decide what the worker can read, and a hash for each pair of a state and an event that the state
- * takes.
+ * A compact description of the state machines that a worker runs, published so that workers can compare versions. There
+ * is one tuple per actor type. `fingerprint` hashes the machine's version and states, which determine the stored actors
+ * that the worker can load. `transitions` has one hash for each (state, event) pair that the machine handles.
  */
 export type Code = readonly (readonly [type: string, fingerprint: number, transitions: readonly number[]])[];
 
-/** The distinct `Code`s of the running workers, and of the workers that have left within ten minutes. */
+/**
+ * The machine versions in the cluster. `codes` lists the distinct versions that live workers run, and `departed` lists
+ * the versions of workers that left in the last ten minutes.
+ */
 export type Codes = {
   readonly codes: readonly Code[];
   readonly departed: readonly (readonly [code: Code, secondsAgo: number])[];
 };
 
-/** By type, the transitions that other workers have, and this one lacks. */
+/** Maps each actor type to the hashes of the transitions that other workers define but this worker does not. */
 type MissingTransitions = ReadonlyMap<string, ReadonlySet<number>>;
 
 /**
- * A held message waits this long after the last worker that takes it has left, because that worker may only be
- * restarting. Requests of clients need no such wait: a client can retry.
+ * A message between actors is delayed if only another worker's version of the machine can handle it. After the last
+ * such worker leaves, the message is kept for this long in case that worker is restarting, and is then dropped.
  */
 const RESTART_SECONDS = 60;
 
-/** Compares the machines of this worker with those of the others. They differ during a rolling deploy. */
+/**
+ * Compares this worker's state machine definitions with those of other workers. They differ during a rolling deploy.
+ */
 export class RollingDeploy implements Deploy {
   readonly code: Code;
   readonly #types: ActorTypes;
   #others: Codes = { codes: [], departed: [] };
   /**
-   * The transitions that this worker lacks, compared with the running workers, also those that may be restarting, and
-   * all known.
+   * The transitions that other workers define but this worker does not. `running` covers live workers, `recent` adds
+   * workers that left within `RESTART_SECONDS`, and `all` adds every departed worker that is still known.
    */
   #missing: { readonly [workers in 'running' | 'recent' | 'all']: MissingTransitions };
-  /** The types for which held messages have been logged already. */
+  /** The actor types for which a warning about delayed messages has already been logged. */
   readonly #reported = new Set<string>();
 
   constructor(types: ActorTypes) {
@@ -48,7 +53,10 @@ export class RollingDeploy implements Deploy {
     this.#missing = this.#compare();
   }
 
-  /** Takes the latest code of the other workers. @returns whether a held message may no longer need to wait */
+  /**
+   * Records which machine versions the other workers run. Returns true if messages that were delayed because of a
+   * version mismatch should be retried.
+   */
   follow(others: Codes): boolean {
     const before = this.#missing.recent;
     this.#others = others;
@@ -62,8 +70,8 @@ export class RollingDeploy implements Deploy {
   awaitsCode(name: string): boolean {
     const [type] = splitName(name);
     const [, own] = this.code.find(([one]) => one === type) ?? [];
-    // If this worker lacks the type, the worker that forwarded the request has it. That worker may be too new to be in
-    // `codes`.
+    // If this worker does not know the actor type, assume that the worker that forwarded the request does. That worker
+    // may have joined too recently to be listed in `codes`.
     return (
       own === undefined ||
       this.#others.codes.some((code) => code.some(([one, other]) => one === type && other !== own))
@@ -112,7 +120,10 @@ export class RollingDeploy implements Deploy {
     };
   }
 
-  /** @param seconds workers that have left within this time count, too */
+  /**
+   * Finds the transitions that other workers define but this worker does not.
+   * @param seconds also include workers that left within this many seconds; null for live workers only
+   */
   #findMissing(seconds: number | null): MissingTransitions {
     const { codes, departed } = this.#others;
     const left = departed.flatMap(([code, ago]) => (seconds !== null && ago < seconds ? code : []));
@@ -156,8 +167,8 @@ function listScopes(machine: AnyStateMachine, receiver: Receiver): readonly stri
 }
 
 /**
- * The keys of `on` that match an event: `a.b`, `a.*`, `a.b.*` and `*`. Only the first 16 segments of the event's type
- * are used.
+ * Lists the XState event descriptors that match an event type. For `a.b`, these are `a.b`, `*`, `a.*` and `a.b.*`.
+ * Wildcards are generated for the first 16 segments only.
  */
 function listDescriptors(event: string): readonly string[] {
   const parts = event.split('.', 16);

@@ -1,2 +1,2 @@
-/** A `Pool` of the `pg` driver. This type imports nothing, so that applications do not need the types of `pg`. */
+/** A `Pool` from the `pg` driver. The type is declared structurally, so that applications do not need `@types/pg`. */
 export type PostgresPool = { connect(): Promise<unknown>; readonly totalCount: number };

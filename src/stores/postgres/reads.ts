@@ -27,16 +27,18 @@ import type { Topology } from './worker.ts';
 
 type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'hasElsewhere'>;
 type Group = ActorSummary & { readonly summary: string; readonly count: number };
-/** The columns of the actor are null if it does not exist. */
+/**
+ * A row returned by the SQL function `read_actors`. If the actor does not exist, all columns but `position` are null.
+ */
 type Found = { readonly position: number } & Pick<ActorColumns, 'index' | 'since_ms' | 'view' | 'details'>;
 
-/** One statement reads at most this many actors by their names. */
+/** The maximum number of lookups that are batched into one SQL query. Further lookups start a new batch. */
 const MAX_READS = 100;
-/** SQL for the total size of the rows that come before the present row in a page. */
+/** Builds a SQL window expression for the total size in bytes of all rows before the current row. */
 const earlier = (bytes: string, order: string) =>
   `coalesce(sum(${bytes}) over (order by ${order} rows between unbounded preceding and 1 preceding), 0)`;
 
-/** @throws HttpError 503 for a fault of the database, and any other error as it is */
+/** Rethrows a database error as an `HttpError` with status 503. Rethrows any other error unchanged. */
 export function asUnavailable(error: unknown): never {
   throw error instanceof DatabaseFailure
     ? unavailable(`the database does not answer: ${error.message}`)
@@ -44,8 +46,8 @@ export function asUnavailable(error: unknown): never {
 }
 
 /**
- * Every worker reads from the database, and not from an owner. A step is answered only after its commit, so these reads
- * are linearizable, and need no lease.
+ * Creates the read operations of the actor API. They query the database directly instead of asking the worker that owns
+ * the actor. Writes are acknowledged only after they commit, so these reads are linearizable without a lease.
  */
 export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 'sandbox' | 'deploy'>): Reads {
   const query = <Row>(text: string, ...values: unknown[]) =>
@@ -179,8 +181,9 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
 }
 
 /**
- * Collects the calls of one turn of the event loop, and serves them with one call of `all`.
- * @param all returns the results in order. It may stop early; the remaining items then join the next batch
+ * Returns a function that batches all calls made in one event loop iteration into a single call to `all`.
+ * @param all returns one result per item, in order. If it returns fewer, the remaining items are retried in the next
+ * batch
  */
 function inBatches<T, R>(all: (items: readonly T[]) => Promise<readonly R[]>): (item: T) => Promise<R> {
   let batch: { readonly items: T[]; readonly results: Promise<readonly R[]> } | null = null;

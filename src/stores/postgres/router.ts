@@ -19,38 +19,46 @@ import type { Database } from './database.ts';
 import { partitionOf } from './rows.ts';
 import type { Topology, Worker, WorkerEvent } from './worker.ts';
 
-/** What workers send each other. */
+/** The messages that workers exchange over TCP. */
 type Message =
   | { readonly type: 'request'; readonly number: number; readonly op: ActorOperation }
   | { readonly type: 'answer'; readonly number: number; readonly outcome: Outcome; readonly index: number }
-  /** This copy of the request was not applied, because the worker does not own its actor. */
+  /** The reply to a forwarded request when the receiving worker does not own the actor. That attempt had no effect. */
   | { readonly type: 'moved'; readonly number: number }
-  /** A hint to the receiver: check its share of the partitions now, or fetch its messages from the outbox. */
+  /**
+   * A best-effort notification. `rebalance` asks the receiver to recheck its share of the partitions, and `outbox` asks
+   * it to fetch new messages from the outbox table.
+   */
   | { readonly type: 'rebalance' | 'outbox' };
 
-/** A request of a client of this worker. */
+/** A pending client request that this worker has received. */
 type Call = {
   readonly number: number;
   readonly name: string;
   op: ActorOperation;
   readonly endMs: number;
   readonly resolve: (answer: Answer) => void;
-  /** The process to which the request was last sent; null while it waits for an owner. */
+  /** The worker process that the request was last sent to, or null while the actor has no reachable owner. */
   at: string | null;
   sentMs: number;
-  /** How many copies of the request were sent and may have been applied. */
+  /**
+   * The number of delivery attempts that may have taken effect. Attempts known to have been rejected are not counted.
+   */
   copies: number;
 };
 
-/** Requests wait this long for an owner and its answer. That is longer than a takeover takes by default. */
+/**
+ * The request timeout, including time spent waiting for the actor to get an owner. It is longer than a failover takes
+ * with the default lease.
+ */
 const REQUEST_MS = 5000;
 const TICK_MS = 20;
-/** The transport may lose a message, so a request without an answer is sent again. */
+/** A forwarded request is resent after this long without a response, because the transport may drop messages. */
 const RESEND_MS = 1000;
 
 /**
- * Takes each request to the owner of its actor: the one in this process, or another worker. A forwarded request has an
- * idempotency key, so it can safely be sent again when the owner changes.
+ * Routes each request to the worker that owns the target actor, which may be this worker. Forwarded requests always
+ * carry an idempotency key, so they can safely be resent when ownership changes.
  */
 export class Router {
   topology: Pick<Topology, 'sessions' | 'owners'> = { sessions: [], owners: [] };
@@ -61,15 +69,15 @@ export class Router {
   readonly #database: Database;
   readonly #transport: TcpTransport;
   readonly #timers = new NamedTimers();
-  /** The open requests of this worker's clients, by number, oldest first. */
+  /** The pending client requests, keyed by request number, oldest first. */
   readonly #calls = new TransientMap<number, Call>();
-  /** The requests from other workers that the local owner has not answered yet, each with the name of its actor. */
+  /** Maps each pending request that another worker has forwarded here to the name of its target actor. */
   readonly #served = new TransientMap<{ readonly from: string; readonly number: number }, string>();
-  /** The process of each partition, and the processes with an open connection. */
+  /** The name of the worker process that owns each partition, indexed by partition number. */
   #routes: readonly (string | undefined)[] = [];
   #connected: ReadonlySet<string> = new Set();
   #latestNumber = 0;
-  /** No open call has a lower number. */
+  /** All requests numbered below this value have completed, so their idempotency records can be deleted. */
   #ackedBelow = 1;
   #isRefreshing = false;
 
@@ -105,7 +113,7 @@ export class Router {
     });
   }
 
-  /** Takes messages that have arrived together from another worker. */
+  /** Handles a batch of messages from another worker. */
   receive(lines: readonly Line[], from: string): void {
     for (const { text, strings = [] } of lines) {
       const message = JSON.parse(strings.length === 0 ? text : lengthen({ text, strings })) as Message;
@@ -117,13 +125,16 @@ export class Router {
     }
   }
 
-  /** Reads who owns the partitions now. @throws DatabaseFailure */
+  /**
+   * Reloads the current partition owners from the database.
+   * @throws DatabaseFailure
+   */
   async refresh(): Promise<Router['topology']> {
     this.#follow(await this.#database.call<Topology>('topology'));
     return this.topology;
   }
 
-  /** Answers all open requests with an error. */
+  /** Stops routing, and fails all pending requests. */
   close(): void {
     this.#timers.clearAll();
     for (const call of this.#calls.values()) this.#giveUp(call, 'this worker has stopped');
@@ -140,8 +151,8 @@ export class Router {
     const to = this.#routes[partitionOf(name)];
     call.at = to !== undefined && this.#connected.has(to) ? to : null;
     if (call.at === null) return;
-    // Give the request a key, so that it can be sent again. The line break keeps that key apart from the keys of
-    // clients.
+    // If the request has no idempotency key, generate one so that resending is safe. Client-supplied keys cannot
+    // contain a newline, so the generated key cannot collide with them.
     if (op.once === undefined) {
       const key = { clientId: `${this.#own}\n`, number, ackedBelow: this.#ackedBelow };
       call.op = { ...op, once: encodeIdempotencyKey(key) };
@@ -178,8 +189,9 @@ export class Router {
 
   #end(number: number, outcome: Outcome, index: number | null): void {
     const call = this.#calls.get(number);
-    // A temporary refusal has no idempotency record, so another copy of the request may still be applied. Report a
-    // timeout then.
+    // A "temporarily unavailable" error leaves no idempotency record, so if the request was sent more than once,
+    // another attempt may still succeed. In that case report a timeout, which tells the client that the outcome is
+    // unknown.
     const isInDoubt =
       outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable && call?.copies !== 1;
     call?.resolve({
@@ -241,7 +253,7 @@ export class Router {
     this.#timers.set('tick', TICK_MS, () => this.#tick());
     if (!this.#advance() || this.#isRefreshing) return;
     this.#isRefreshing = true;
-    // Ignore a failure here, because the worker logs the faults of the database.
+    // Ignore a failed refresh: the next tick retries it, and `Worker` already logs database outages.
     this.refresh()
       .catch(() => {})
       .finally(() => {
@@ -250,8 +262,8 @@ export class Router {
   }
 
   /**
-   * Ends the calls that are overdue, and sends the others to their present owners. @returns whether a call still lacks
-   * an owner
+   * Fails the requests that have timed out, and resends those that are unanswered or whose actor has moved. Returns
+   * true if any request is still waiting for its actor to get a reachable owner.
    */
   #advance(): boolean {
     const nowMs = monotonicMs();

@@ -17,11 +17,11 @@ import { groupKey, type StoredActor, timeField } from '../../protocol/stored-act
 import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
 
-/** Converts actors and their changes to and from the rows of the tables in schema.ts. */
+/** Converts between in-memory actor data and the rows of the tables defined in schema.ts. */
 
 export const PARTITIONS = 256;
 
-/** The database stores the partition of each actor, so this function must never change. */
+/** Maps an actor name to its partition. Partition numbers are persisted, so this mapping must never change. */
 export function partitionOf(name: string): number {
   return fmix32(hash(0, name)) & (PARTITIONS - 1);
 }
@@ -33,8 +33,8 @@ const ESCAPED = /\x01(?:[01]|d...)/g;
 // biome-ignore-end lint/suspicious/noControlCharactersInRegex: see above.
 
 /**
- * Escapes what PostgreSQL cannot store: U+0000 and lone surrogates. Each becomes U+0001 and its code, which keeps the
- * sort order.
+ * Escapes the characters that PostgreSQL text cannot store (U+0000 and lone surrogates), and the escape character
+ * U+0001. Each is replaced by U+0001 followed by its code in hex.
  */
 export function toText(text: string): string {
   return MAYBE_UNFIT.test(text)
@@ -48,20 +48,26 @@ export function fromText(text: string): string {
 }
 
 /**
- * The longest type name. An index entry in PostgreSQL has at most 2,704 bytes, and an escaped id takes up to 2,048 of
- * them.
+ * The maximum length of an actor type name. PostgreSQL limits an index entry to 2,704 bytes, and an escaped actor id
+ * can use up to 2,048 of them.
  */
 export const MAX_TYPE_BYTES = 512;
 const MAX_KEY_LENGTH = 200;
 
-/** The columns `key` and `series` for a client id. A long id has its hash in `key`, and its full text in `series`. */
+/**
+ * Encodes a client id as the `key` and `series` columns of the `requests` table. A short id is stored directly in
+ * `key`. A long id is stored in `series`, with its hash in `key`.
+ */
 export function encodeClientId(clientId: string): { readonly key: string; readonly series: string | null } {
   const text = toText(clientId);
   if (text.length <= MAX_KEY_LENGTH) return { key: text, series: null };
   return { key: `\x01#${createHash('sha256').update(text).digest('base64')}`, series: text };
 }
 
-/** An actor as the table `actor_rows` holds it. `born` is the index of its creation, and `key` is its `groupKey`. */
+/**
+ * An actor as stored in the `actor_rows` table. `born` is the commit index at which the actor was created. `key`
+ * identifies the group of actors with the same type, status, state value and version (see `groupKey`).
+ */
 export type PostgresActor = StoredActor & {
   readonly born: number;
   readonly summary: ActorSummary;
@@ -112,8 +118,8 @@ export function decodeStepColumns({ cause, view, emitted }: StoredStep): StoredS
 }
 
 /**
- * Encodes the column `outcome` of an idempotency record. A step's texts are JSON already, so they are joined without
- * escaping.
+ * Encodes a response for the `outcome` column of an idempotency record. In a `send_ok` response, `emitted` and `view`
+ * are already JSON strings, so they are concatenated with a length prefix instead of being JSON-encoded again.
  */
 function encodeOutcome(outcome: Outcome): string {
   if (outcome.type !== 'send_ok') return JSON.stringify(outcome);
@@ -126,17 +132,20 @@ export function decodeOutcome(column: string): Outcome {
   return { type: 'send_ok', view: text.slice(length), emitted: text.slice(0, length) };
 }
 
-/** The type of an actor's name, with the slash that follows it. */
+/** Returns the `type/` prefix of an actor name of the form `type/id`. */
 const prefixOf = (name: string) => name.slice(0, name.indexOf('/') + 1);
 
 type Count = ActorSummary & { readonly type: string; readonly summary: string; count: number };
 
-/** The fields of rows, in the order in which the function `write` reads them. Null becomes an empty field. */
+/**
+ * The fields of several rows, flattened into one array in the order that the SQL function `write` expects. Null is sent
+ * as an empty string.
+ */
 type List = (string | number | boolean | null)[];
 
 /** Collects the rows that one transaction writes. */
 export class Writes {
-  /** The latest state of each actor that has changed; null if it is deleted. */
+  /** Maps the name of each modified actor to its latest state, or to null if the actor was deleted. */
   readonly #actors = new Map<string, PostgresActor | null>();
   readonly #counts = new Map<string, Count>();
   readonly #steps: List = [];
@@ -145,7 +154,7 @@ export class Writes {
   readonly #sent: List = [];
   readonly #taken: List = [];
 
-  /** Adds a change. @returns the actor after it */
+  /** Adds one actor write to the transaction. Returns the actor's new state, or null if it no longer exists. */
   apply(change: ActorChange, index: number, before: PostgresActor | null): PostgresActor | null {
     const { name, row, sent, taken, request } = change;
     if (sent !== undefined)
@@ -165,7 +174,7 @@ export class Writes {
     return after;
   }
 
-  /** Adds a record of a backup. */
+  /** Adds the rows needed to restore one backup record. */
   load(record: Exclude<BackupRecord, { key: unknown }>): void {
     if ('actor' in record) {
       const { actor: name, index, since, steps } = record;
@@ -193,8 +202,9 @@ export class Writes {
   }
 
   /**
-   * The arguments of the function `write`.
-   * @param shard the shard of the table `summaries` for the counts. No concurrent transaction may use the same
+   * Serializes the collected rows as arguments for the SQL function `write`.
+   * @param shard the shard of the `summaries` table in which to update actor counts. Concurrent transactions must use
+   * different shards
    */
   lists(shard: number): (string | null)[] {
     const [rows, deleted, counts]: [List, List, List] = [[], [], []];
@@ -233,7 +243,8 @@ export class Writes {
         view: row.view,
         emitted: emitted ?? '[]',
       });
-      // To save writes, old steps are discarded in chunks of a quarter of the history's limit.
+      // Trim the actor's history in chunks of a quarter of its length limit, rather than on every step, to reduce
+      // writes.
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
       firstStep = first;
@@ -280,8 +291,8 @@ export class Writes {
   }
 
   /**
-   * Schedules the deletion of the steps before `firstStep`. With null, it schedules that of the step which records a
-   * deletion.
+   * Schedules garbage collection of the actor's history rows numbered below `firstStep`. If `firstStep` is null, the
+   * actor's tombstone row is collected instead.
    */
   #discard(name: string, index: number, firstStep: number | null): void {
     this.#garbage.push(

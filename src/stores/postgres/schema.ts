@@ -1,33 +1,41 @@
 /**
- * The schema of the PostgreSQL store, as a list of migrations. A released migration never changes. `$schema` stands for
- * the name of the schema. docs/postgres.md describes the tables.
+ * The schema of the PostgreSQL store, as a list of migrations. Never edit a migration once it is released. `$schema` is
+ * a placeholder for the schema name. docs/postgres.md describes the tables.
  *
- * A worker makes each change with one call of a function. So the change is one transaction, and a frozen worker holds
- * no lock. The server keeps the plans of functions, which also works behind PgBouncer. Texts are escaped by `toText` of
- * rows.ts.
+ * Workers perform each write with a single SQL function call. This makes the write one transaction, so a paused worker
+ * never holds a lock. PostgreSQL also caches query plans inside functions, even behind PgBouncer. Text values are
+ * escaped with `toText` from rows.ts.
  */
 
 /**
- * Settings for all functions. The server may plan a query while a table is empty, and would then keep a plan that scans
- * the whole table. These settings forbid that, but still allow the scan of a whole index. So a query reaches a large
- * table only by its key, or in a lateral subquery that `offset 0` or `limit` keeps the planner from merging.
+ * Planner and lock settings for the SQL functions. A plan that is cached while a table is empty could use a sequential
+ * scan forever, so these settings disable such plans. They do not prevent full index scans. Queries must therefore
+ * access large tables by key, or through a lateral subquery with `offset 0` or `limit`, which stops the planner from
+ * flattening it.
  *
- * Waits for locks have a timeout, because the server does not notice when a worker gives up a waiting statement.
+ * `lock_timeout` is set because PostgreSQL does not notice when a worker abandons a statement that is waiting for a
+ * lock.
  */
 const PLANNED = `set search_path = $schema, pg_temp set lock_timeout = '2s'
   set plan_cache_mode = force_generic_plan set enable_seqscan = off set enable_bitmapscan = off
   set enable_hashjoin = off set enable_mergejoin = off set jit = off`;
 const WRITES = `language plpgsql ${PLANNED}`;
-/** A server with `extra_float_digits = 0` rounds the doubles that it sends. So these functions return `::text::numeric`. */
+/**
+ * The settings for functions that return timer deadlines. With `extra_float_digits = 0`, PostgreSQL rounds doubles on
+ * output, so these functions override that setting and cast their doubles with `::text::numeric`.
+ */
 const READS_TIMES = `language plpgsql stable ${PLANNED} set extra_float_digits = 3`;
 const READS = `language plpgsql stable ${PLANNED}`;
 
-/** A function that returns large rows stops after this many bytes, so that it ends well within a lease. */
+/**
+ * The result size limit for SQL functions that return large rows. They stop early after this many bytes, so that a call
+ * takes much less time than a lease lasts.
+ */
 export const PART_BYTES = 4_000_000;
 
 /**
- * Whether a function that returned these texts may have stopped early, at `PART_BYTES`. A character has at most three
- * bytes.
+ * Reports whether a SQL result containing these strings may have been truncated at `PART_BYTES`. It assumes the worst
+ * case of three UTF-8 bytes per UTF-16 code unit.
  */
 export function mayBeCut(texts: readonly string[]): boolean {
   return 3 * texts.reduce((sum, { length }) => sum + length, 0) >= PART_BYTES;
@@ -292,19 +300,22 @@ create function release(own text, released smallint[], epochs bigint[]) returns 
 end $$;
 `;
 
-/** The arguments of `write`. `Writes` of rows.ts makes them. */
+/** The names of the row-list parameters of the SQL function `write`. `Writes.lists` in rows.ts builds their values. */
 const LISTS = ['new_rows', 'deleted', 'counts', 'new_steps', 'old_steps', 'new_requests', 'sent', 'taken'];
 const LIST_ARGUMENTS = LISTS.map((list) => `${list} text`).join(', ');
 
 /**
- * Separates the fields in an argument of `write`, which has all fields of all its rows in one text. `toText` never
- * writes it. Splitting such a text takes the server a fraction of the time of `json_populate_recordset`, and the worker
- * escapes nothing.
+ * The field separator in the arguments of the SQL function `write`. Each argument is one string that holds all fields
+ * of all rows. The output of `toText` never contains this sequence, so no further escaping is needed. PostgreSQL splits
+ * such a string much faster than it runs `json_populate_recordset`.
  */
 export const SEPARATOR = '\x01,';
 const split = (list: string) => `string_to_array(${list}, E'\\x01,')`;
 
-/** SQL that turns the flat array `fields` into rows. Each expression gets the next field in place of its `?`. */
+/**
+ * Builds a SELECT that turns the flat SQL array `fields` into rows. Each `?` in `expressions` is replaced with the
+ * row's next field.
+ */
 function selectRows(expressions: string): string {
   let width = 0;
   const columns = expressions.replaceAll('?', () => `fields[at + ${width++}]`);
@@ -613,5 +624,5 @@ create view waiting_events as
   from outbox, as_jsonb(message) sent;
 `;
 
-/** The migration at position `n` leads to the version `n + 1`. */
+/** The SQL of each migration. `MIGRATIONS[n]` upgrades the schema from version `n` to version `n + 1`. */
 export const MIGRATIONS: readonly string[] = [TABLES + SESSIONS + COMMITS + QUERIES + VIEWS];

@@ -3,10 +3,13 @@ import type { ConnectionOptions } from 'node:tls';
 import type { Client } from 'pg';
 import { oneOf, UsageError } from '../../util/usage.ts';
 
-/** The parameters of libpq 18 that concern security. The driver ignores most. A worker follows each, or refuses it. */
+/**
+ * Handles the security-related connection parameters of libpq 18. The `pg` driver silently ignores most of them, so
+ * this module either enforces each parameter or rejects it with an error.
+ */
 
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'];
-/** The supported parameters, each with its supported values; null for any value. */
+/** Maps each supported connection parameter to its allowed values. Null means that the value is not checked here. */
 const FOLLOWED = new Map<string, readonly string[] | null>([
   ['sslmode', null],
   ['sslrootcert', null],
@@ -25,7 +28,7 @@ const FOLLOWED = new Map<string, readonly string[] | null>([
   ['sslsni', ['1']],
   ['gssencmode', ['disable', 'prefer']],
 ]);
-/** The unsupported parameters, each with advice for the error message. */
+/** Maps each unsupported connection parameter to the advice shown in its error message. */
 const REFUSED = new Map([
   ['sslcrldir', 'put the lists into one file, and write sslcrl=FILE'],
   ['requiressl', 'remove it, and write sslmode=require for TLS'],
@@ -37,17 +40,18 @@ const REFUSED = new Map([
 const SECURITY_NAME = /^(ssl|tls|gss|oauth|scram_|require|channel)\w*$/i;
 const METHODS = ['password', 'md5', 'scram-sha-256', 'none', 'gss', 'sspi', 'oauth'];
 
-/** The parameters that an environment variable can set, each with the name of that variable. */
+/** Pairs of a connection parameter and the environment variable that can set it, such as `sslmode` and PGSSLMODE. */
 export const SECURITY_VARIABLES = [...FOLLOWED.keys(), ...REFUSED.keys()]
   .filter((name) => name !== 'ssl' && name !== 'sslpassword')
   .map((name) => [name, `PG${name.replaceAll('_', '').toUpperCase()}`] as const);
 
-/** The parameters that restrict how the server may authenticate the worker. */
+/** The connection parameters that restrict which authentication methods the client accepts from the server. */
 export type Demands = { readonly channel_binding?: string; readonly require_auth?: string };
 
 /**
- * @param formatParameter returns the name of a parameter for error messages
- * @throws UsageError for a parameter that a worker cannot follow
+ * Validates the security-related connection parameters.
+ * @param formatParameter returns a parameter's name as it should appear in error messages
+ * @throws UsageError if a parameter or its value is not supported
  */
 export function checkSecurity(
   parameters: Readonly<Record<string, string>>,
@@ -74,7 +78,10 @@ export function checkSecurity(
     );
 }
 
-/** The options of TLS that the driver does not read. @throws UsageError if `sslcrl` has no list */
+/**
+ * Builds Node TLS options from the connection parameters that the `pg` driver ignores.
+ * @throws UsageError if the `sslcrl` file is unreadable or contains no certificate revocation list
+ */
 export function buildTlsOptions(
   parameters: Readonly<Record<string, string>>,
   option: string,
@@ -85,7 +92,10 @@ export function buildTlsOptions(
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value));
 }
 
-/** Reads the revocation lists in a file as separate texts, because Node reads only the first list of each text. */
+/**
+ * Reads a PEM file and returns each certificate revocation list as a separate string, because Node only parses the
+ * first list in a string.
+ */
 function readRevocationLists(file: string, option: string): string[] {
   let problem = 'has no revocation list';
   try {
@@ -101,8 +111,9 @@ function readRevocationLists(file: string, option: string): string[] {
 }
 
 /**
- * Ends the connection of a new client if the server does not meet the demands. The driver answers each request for a
- * password, also with `enableChannelBinding`. So this looks at each message before the driver does.
+ * Enforces `channel_binding` and `require_auth` on a new client, and closes the connection if the server violates them.
+ * The driver would answer any password request, even with `enableChannelBinding` set, so this function intercepts each
+ * server message before the driver handles it.
  */
 export function enforce(
   { connection }: Client,
@@ -128,7 +139,7 @@ export function enforce(
         stage = 'scram';
         return checkMethod('scram-sha-256', message.mechanisms.includes('SCRAM-SHA-256-PLUS'));
       case 'authenticationSASLFinal':
-        // The driver checks this proof, and refuses one that comes too early.
+        // The driver itself verifies the server's SCRAM signature, and rejects one that arrives out of order.
         if (stage === 'scram') stage = 'done';
         return null;
       case 'readyForQuery':
@@ -140,7 +151,7 @@ export function enforce(
   };
   const emit = connection.emit.bind(connection);
   connection.emit = (event, ...values) => {
-    // After a fault, drop all further messages: some may have arrived in the same packet.
+    // After a violation, suppress every event but `end`. More server messages may have arrived in the same packet.
     if (fault !== null) return event === 'end' && emit(event);
     fault = check(event, values[0]);
     if (fault === null) return emit(event, ...values);

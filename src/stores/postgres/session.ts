@@ -5,20 +5,21 @@ import { type Database, DatabaseFailure } from './database.ts';
 export type SessionHost = {
   readonly database: Database;
   readonly leaseMs: number;
-  /** Called at most once, when the session cannot go on. */
+  /** Called at most once, when the session is lost, for example because its lease has expired. */
   onLost(reason: string): void;
-  /** Called after each statement, with its failure or null. */
+  /** Called after each SQL statement, with the error if it failed, or null if it succeeded. */
   onStatement(failure: DatabaseFailure | null): void;
 };
 
-/** Thrown to abort the work of a closed session. `run` catches it. */
+/** A sentinel that is thrown to abort pending work once the session is closed. `Session.run` catches it. */
 const CLOSED = Symbol('closed');
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 200;
 
 /**
- * One session of a worker, as the worker sees it. All its statements are idempotent, so it repeats them until the database
- * answers. A connection that breaks during a commit therefore costs no request and no partition.
+ * The worker's side of a session: a lease in the database under which the worker owns partitions. All SQL statements of
+ * a session are idempotent and are retried on failure. A connection that breaks during a commit therefore does not fail
+ * requests or make the worker lose its partitions.
  */
 export class Session {
   readonly id: string;
@@ -42,8 +43,8 @@ export class Session {
   }
 
   /**
-   * Whether the lease is still valid. The database starts counting it later than this worker, so it never expires there
-   * first.
+   * Whether the lease is still valid. The worker starts timing the lease before the database does, so the lease always
+   * expires on the worker first.
    */
   get isLive(): boolean {
     return !this.isClosed && monotonicMs() < this.#leaseEndMs;
@@ -58,7 +59,7 @@ export class Session {
     }
   }
 
-  /** Sends a statement once. Only for use within `run`. @returns undefined if it has failed */
+  /** Runs a SQL statement once, without retrying. Returns undefined if it fails. Must be called inside `run`. */
   async attempt<T>(
     statement: () => Promise<T>,
     onFailure?: (failure: DatabaseFailure) => void,
@@ -77,8 +78,8 @@ export class Session {
   }
 
   /**
-   * Repeats a statement until it succeeds. If it fails for as long as a lease, the session is lost. Only for use within
-   * `run`.
+   * Retries a SQL statement with exponential backoff until it succeeds. The session is lost if the statement keeps
+   * failing for a full lease duration. Must be called inside `run`.
    */
   async retry<T>(statement: () => Promise<T>, onFailure?: (failure: DatabaseFailure) => void): Promise<T> {
     const endMs = monotonicMs() + this.#host.leaseMs;
@@ -91,7 +92,10 @@ export class Session {
     }
   }
 
-  /** Calls a function of the schema that also renews the lease. If it returns null or false, the session is lost. */
+  /**
+   * Calls a SQL function that renews the lease as a side effect, and extends the local lease to match. A result of null
+   * or false means that the database has ended the session, so the session is lost.
+   */
   async callAndRenew<T>(
     call: () => Promise<T | null | false>,
     onFailure?: (failure: DatabaseFailure) => void,
@@ -107,8 +111,9 @@ export class Session {
   }
 
   /**
-   * Commits the changes after the confirmed index, up to `latest`.
-   * @param doubt its field is true while the changes may have been committed. It stays valid after the session is lost
+   * Commits the writes with indexes in the range (`confirmedIndex`, `latest`].
+   * @param doubt an output parameter: `isInDoubt` is set to true if the commit may have taken effect. The caller can
+   * still read it after the session is lost
    */
   async commit(
     latest: number,
@@ -134,7 +139,9 @@ export class Session {
     this.hasCommitted = true;
   }
 
-  /** Gives up the session, because the database has refused one of its statements. Only for use within `run`. */
+  /**
+   * Marks the session as lost after the database has rejected it, and aborts the caller. Must be called inside `run`.
+   */
   refused(): never {
     return this.#lose('the database has ended its session');
   }
@@ -158,7 +165,7 @@ export class Session {
   }
 }
 
-/** The partitions and the epochs of claims, as two lists. */
+/** Splits `[partition, epoch]` pairs into two parallel arrays, for use as SQL parameters. */
 export function splitClaims(claims: readonly Claim[]): readonly [number[], number[]] {
   return [claims.map(([partition]) => partition), claims.map(([, epoch]) => epoch)];
 }

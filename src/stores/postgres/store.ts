@@ -22,11 +22,11 @@ import {
 import { mayBeCut } from './schema.ts';
 import type { Session } from './session.ts';
 
-/** What a store needs of its worker. */
+/** The callbacks that a `PostgresStore` needs from the worker that created it. */
 export type StoreHost = {
-  /** Called when these changes are committed. The commit has taken `ms` milliseconds. */
+  /** Called after a batch of actor writes has been committed. `ms` is the duration of the commit. */
   onCommit(changes: readonly ActorChange[], ms: number): void;
-  /** Called when messages for these partitions of other workers are committed. */
+  /** Called after a commit that added outbox messages for partitions that this worker does not own. */
   onSent(partitions: ReadonlySet<number>): void;
   isFull(name: string): boolean;
 };
@@ -39,14 +39,17 @@ type Partition = {
 };
 type Entry = {
   readonly partition: Partition;
-  /** The actor including its uncommitted changes; null if it does not exist, and undefined until it is loaded. */
+  /**
+   * The actor's latest state, including uncommitted writes. Null if the actor does not exist; undefined if not loaded
+   * yet.
+   */
   stored: PostgresActor | null | undefined;
   /**
-   * The hashes of this actor's plain idempotency keys that have a record; null if they are not known. A request whose
-   * key has another hash is new, so no query is needed to check it.
+   * Hashes of the plain (unnumbered) idempotency keys already used for this actor, or null if unknown. A key whose hash
+   * is not listed must be new, which saves a database lookup.
    */
   keys: number[] | null;
-  /** The size that the cache has recorded for this entry. */
+  /** The size of this entry in bytes, as last reported to the LRU cache. */
   bytes: number;
 };
 type Load = {
@@ -57,13 +60,13 @@ type Load = {
 };
 
 /**
- * What a session knows about the request numbers of a client. It shows without a query that most requests are new. Only
- * this session writes records for its actors. So a number is new if it is above `highest`, which was read from the
- * database, and not among those that this session has `committed` since.
+ * A cached summary of the request numbers that one client has used, so that most new requests need no idempotency
+ * lookup. `highest` is the highest number found in the database, and `committed` lists the numbers that this session
+ * has written since. No other session writes to this session's actors, so any other number above `highest` is new.
  */
 type KnownNumbers = { highest: number; ackedBelow: number; committed: number[] };
 
-/** Changes that one transaction commits. Their indexes follow each other. */
+/** A group of actor writes with consecutive indexes that are committed in one transaction. */
 type Batch = {
   readonly writes: Writes;
   readonly partitions: Set<Partition>;
@@ -71,54 +74,66 @@ type Batch = {
   readonly callbacks: ((index: number) => void)[];
   readonly firstIndex: number;
   bytes: number;
-  /** The commit of this batch may have reached the database. */
+  /** True if the database may have committed this batch, even though no confirmation has arrived. */
   isInDoubt: boolean;
 };
 
 const BATCH = { changes: 2000, bytes: 4 * 1024 * 1024 } as const;
 const MAX_LOADS = 500;
 const MAX_CLIENTS = 10_000;
-/** A client with this many unacknowledged numbers in `committed` is forgotten, and read from the database again. */
+/**
+ * The maximum number of unacknowledged request numbers cached per client. Beyond this, the client is evicted from the
+ * cache and reloaded from the database on its next request.
+ */
 const MAX_COMMITTED = 1000;
-/** The most key hashes that are kept for an actor. Beyond that, each request with a key needs a query. */
+/**
+ * The maximum number of idempotency key hashes cached per actor. Beyond this, the hashes are discarded, and each
+ * request with an idempotency key needs a database lookup.
+ */
 const MAX_KEYS = 256;
 const MAX_FETCHED = 1000;
 const RETRY_MS = 200;
-/** The size of the cache of idle actors. */
+/** The capacity of the LRU cache that holds idle actors. */
 const CACHE_BYTES = 32 * 1024 * 1024;
 const ENTRY_BYTES = 500;
 const MARGIN_BYTES = 64;
 
 /**
- * The actors of one session on PostgreSQL. One transaction commits the changes of all its partitions (group commit),
- * while the next batch collects. Commits, timer polls and message fetches run one at a time, so each sees the results
- * of the earlier ones.
+ * Stores the actors of one worker session in PostgreSQL. It uses group commit: one transaction commits a batch of
+ * writes for all partitions while the next batch accumulates. Commits, timer polls and outbox fetches are serialized,
+ * so each sees the results of the previous ones.
  */
 export class PostgresStore implements ActorStore {
   readonly #session: Session;
   readonly #host: StoreHost;
   readonly #partitions = new Map<number, Partition>();
-  /** The actors that the owner works on. */
+  /** The actors currently in use, by name. Idle actors move to `#cache`, from which they can be evicted. */
   readonly #open = new TransientMap<string, Entry>();
   readonly #cache = new LRUCache<string, Entry>({ maxSize: CACHE_BYTES });
   readonly #clients = new LRUCache<string, KnownNumbers>({ max: MAX_CLIENTS });
   #loads: Load[] = [];
-  /** The uncommitted batches, oldest first. New changes join the last one, unless its commit has begun. */
+  /**
+   * The uncommitted batches, oldest first. New writes are added to the last batch, unless it is full or being
+   * committed.
+   */
   readonly #batches: Batch[] = [];
   #latestIndex: number;
   #tail: Promise<void> = Promise.resolve();
   #timers = new DueTimers<readonly [dueMs: number, name: string]>();
   #onScan: Parameters<ActorStore['scan']>[0] = () => {};
-  /** The messages of the latest fetch, which the database has not marked yet. */
+  /** The outbox messages returned by the latest fetch. The next fetch marks them as fetched in the database. */
   #unmarked: readonly { readonly id: string; readonly epoch: number }[] = [];
   #isFetchDue = false;
-  /** The clients whose highest request number has not been read yet. */
+  /** The clients whose highest request number has yet to be loaded from the database, by client id. */
   readonly #unreadClients = new Map<string, KnownNumbers>();
-  /** For each client, the `ackedBelow` that the database does not have yet. The worker's next sweep writes them. */
+  /**
+   * Maps a client id to the request number below which that client has acknowledged all responses. The worker's next
+   * garbage collection writes these values to the database and clears the map.
+   */
   readonly ackedBelow = new Map<string, number>();
   /**
-   * The number of sessions whose code the worker knows. If more have joined, no messages are fetched until the next
-   * renewal.
+   * The cluster's count of joined sessions, as of the last lease renewal. If the database has a higher count, a worker
+   * with unknown machine versions has joined, and outbox fetches return nothing until the next renewal.
    */
   knownJoins = 0;
 
@@ -134,7 +149,8 @@ export class PostgresStore implements ActorStore {
       const entry = this.#open.get(name) as Entry;
       const { view = '', details = '' } = entry.stored?.row ?? {};
       const bytes = ENTRY_BYTES + view.length + details.length + 8 * (entry.keys?.length ?? 0);
-      // lru-cache updates a size only for a new object. The margin avoids a copy of the entry after each small growth.
+      // lru-cache only updates an entry's size when the value is a new object, so store a copy. Adding `MARGIN_BYTES`
+      // avoids another copy each time the actor grows slightly.
       if (bytes > entry.bytes || this.#cache.peek(name) !== entry)
         this.#cache.set(name, { ...entry, bytes: bytes + MARGIN_BYTES }, { size: bytes + MARGIN_BYTES });
       this.#open.delete(name);
@@ -150,21 +166,21 @@ export class PostgresStore implements ActorStore {
     return this.#batches.length > 0;
   }
 
-  /** The actors with changes that may or may not be committed. */
+  /** The names of the actors whose writes are in a commit with an unknown outcome. */
   get inDoubt(): ReadonlySet<string> {
     const [batch] = this.#batches;
     return new Set(batch?.isInDoubt ? batch.changes.map(({ name }) => name) : []);
   }
 
   /**
-   * Makes later changes get indexes above this one. Before `adopt`, call it with the highest index of the earlier
-   * owners.
+   * Ensures that future writes get commit indexes greater than `index`. Call this before `adopt`, with the highest
+   * index used by the partitions' previous owners.
    */
   skipTo(index: number): void {
     this.#latestIndex = Math.max(this.#latestIndex, index);
   }
 
-  /** Begins to serve partitions. */
+  /** Starts serving newly acquired partitions. */
   adopt(claims: readonly Claim[]): void {
     const { id } = this.#session;
     for (const [number, epoch] of claims)
@@ -182,8 +198,8 @@ export class PostgresStore implements ActorStore {
   }
 
   /**
-   * Forgets the drained partitions. Their entries stay in the cache, but `load` ignores them, because their epoch is
-   * over.
+   * Removes the drained partitions from this store. Their actors stay in the cache, but `load` ignores cache entries
+   * from an earlier partition epoch.
    */
   drop(): void {
     for (const { number, isDraining } of this.#partitions.values())
@@ -256,13 +272,15 @@ export class PostgresStore implements ActorStore {
       limit,
     ];
     this.#session.run(async () => {
-      // One attempt is enough, because the owner asks again soon.
+      // Do not retry on failure, because the caller polls this method periodically.
       const rows = await this.#session.attempt(() => this.#session.database.read<ActorColumns>(text, values));
       if (rows !== undefined) done(rows.map(({ name, index }) => ({ name: fromText(name), index })));
     });
   }
 
-  /** Fetches the new messages for this store's partitions, and passes them to the owner. */
+  /**
+   * Fetches new outbox messages addressed to this store's partitions, and passes them to the callback given to `scan`.
+   */
   fetchMessages(): void {
     if (this.#isFetchDue) return;
     this.#isFetchDue = true;
@@ -277,7 +295,7 @@ export class PostgresStore implements ActorStore {
         this.knownJoins,
         MAX_FETCHED,
       ]);
-      // Keep only the messages of partitions that are still held under the same epoch as before the query.
+      // Discard the messages of any partition that began draining, or was released or reacquired, while the query ran.
       const kept = rows.flatMap(({ id, partition, message }) => {
         const home = this.#partitions.get(partition);
         return home !== undefined && !home.isDraining && held.includes(home)
@@ -295,8 +313,8 @@ export class PostgresStore implements ActorStore {
   }
 
   /**
-   * Finds the actors that need recovery. This can take long, so it uses the connections for reads, and delays no commit
-   * or renewal.
+   * Finds the actors in the given partitions that are flagged as needing recovery. The query can be slow, so it runs on
+   * the read connection pool, where it cannot delay commits or lease renewals.
    */
   async #findUnfinished(partitions: readonly number[]): Promise<void> {
     const text =
@@ -382,7 +400,8 @@ export class PostgresStore implements ActorStore {
     const { changes, callbacks, firstIndex } = batch;
     batch.bytes = Number.POSITIVE_INFINITY;
     const claims = [...batch.partitions].map(({ number, epoch }) => [number, epoch] as const);
-    // Count in the shard of one of this session's partitions. No other session can use that shard meanwhile.
+    // Actor counts in the `summaries` table are sharded to avoid lock contention. Use the number of a partition that
+    // this session owns as the shard, so that no other session writes to the same rows.
     const [shard = 0] = this.#partitions.keys();
     const beganMs = monotonicMs();
     await this.#session.commit(firstIndex + changes.length - 1, claims, batch.writes.lists(shard), batch);
@@ -408,7 +427,10 @@ export class PostgresStore implements ActorStore {
     this.#host.onCommit(changes, ms);
   }
 
-  /** Serves the loads that wait, in order. A load stays in the queue until it is answered, so no later one overtakes it. */
+  /**
+   * Processes the queued actor loads in FIFO order. Each load stays in the queue until it completes, so that later
+   * loads cannot overtake it.
+   */
   async #loadAll(): Promise<void> {
     while (this.#loads.length > 0) {
       const loads = this.#loads.slice(0, MAX_LOADS);
@@ -462,7 +484,10 @@ export class PostgresStore implements ActorStore {
     return results;
   }
 
-  /** Adds the view to an outcome whose record was too small for it, if the actor's history still has that step. */
+  /**
+   * Restores the view (the actor's state as clients see it) in a stored response. A large view is omitted from the
+   * idempotency record, so it is read from the actor's history, if that step still exists.
+   */
   async #restoreView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
     if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
     const text = 'select view from $schema.steps where name = $1 and index = $2';
@@ -474,9 +499,9 @@ export class PostgresStore implements ActorStore {
 }
 
 /**
- * Whether the entry's `keys` are complete for this client id: `load_actors` would have seen its record, and no other
- * actor writes one. That fails for a long id, of which the column has only a hash, and for an id with two line breaks,
- * which can belong to two actors.
+ * Reports whether an actor's cached key hashes (`Entry.keys`) are authoritative for an idempotency key. This requires
+ * `clientId` to have the form `ACTOR\nKEY`. It excludes long ids, which are stored hashed so that `load_actors` cannot
+ * find them, and ids with several newlines, which could belong to more than one actor.
  */
 function isOwnKey(name: string, clientId: string): boolean {
   const hasOneBreak = clientId.indexOf('\n') === clientId.lastIndexOf('\n');

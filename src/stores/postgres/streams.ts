@@ -11,35 +11,40 @@ import { mayBeCut } from './schema.ts';
 type Stream = {
   readonly name: string;
   readonly sink: ChangeSink;
-  /** The client has all steps up to this index. */
+  /** The stream's cursor: all steps of the actor up to this commit index have been sent to the client. */
   index: number;
-  /** The sink's buffer is full. The stream waits for `drain`. */
+  /** True while the sink's write buffer is full. Sending resumes on the sink's `drain` event. */
   isBehind: boolean;
-  /** The client has read nothing since the last keep-alive. */
+  /** True if the write buffer has stayed full since the last keep-alive. The next keep-alive then closes the stream. */
   isStuck: boolean;
 };
 type Step = { place: number; index: number; before: number; view: string; emitted: string };
 type Check = { position: number; is_complete: boolean; is_current: boolean };
 
-/** Steps of other workers reach a stream within this time, unless polls take long. */
+/** The minimum interval at which the database is polled for actor steps that other workers have committed. */
 const POLL_MS = 50;
-/** The pause after a poll is at least this many times as long as the poll. */
+/**
+ * The backoff factor for slow polls: the next poll waits this many times the duration of the last one, up to a second.
+ */
 const REST = 3;
-/** One statement serves at most this many streams. */
+/** The batch size for reading and checking streams. Larger sets of streams are split across several SQL queries. */
 const CHUNK = 500;
 
 /**
- * The step streams of one worker. They read the table `steps`, so they miss no step when an actor changes its owner.
- * They poll, because LISTEN does not work through PgBouncer in transaction mode. A step that this worker has committed
- * or forwarded is read at once.
+ * Streams actor steps (committed state transitions) to the clients of one worker. Streams read from the `steps` table,
+ * so they miss nothing when an actor moves to another worker. They poll, because LISTEN does not work through PgBouncer
+ * in transaction mode. A step that this worker committed or forwarded triggers an immediate read.
  */
 export class StepStreams {
   readonly #database: Database;
   readonly #timers: Timers;
   readonly #byName = new Map<string, Set<Stream>>();
-  /** The actors that may have new steps. */
+  /** The names of the watched actors that may have new steps to read. */
   readonly #due = new Set<string>();
-  /** The sum of all sessions' latest indexes at the last poll. It changes with each commit of any worker. */
+  /**
+   * The sum of every session's latest commit index, as of the last poll. Any commit by any worker changes the sum, so
+   * an unchanged sum means that there is nothing new to read.
+   */
   #mark = '';
   #isReading = false;
   #isClosed = false;
@@ -62,14 +67,14 @@ export class StepStreams {
     return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false, isStuck: false }) };
   }
 
-  /** Reads the new steps of this actor soon, if it has streams. */
+  /** Schedules a read of the named actor's new steps, if any client is watching that actor. */
   wake(name: string): void {
     if (!this.#byName.has(name)) return;
     this.#due.add(name);
     this.#timers.set('stream steps', 0, () => this.#readDue());
   }
 
-  /** Ends all streams, and opens no more. */
+  /** Closes all streams and rejects new ones. */
   close(): void {
     this.#isClosed = true;
     for (const timer of ['stream steps', 'stream poll', 'stream keep-alive']) this.#timers.clear(timer);
@@ -98,7 +103,7 @@ export class StepStreams {
 
   #end(stream: Stream): void {
     this.#remove(stream);
-    // A graceful end would wait for ever for a client that does not read.
+    // Destroy a backed-up connection, because a graceful close would hang if the client has stopped reading.
     if (stream.isBehind) stream.sink.destroy();
     else stream.sink.end();
   }
@@ -141,14 +146,14 @@ export class StepStreams {
       }
     } catch (error) {
       orNothing(error);
-      // Reset the mark, so that the next poll reads the steps of all streams.
+      // Forget the last poll's result, so that the next poll re-reads every stream.
       this.#mark = '';
     }
     this.#isReading = false;
   }
 
   async #read(streams: readonly Stream[]): Promise<void> {
-    // Streams of one actor are usually at the same index, and share its rows.
+    // Group the streams by actor and cursor, so that each group needs to be read only once.
     const alike = new Map<string, Stream[]>();
     for (const stream of streams) {
       const key = `${stream.index} ${stream.name}`;
@@ -158,15 +163,16 @@ export class StepStreams {
     if (groups.length === 0) return;
     const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
     const steps = await this.#database.rows<Step>('next_steps', values, this.#database.read);
-    // The statement may have stopped early. Queue the streams that it has not reached ahead of the others.
+    // The result may have been truncated at its size limit. Requeue the actors that the query did not reach, so that
+    // they are read first next time.
     if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
       for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
     for (const step of steps) {
       const text = answerText(step.index, fromText(step.view), 'emitted', fromText(step.emitted));
       for (const stream of groups[step.place - 1] ?? []) {
         if (!this.#isReady(stream)) continue;
-        // Some steps were deleted before this stream has read them. End it; the client resumes, and gets the status
-        // 410.
+        // If steps were deleted before this stream could send them, close the stream. The client gets HTTP 410 when it
+        // reconnects.
         if (step.before > stream.index) this.#end(stream);
         else Object.assign(stream, { index: step.index, isBehind: !stream.sink.change(step.index, text) });
         this.#due.add(stream.name);
@@ -174,7 +180,10 @@ export class StepStreams {
     }
   }
 
-  /** A keep-alive shows the clients that their connections work. If the database does not answer, the streams end. */
+  /**
+   * Schedules periodic keep-alive messages on all streams. A stream is closed instead if the database is unavailable,
+   * if steps that it needs were deleted, or if its client has stopped reading.
+   */
   #keepAliveAfter(delayMs: number): void {
     const keepAlive = async () => {
       const all = this.#all();
@@ -186,8 +195,8 @@ export class StepStreams {
           if (stream.isStuck || !check?.is_complete) this.#end(stream);
           else if (stream.isBehind) stream.isStuck = true;
           else if (this.#isReady(stream)) {
-            // Advance the stream's index, so that the client can still resume from it when its actor has not changed
-            // for long.
+            // Advance the cursor of an up-to-date stream. Otherwise the cursor of a long-idle actor would become too
+            // old for the client to resume from.
             if (check.is_current && stream.index === index) stream.index = Math.max(index, check.position);
             stream.isBehind = !stream.sink.progress(stream.index);
           }
@@ -205,7 +214,9 @@ export class StepStreams {
   }
 }
 
-/** Turns a failure of the database into an empty result. The worker logs such failures. */
+/**
+ * Converts a database error into an empty result, and rethrows other errors. `Worker` already logs database outages.
+ */
 function orNothing(error: unknown): never[] {
   if (error instanceof DatabaseFailure) return [];
   throw error;

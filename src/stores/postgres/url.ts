@@ -6,26 +6,30 @@ import { buildTlsOptions, checkSecurity, type Demands, SECURITY_VARIABLES } from
 
 type Config = ClientConfig & Demands;
 
-/** These modes may connect without TLS. */
+/** The `sslmode` values that permit an unencrypted connection. */
 const PLAIN_MODES = ['disable', 'allow', 'prefer'];
 const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
-/** The parameters whose value may contain an @. In any other one, an @ shows that a password has an unescaped ?. */
+/**
+ * Matches the URL parameters whose value may legitimately contain `@`. An `@` in any other parameter suggests that the
+ * password contains an unescaped `?`.
+ */
 const MAY_HAVE_AT = /^(user|password|passfile|dbname|host|options|(fallback_)?application_name|ssl\w+)$/;
 const URL_HINT =
   'write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE, with percent-encoded parts';
 
 /**
- * Reads a URL as libpq does. The driver itself ignores most variables for TLS, reads `sslmode` in its own way, and may
- * connect to another database than the URL names (findings/pg-url-names-another-database.sh).
- * @param option the name of the option for error messages. They never show the URL, which may contain a password
- * @returns the ways to connect, the preferred one first
- * @throws UsageError
+ * Parses a PostgreSQL connection URL by libpq's rules. The `pg` driver's own parsing ignores most TLS environment
+ * variables, interprets `sslmode` differently, and can connect to the wrong database (see
+ * findings/pg-url-names-another-database.sh).
+ * @param option the option name to use in error messages. Errors never include the URL, which may contain a password
+ * @returns the preferred connection config, and a fallback config if `sslmode` allows one
+ * @throws UsageError if the URL is malformed or has unsupported parameters
  */
 export function parseUrl(store: string, option: string): readonly [Config, Config?] {
   const [, base = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(store) ?? [];
   const parameters = new URLSearchParams(query);
   parameters.set('uselibpqcompat', 'true');
-  // `ssl=true` asks for TLS, as in JDBC. No environment variable can turn that off.
+  // As in JDBC, `ssl=true` requires TLS. Environment variables cannot override it.
   const needsTls = ['true', '1'].includes(parameters.get('ssl') ?? '');
   const variables = new Map(SECURITY_VARIABLES.filter(([name]) => !parameters.has(name)));
   for (const [name, variable] of variables) {
@@ -40,7 +44,7 @@ export function parseUrl(store: string, option: string): readonly [Config, Confi
   let config: Config;
   try {
     const database = parameters.get('dbname') ?? decodeURIComponent(path);
-    // The parser would decode other parameters wrongly in a URL with a bare space or percent sign.
+    // Escape bare spaces, `#` and `%` first. A bare space or `%` makes the parser decode other parameters incorrectly.
     const url = `${base.replace(/[ #]|%(?![\da-f]{2})/gi, encodeURIComponent)}?${parameters}`;
     config = hosts.includes(',') ? { host: hosts } : toClientConfig(parse(url));
     config = {
@@ -71,30 +75,30 @@ export function parseUrl(store: string, option: string): readonly [Config, Confi
 }
 
 /**
- * Whether a part of the password would be parsed as the host, the database or another parameter. Error messages show
- * those.
+ * Reports whether part of the password would be misparsed as the host, the database or another parameter. Such a URL
+ * must be rejected, because the password could then leak into error messages.
  */
 function misplacesPassword(base: string, path: string, parameters: URLSearchParams): boolean {
   return (
-    // The password has a bare /, # or ?.
+    // The password contains an unescaped `/`, `#` or `?`.
     /^[^/]*\/\/[^/#]*:[^/#]*[/#].*@/s.test(base) ||
     [...parameters.keys()].some((name) => name.includes('@')) ||
     (/^[^/]*\/\/([^@]*:[^@]*|[^/]*:[^/]*)$/s.test(base) &&
       [...parameters].some(([name, value]) => value.includes('@') && !MAY_HAVE_AT.test(name))) ||
-    // The parameter `password` follows a wrong separator, so it is part of another value.
+    // `password=` comes after the wrong separator, so it has become part of another value.
     [path, ...parameters.values()].some((text) => /[;&? ]password=/i.test(text))
   );
 }
 
-/** The parameter that rules out a plain connection; null if there is none. */
+/** Returns the URL parameter, other than `sslmode`, that makes TLS mandatory, or null if there is none. */
 function findTlsDemand({ channel_binding: binding, sslnegotiation }: Record<string, string>): string | null {
   if (binding === 'require') return 'channel_binding=require';
   return sslnegotiation === 'direct' ? 'sslnegotiation=direct' : null;
 }
 
 /**
- * Adds the security options that the driver does not read. Without `sslmode`, any TLS option turns TLS on, as
- * `sslrootcert` does.
+ * Adds the security options that the `pg` driver does not parse itself. If `sslmode` is not set, any TLS option enables
+ * TLS.
  */
 function addSecurity(config: Config, given: Record<string, string>, option: string): Config {
   const { sslmode, sslrootcert, sslcrl, channel_binding: binding } = given;
@@ -111,23 +115,29 @@ function addSecurity(config: Config, given: Record<string, string>, option: stri
   return {
     ...config,
     ...(addsTls && { ssl: { ...(config.ssl as object), ...tls } }),
-    // Always set this, or the driver would read the environment variable even where the URL overrides it.
+    // Always set `sslnegotiation`. Otherwise the driver reads PGSSLNEGOTIATION, even when the URL overrides it.
     sslnegotiation: given.sslnegotiation === 'direct' ? 'direct' : 'postgres',
     enableChannelBinding: binding === 'prefer' || binding === 'require',
   };
 }
 
-/** The name of the system's user. The driver reads only the environment variable USER, which containers do not set. */
+/**
+ * Returns the name of the operating system user. The driver only checks the USER environment variable, which is often
+ * unset in containers.
+ */
 function systemUser(): string | undefined {
   try {
     return userInfo().username;
   } catch {
-    // The user id has no name.
+    // The process's uid has no entry in the user database.
     return undefined;
   }
 }
 
-/** Checks `sslmode`. It replaces `sslrootcert=system`, which the driver would take for a file, with the CAs of Node. */
+/**
+ * Validates and returns `sslmode`. Also removes `sslrootcert=system` from `parameters`, so that Node's default CAs are
+ * used; the driver would treat `system` as a file name.
+ */
 function readSslMode(parameters: URLSearchParams, option: string, title: string): string | undefined {
   const mode = parameters.getAll('sslmode').at(-1);
   if (mode !== undefined && !SSL_MODES.includes(mode))

@@ -20,29 +20,38 @@ import { encodeClientId, PARTITIONS } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
 import { PostgresStore } from './store.ts';
 
-/** The sessions of all workers, oldest first, and the session of each partition. */
+/**
+ * The cluster state as recorded in the database: the sessions of all workers, oldest first, and the session that owns
+ * each partition.
+ */
 export type Topology = Codes & {
   readonly version: number;
   readonly cluster: string;
-  /** The ranges of indexes that the database has skipped after a change of its server. It has no commit in these ranges. */
+  /**
+   * Ranges of commit indexes that were skipped after a database restart, failover or restore. The database has no
+   * commits in these ranges.
+   */
   readonly skipped: readonly (readonly [first: number, end: number])[];
-  /** How many sessions have begun. */
+  /** The total number of worker sessions that have ever joined the cluster. */
   readonly joins: number;
   readonly sessions: readonly {
     readonly session: string;
-    /** The name of the process, and where other workers reach it. */
+    /** The unique name of the worker's process. Other workers connect to it at `address`. */
     readonly process: string;
     readonly address: string;
     /** The `--id` of the worker. */
     readonly worker: string;
-    /** The actors of this worker whose mailboxes are full. */
+    /** The names of this worker's actors that have a full mailbox. */
     readonly full: readonly string[];
   }[];
   readonly owners: readonly (string | null)[];
 };
 
 export type WorkerOptions = Pick<OwnerHost, 'types' | 'sandbox' | 'maxPromises' | 'monitor' | 'notify'> & {
-  /** Whether the process has got its HTTP port. Until then the worker takes no partitions from others. */
+  /**
+   * Resolves to true once the HTTP port is bound, or to false if binding fails. The worker joins the cluster only after
+   * a successful bind.
+   */
   readonly isListening: Promise<boolean>;
   readonly id: string;
   readonly process: string;
@@ -52,25 +61,31 @@ export type WorkerOptions = Pick<OwnerHost, 'types' | 'sandbox' | 'maxPromises' 
   readonly log: Logger;
 };
 
-/** What the other parts of a worker learn from it. */
+/** The events that a worker emits to other components in its process, such as the request router. */
 export type WorkerEvent =
   | { readonly type: 'topology'; readonly topology: Topology }
-  /** This worker has joined or has released partitions, so the other workers should check their shares. */
+  /** This worker needs partitions or has released some, so the other workers should rebalance. */
   | { readonly type: 'rebalance' }
   | { readonly type: 'adopted' }
   /**
-   * The session is over, and its open requests get no answer. Only those for the actors in `inDoubt` may have been
-   * applied.
+   * The worker's session has ended, and its pending requests will never complete. Requests to the actors in `inDoubt`
+   * may have been committed; all others were not.
    */
   | { readonly type: 'abandoned'; readonly inDoubt: ReadonlySet<string> }
   | { readonly type: 'committed'; readonly changes: readonly ActorChange[] }
-  /** Messages for these partitions of other workers are committed. */
+  /** This worker has committed outbox messages addressed to `partitions`, which it does not own. */
   | { readonly type: 'sent'; readonly partitions: ReadonlySet<number> };
 
-/** The first index of a session, and the signs that the database may have lost commits. */
+/**
+ * The result of the SQL function `join_cluster`: the new session's starting commit index, and flags that indicate
+ * possible data loss in the database.
+ */
 type Joined = { index: number; hasLost: boolean; isCopy: boolean; hasNewTimeline: boolean };
 
-/** All that belongs to one session. */
+/**
+ * The objects that live as long as one session: the session itself, its actor store, and the `Owner` that runs its
+ * actors.
+ */
 type Ownership = { readonly session: Session; readonly store: PostgresStore; readonly owner: Owner };
 
 const RENEWALS_PER_LEASE = 6;
@@ -79,22 +94,27 @@ const WORTH_A_BATCH = 16;
 const WORTH_TWO_BATCHES = 40;
 const DRAIN_POLL_MS = 2;
 const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
-/** An outage is logged when statements have failed for this long. */
+/** A database outage is logged as a warning only after SQL statements have been failing for this long. */
 const OUTAGE_MS = 500;
 
 const stepper = createStepper(ownershipMachine);
 
-/** Runs the ownership chart of one process against the database, and the actors of the partitions that it gets. */
+/**
+ * A worker process of the PostgreSQL store. It acquires and releases partitions in the database as directed by
+ * `ownershipMachine`, and runs the actors in the partitions that it owns.
+ */
 export class Worker {
   readonly events = new Subject<WorkerEvent>();
-  /** Emits once if the worker cannot go on. The text tells the operator what to do. */
+  /** Emits an error message once if the worker fails permanently. The message tells the operator what to do. */
   readonly failures = new ReplaySubject<string>(1);
   failure: string | null = null;
-  /** Why the database cannot be used at the moment; null if it can. */
+  /** The reason why the database is currently unavailable, or null if it is available. */
   outageReason: string | null = null;
-  /** For the metrics: lost sessions, and how often the database has lost confirmed commits. */
+  /**
+   * Counters for metrics: how often this worker lost its session, and how often the database lost confirmed commits.
+   */
   readonly counts = { lostSessions: 0, rollbacks: 0 };
-  /** How long each commit has taken, in milliseconds. */
+  /** Emits the duration of each commit, in milliseconds. */
   readonly commitTimes = new Subject<number>();
   readonly deploy: RollingDeploy;
   readonly #options: WorkerOptions;
@@ -103,8 +123,8 @@ export class Worker {
   readonly #stopped = new ReplaySubject<void>(1);
   #ownership: Ownership | null = null;
   /**
-   * The latest commit that the database has confirmed to this worker. `session` is null unless the previous session
-   * made it.
+   * The index of this worker's latest confirmed commit. It is sent when rejoining, to detect data loss in the database.
+   * `session` is the id of the previous session if that session made the commit, and null otherwise.
    */
   #known: { readonly session: string | null; readonly index: number } = { session: null, index: 0 };
   #announcedMs = Number.NEGATIVE_INFINITY;
@@ -112,7 +132,7 @@ export class Worker {
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
   #skipped: Topology['skipped'] = [];
-  /** The end of the skipped range of the latest reported loss. It keeps the worker from reporting a loss twice. */
+  /** Lost commits below this index have already been reported. This prevents reporting the same data loss twice. */
   #reportedIndex = 0;
 
   constructor(options: WorkerOptions) {
@@ -122,7 +142,7 @@ export class Worker {
     this.#chart.start(undefined);
   }
 
-  /** Null without a session. */
+  /** The `Owner` that runs this worker's actors, or null while the worker has no session. */
   get owner(): Owner | null {
     return this.#ownership?.owner ?? null;
   }
@@ -139,14 +159,14 @@ export class Worker {
     return this.#chart.snapshot.context.isStopping;
   }
 
-  /** Whether requests for this actor go to `owner`. */
+  /** Reports whether this worker currently owns the named actor and accepts requests for it. */
   holds(name: string): boolean {
     return this.#ownership?.store.share.holds(name) === true;
   }
 
   /**
-   * Checks an index that a client has seen. If it lies in a skipped range, the database has lost commits, and this
-   * reports it.
+   * Checks a commit index that a client claims to have seen. If the index is in a range that the database has skipped,
+   * that commit was lost, and the data loss is logged.
    */
   witness(index: number | null | undefined): void {
     if (index == null || index < this.#reportedIndex) return;
@@ -154,7 +174,7 @@ export class Worker {
     if (end !== undefined) this.#reportLoss(end, `the index ${index}, which a client claims to have seen`);
   }
 
-  /** Checks at once whether this worker should take or release partitions. */
+  /** Checks immediately whether this worker should acquire or release partitions. */
   rebalance(): void {
     this.#tell({ type: 'tick' });
   }
@@ -163,7 +183,7 @@ export class Worker {
     this.#ownership?.store.fetchMessages();
   }
 
-  /** Commits the open steps, gives up all partitions, and stops all invocations. */
+  /** Shuts the worker down: commits pending actor steps, releases all partitions, and stops all running invocations. */
   stop(): Promise<void> {
     this.#tell({ type: 'stop' });
     return new Promise((resolve) => this.#stopped.subscribe(resolve));
@@ -288,7 +308,7 @@ export class Worker {
     this.#isAwake = true;
     afterThisTurn(() => {
       this.#isAwake = false;
-      // Check the lease here, because a process that was frozen may get here before the timer of its lease fires.
+      // Check the lease explicitly: after a process pause, this callback may run before the lease expiry timer fires.
       if (!this.hasLease) return;
       const { owner, store } = this.#ownership as Ownership;
       const most = stepsToRun(owner.queued, store.isCommitting);
@@ -319,13 +339,13 @@ export class Worker {
     store.knownJoins = topology.joins;
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
     this.events.next({ type: 'topology', topology });
-    // Ask the others to release partitions; they renew at once. Limit the rate, or two workers without partitions would
-    // trigger each other for ever.
+    // This worker has no partitions, so ask the other workers to rebalance. The request is rate-limited, because it
+    // makes them renew immediately, and two workers without partitions would trigger each other forever.
     if (this.partitions === 0 && monotonicMs() >= this.#announcedMs + this.#tickMs) {
       this.#announcedMs = monotonicMs();
       this.events.next({ type: 'rebalance' });
     }
-    // Fetch messages at each renewal, because the hint from a sending worker may have been lost.
+    // Poll the outbox on every lease renewal, in case a notification from the sending worker was lost.
     store.fetchMessages();
     this.#wake();
     this.#tell({
@@ -384,7 +404,7 @@ export class Worker {
     this.events.next({ type: 'abandoned', inDoubt: store.inDoubt });
   }
 
-  /** Deletes old steps and idempotency records, a limited number at a time. */
+  /** Schedules periodic garbage collection of old history rows and idempotency records, in batches of limited size. */
   #sweepAfter(ownership: Ownership, delayMs: number): void {
     const { session, store } = ownership;
     const sweep = async () => {
@@ -424,12 +444,12 @@ export class Worker {
   }
 }
 
-/** How many of the waiting steps the owner runs now; null if it should wait for the end of the commit under way. */
+/** Returns the maximum number of queued actor steps to run now, or null to wait for the in-flight commit to finish. */
 function stepsToRun(queued: number, isCommitting: boolean): number | null {
-  // Each batch has a fixed cost, and its commit would have to wait for the running one anyway. So let a small batch
-  // grow.
+  // While a commit is in flight, wait for more steps unless enough are queued. Each batch has a fixed cost, and a new
+  // batch could not be committed yet anyway.
   if (isCommitting) return queued === 0 || queued >= WORTH_A_BATCH ? Number.POSITIVE_INFINITY : null;
-  // Clients that get their answers together send their next requests together, so worker and database would wait for
-  // each other. Run only half of the steps: the database commits them while the worker runs the other half.
+  // Run only half of a long queue, so that the database commits that half while the worker runs the rest. Otherwise
+  // clients fall into lockstep, and the worker and the database take turns being idle.
   return queued > WORTH_TWO_BATCHES ? Math.ceil(queued / 2) : Number.POSITIVE_INFINITY;
 }

@@ -5,50 +5,56 @@ export type Change = {
   readonly key: string;
   readonly index: number;
   readonly value: Json | undefined;
-  /** The value as JSON text. If set, `value` is ignored. */
+  /** The value, already JSON-encoded. If set, it is used instead of `value`. */
   readonly text?: string;
 };
 
-/** A change with its value as JSON text; null for a deletion. */
+/** A write or deletion as stored in `ChangeHistory`. `value` is the JSON-encoded value, or null for a deletion. */
 export type RecordedChange = { readonly index: number; readonly key: string; readonly value: string | null };
 
-/** The estimated memory overhead of one change, added to the lengths of its key and value. */
+/** The estimated memory used by one history entry, excluding its key and value. */
 const ENTRY_BYTES = 100;
 /** The history is split into about this many blocks, and evicts one whole block at a time. */
 const BLOCKS = 1024;
 
 type Block = {
-  /** The index of its last change. */
+  /** The log index of the last entry in this block. */
   readonly last: number;
   readonly bytes: number;
-  /** A block of small changes is packed into one JSON string, which needs a fifth of the memory and less GC work. */
+  /**
+   * The block's entries. Small entries are packed into a single JSON string, which uses a fifth of the memory and
+   * reduces garbage collection work.
+   */
   readonly changes: readonly RecordedChange[] | string;
 };
 
-/** A bounded buffer of the recent changes of all keys, in log order. Reconnecting clients catch up from it. */
+/**
+ * A size-limited buffer of recent writes and deletions, in log order. Clients that watch keys use it to catch up after
+ * reconnecting. When the buffer is full, the oldest entries are evicted.
+ */
 export class ChangeHistory {
   readonly #limitBytes: number;
   #blocks: Block[] = [];
-  /** The changes that are not in a block yet, and their size. */
+  /** The newest entries, which have not been sealed into a block yet. */
   #open: RecordedChange[] = [];
   #openBytes = 0;
   #bytes = 0;
   #floor: number;
   #latest: number;
 
-  /** @param index the index of the log at which the history begins */
+  /** @param index the log index after which the history starts */
   constructor(index: number, limitBytes: number) {
     this.#limitBytes = limitBytes;
     this.#floor = index;
     this.#latest = index;
   }
 
-  /** The history has every change after this index. */
+  /** The history contains every write with a log index greater than this. Earlier writes are not available. */
   get floor(): number {
     return this.#floor;
   }
 
-  /** The index of the latest change. */
+  /** The log index of the most recent write in the history. */
   get latest(): number {
     return this.#latest;
   }
@@ -73,7 +79,7 @@ export class ChangeHistory {
     this.#latest = index;
   }
 
-  /** The changes after `index`, oldest first. */
+  /** Yields the writes and deletions with a log index greater than `index`, oldest first. */
   *after(index: number): Generator<RecordedChange, void> {
     const blocks = this.#blocks.slice(this.#blocks.findLastIndex(({ last }) => last <= index) + 1);
     for (const { changes } of [...blocks, { changes: this.#open }])

@@ -6,12 +6,16 @@ type Body = Parameters<Ports['wire']['send']>[2];
 
 /** A leader sends its wall-clock time to each follower at this interval. */
 const STAMP_MS = 500;
-/** Network delay makes the leader's clock look slow, so the estimate is the maximum of this many samples. */
+/**
+ * The number of recent samples from which the skew is estimated. The estimate is their maximum, because network delay
+ * only ever makes the leader's clock appear slower.
+ */
 const SAMPLES = 4;
 const WARNING_MS = 1000;
 
 /**
- * Estimates the skew between a follower's wall clock and its leader's. At a failover, actor timers shift by this skew.
+ * Estimates the offset between a follower's wall clock and the leader's. If the follower becomes the leader, actor
+ * timers fire early or late by this amount.
  */
 export class ClockSkew {
   /** How far the leader's clock is ahead of this node's, in milliseconds. */
@@ -43,7 +47,8 @@ export class ClockSkew {
     if (from !== this.#leader) this.#samples = [];
     this.#leader = from;
     const sample = { ms: wallMs - this.#clock.wallMs(), heardMs: this.#clock.nowMs() };
-    // After a pause, delayed messages arrive in a burst. Keep only the last sample of a burst.
+    // After a process or network stall, delayed messages arrive in a burst. Keep only the last sample of the burst,
+    // which was delayed the least.
     if (sample.heardMs < (this.#samples.at(-1)?.heardMs ?? -STAMP_MS) + STAMP_MS / 2) this.#samples.pop();
     this.#samples = [...this.#samples, sample].slice(-SAMPLES);
     if (this.#samples.length < SAMPLES) return;

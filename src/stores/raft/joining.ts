@@ -5,14 +5,16 @@ import { UsageError } from '../../util/usage.ts';
 import { changeMembers, fetchMembers, listMembers, type Transport } from './admin/changes.ts';
 import type { Invitation } from './served-node.ts';
 
-/** Joins a running cluster: the new node asks any member for the peer addresses, and then asks to be added. */
+/**
+ * Joins a new node to a running cluster. The node fetches the peer addresses from any member, then asks to be added.
+ */
 
 type Access = Pick<JsonRequest, 'token' | 'ca'>;
 
 /**
- * Fetches the cluster's name and the addresses of its members.
- * @param formatOption gives the name of an option as the user writes it, for errors
- * @throws UsageError when no node of a cluster answers at this address
+ * Fetches the cluster name and the peer addresses from the member at `url`.
+ * @param formatOption returns the user-facing name of an option, for error messages
+ * @throws UsageError if no cluster member responds at `url`, or the token is rejected
  */
 export async function fetchInvitation(
   url: string,
@@ -36,7 +38,7 @@ export async function fetchInvitation(
   throw new UsageError(`${join}: ${text}`, 'name the HTTP address of a running member');
 }
 
-/** No leader has answered through the `--join` address within `ANSWER_MS`. */
+/** Thrown when requests sent to the `--join` address have not reached a leader for `ANSWER_MS`. */
 export class NoAnswer extends Error {}
 
 export type JoinOptions = {
@@ -44,19 +46,24 @@ export type JoinOptions = {
   /** True if the node already has log entries, which means that the cluster has added it before. */
   readonly wasAdded: boolean;
   readonly tell: (text: string) => void;
-  /** Aborted when the node stops. */
+  /** Cancels the join. The node aborts this signal when it shuts down. */
   readonly signal: AbortSignal;
 };
 
-/** How long a joining node waits for a leader's answer. It must outlast a restart or an election. */
+/**
+ * How long a joining node waits for a response from a leader before giving up. This must be longer than a node restart
+ * or an election takes.
+ */
 const ANSWER_MS = 30_000;
-/** The time limit for catching up is long, because a learner may have to copy a large state. */
+/**
+ * The timeout for a joining node to catch up with the leader. It is generous because the snapshot may be very large.
+ */
 const CATCH_UP_MS = 24 * 60 * 60 * 1000;
 
 /**
- * Makes a node a learner, waits until it has caught up, and makes it a voter.
- * @throws NoAnswer if no leader has answered through `url` for 30 seconds
- * @throws Error if an operator has removed the node
+ * Adds a node to the cluster as a learner, waits for it to catch up, and promotes it to a voter.
+ * @throws NoAnswer if requests to `url` do not reach a leader for 30 seconds
+ * @throws Error if an operator has removed the node from the cluster
  */
 export async function joinCluster(
   url: string,

@@ -22,9 +22,9 @@ import type { Invitation, ServedNode } from './served-node.ts';
 
 export type NetworkNodeOptions = {
   readonly id: string;
-  /** The first members of the cluster. */
+  /** The ids of the cluster's initial voters. */
   readonly voters: readonly string[];
-  /** The node belongs to no cluster until a leader adds it. */
+  /** If true, the node starts outside any cluster and waits for a leader to add it. */
   readonly joins: boolean;
   readonly storage: OpenedDisk;
   readonly transport: PeerTransport;
@@ -35,22 +35,27 @@ export type NetworkNodeOptions = {
   readonly settings: Partial<RaftSettings>;
 };
 
-/** The deadline of a request. It is long enough to outlast an election, so that clients do not notice one. */
+/**
+ * The request timeout. It is longer than an election takes, so a leader change does not normally fail client requests.
+ */
 const REQUEST_MS = 5000;
-/** While a large message is in transfer, failure-detector timers are postponed up to this many times, by 10 ms each. */
+/**
+ * The maximum number of times that a failure detection timer is postponed, by 10 ms each time, while a large message is
+ * in transit. After that, the timer fires anyway.
+ */
 const MAX_TRANSFER_DELAYS = 1000;
 
 /** The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. */
 export class NetworkNode extends ClusterNode implements ServedNode {
   readonly syncs: Observable<number>;
   readonly measurements: Observable<Measurement>;
-  /** Emits when entries of the log were applied. */
+  /** Emits each time log entries are applied to the state machine. */
   readonly applied: Observable<unknown>;
   readonly #options: NetworkNodeOptions;
   readonly #streams: Streams;
   readonly #wire: PeerWire;
   readonly #timers: NamedTimers;
-  /** Calls that wait until an index is applied. */
+  /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
   constructor(options: NetworkNodeOptions) {
@@ -139,7 +144,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#options.transport.peers().filter(({ id, isConnected }) => isConnected || this.needs(id));
   }
 
-  /** Whether to keep a connection to `node`. A node that is not a member yet keeps all connections. */
+  /**
+   * Reports whether to stay connected to `node`. Members only stay connected to other members; a node that has not
+   * joined yet keeps all of its connections.
+   */
   needs(node: string): boolean {
     const { membership } = this.replica.raft.snapshot.context;
     return isMember(membership, node) || !isMember(membership, this.id);
@@ -154,7 +162,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     };
   }
 
-  /** Resolves when a leader has confirmed that this node can serve requests. */
+  /** Resolves once a test read through the leader succeeds, or once this node has failed. */
   async ready(): Promise<void> {
     while (
       (await this.request({ type: 'read', key: null }, 0)).outcome.type === 'error' &&
@@ -163,7 +171,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       await pause(100);
   }
 
-  /** Finishes the messages and requests that have already arrived, and stops. */
+  /** Finishes processing the messages and requests that have already arrived, then stops the node. */
   async close(): Promise<void> {
     // Skip draining if the node has failed, and stop waiting if the disk fails during the last sync.
     if (this.failure === null) {

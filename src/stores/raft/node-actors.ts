@@ -15,15 +15,18 @@ import type { ActorGroup, ActorTables } from '../../replica/raft/actor-tables.ts
 import type { Change, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';
 
-/** Reads the committed actors from a node's local state. It never runs user code. */
+/** Provides read access to the committed actor state on the local node. It never runs user code. */
 export class NodeActors {
   readonly types: ActorTypes;
-  /** Like `ServedNode.changes`, for actor steps. `key` is `type/id`, and `text` is the JSON answer to the step. */
+  /**
+   * Emits each committed actor step (state transition), with the actor's name `type/id` as `key` and the step's JSON
+   * response as `text`. Emits null when a snapshot replaces the local state, which means that steps were skipped.
+   */
   readonly changes: Observable<Change | null>;
   readonly #tables: ActorTables;
   readonly #durable: RaftActors;
 
-  /** @param snapshots emits when a snapshot of the leader has replaced the state */
+  /** @param snapshots emits whenever the local state is replaced, for example by a snapshot from the leader */
   constructor(types: ActorTypes, tables: ActorTables, durable: RaftActors, snapshots: Observable<null>) {
     this.types = types;
     this.#tables = tables;
@@ -35,17 +38,22 @@ export class NodeActors {
     this.changes = merge(steps, snapshots);
   }
 
-  /** The pending invocations and outbox messages; null unless this node runs the actors. */
+  /**
+   * Statistics on pending invocations and outbox messages. Null unless this node is the leader that runs the actors.
+   */
   get backlog(): RaftActors['backlog'] {
     return this.#durable.backlog;
   }
 
-  /** Reads an actor locally. Returns null if it needs a migration, which only the leader may run. */
+  /**
+   * Reads an actor from local state. Returns null if the actor must first be migrated to the current version of its
+   * machine, which only the leader may do.
+   */
   readActor(type: string, id: string): Outcome | null {
     return this.#durable.readActor({ type: 'look', actor: type, id });
   }
 
-  /** The history of an actor after an index; null if the actor does not exist. */
+  /** Returns the actor's recorded steps after log index `after`, or null if the actor does not exist. */
   history(type: string, id: string, after: number): ReturnType<ActorTables['history']> | null {
     const name = nameOf(type, id);
     return this.#tables.get(name) === null ? null : this.#tables.history(name, after);
@@ -62,8 +70,9 @@ export class NodeActors {
   }
 
   /**
-   * Lists the actors of a type in UTF-8 order of their ids, or oldest first with `beforeMs`. Rows are read lazily.
-   * @param after the `position` of the last actor of the previous page
+   * Lists the actors of one type, sorted by id in UTF-8 order. If `filter.beforeMs` is set, they are sorted by when
+   * they entered their current state instead, oldest first. Rows are read lazily.
+   * @param after the `position` of the last actor on the previous page
    */
   *list(
     type: string,
@@ -85,14 +94,17 @@ export class NodeActors {
     }
   }
 
-  /** Counts actors by state value, status and version. The cost depends on the number of groups, not of actors. */
+  /**
+   * Counts actors, grouped by state value, status and version. The cost grows with the number of groups, not actors.
+   */
   counts(type: string, filter: Omit<ActorFilter, 'beforeMs'> = {}): readonly ActorCount[] {
     return this.#groups(type, filter).map((group) => this.#describeGroup(group, group.count));
   }
 
   /**
-   * Like `counts`, but only for actors whose state value dates from `beforeMs` or earlier. It scans all of those.
-   * @param rest yields to the event loop between two pages
+   * Counts the actors that have been in their current state since `filter.beforeMs` or earlier, grouped by state value,
+   * status and version. Unlike `counts`, this scans every matching actor.
+   * @param rest called between pages to yield to the event loop
    */
   async countOlder(
     type: string,
@@ -126,7 +138,7 @@ export class NodeActors {
 /** The page size of the scan in `countOlder`. */
 const COUNT_PAGE_SIZE = 2000;
 
-/** Formats a change for clients: the actor after the step, and the events that it emitted. */
+/** Formats a committed actor step for clients, as the actor's new state plus the events that the step emitted. */
 function formatChange({ name, row, emitted = '[]' }: ActorChange, index: number): Change {
   const text = answerText(index, row?.view ?? DELETED_VIEW, 'emitted', emitted);
   return { key: name, index, value: null, text };

@@ -28,7 +28,10 @@ import { NodeActors } from './node-actors.ts';
 import { RaftActors } from './raft-actors.ts';
 import type { NodeStatus, StoredItem } from './served-node.ts';
 
-/** What a node needs beyond the ports of its replica. */
+/**
+ * The dependencies that the host injects into a `ClusterNode`: the replica's clocks, timers and network, plus what is
+ * needed to run actors.
+ */
 export type ClusterPorts = Omit<Ports, 'disk'> &
   Pick<OwnerHost, 'maxPromises' | 'monitor'> & {
     /** Calls `run` after all input that has already arrived has been passed to the node. */
@@ -39,14 +42,19 @@ export type ClusterPorts = Omit<Ports, 'disk'> &
 export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
 
 const MINUTE_MS = 60 * 1000;
-/** The interval between checks for expired idempotency records, and the pause between two batches of their removal. */
+/** How often the leader checks for expired idempotency records. */
 const EXPIRY_MS = 10_000;
 const SWEEP_MS = 10;
-/** At shutdown, a leader waits this long for its open commits, and then `HANDOVER_MS` for its successor. */
+/**
+ * At shutdown, the maximum time that a leader waits for pending actor writes to commit before it transfers leadership.
+ */
 const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
 const POLL_MS = 5;
-/** While a commit is in flight, the leader delays fewer requests than this by up to `LINGER_MS`, to batch them. */
+/**
+ * While a commit is in flight, the leader waits for this many requests to accumulate before it submits them as a batch.
+ * It waits at most `LINGER_MS`.
+ */
 const MIN_BATCH_REQUESTS = 24;
 const LINGER_MS = 4;
 /** The leader aborts a restore that has made no progress for this long. */
@@ -57,23 +65,24 @@ const DURING_RESTORE: ReadonlySet<string> = new Set([
   'change_members',
   'transfer_leadership',
 ]);
-/** The client name for requests that this process submits itself. */
+/** The client id of the requests that this process submits to its own replica. */
 export const CLIENT = 'application';
 
 /**
- * A node with keys and durable actors. It uses only its ports, so `actorum serve`, `sim --actors` and `test --actors` run
- * this same code. `network-node.ts` connects it to real clocks and sockets.
+ * A Raft node that hosts the key-value store and durable actors. All I/O goes through injected interfaces (ports), so
+ * `actorum serve`, `sim --actors` and `test --actors` share this class. `network-node.ts` supplies real clocks and
+ * sockets.
  */
 export class ClusterNode implements NodeCore {
   readonly id: string;
   readonly replica: RaftReplica;
   readonly actors: NodeActors;
   readonly changes: Observable<Change | null>;
-  /** The answers to the requests of `submit`. */
+  /** Emits the responses to the requests passed to `submit`. */
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly leaderChanges: Observable<LeaderChange>;
   readonly notices: Observable<Notice>;
-  /** Why the node refuses all requests, such as a failed disk; null if it serves them. `failures` emits it once. */
+  /** The reason why the node rejects all requests, such as a disk failure. Null while the node is healthy. */
   failure: string | null = null;
   readonly failures: Observable<string>;
   readonly #ports: ClusterPorts;
@@ -84,7 +93,7 @@ export class ClusterNode implements NodeCore {
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
   readonly #open = new TransientMap<number, (answer: Answer) => void>();
-  /** Requests and messages that have arrived since the last turn. */
+  /** The client requests that are queued for the next batch. */
   #requests: ClientRequest[] = [];
   #messages: NodeMessage[] = [];
   #isTurnDue = false;
@@ -92,7 +101,10 @@ export class ClusterNode implements NodeCore {
   #isStopped = false;
   #lastId = 0;
   #restore: RestoreStatus;
-  /** The current minute of the replicated clock that expires idempotency records, and when this node first saw it. */
+  /**
+   * The current value of the replicated minute counter that drives idempotency record expiry, and the local monotonic
+   * time at which this node first saw that value.
+   */
   #minute = { number: -1, sinceMs: 0 };
 
   /** @param voters the initial members of the cluster */
@@ -144,7 +156,8 @@ export class ClusterNode implements NodeCore {
       if (restore !== before) this.#watchRestore();
       if (this.#linger === 'on') this.#endTurnSoon();
     });
-    // Restart the idle timeout of a restore, because its client cannot make progress during an election.
+    // Reset the restore's idle timeout on a leader change, because the restoring client cannot make progress during an
+    // election.
     listen(streams.leaderChanges, () => {
       if (replica.state.isRestoring) this.#watchRestore();
     });
@@ -165,7 +178,7 @@ export class ClusterNode implements NodeCore {
     return this.#open.size;
   }
 
-  /** How far the clock of the leader is ahead of this node's, in milliseconds. */
+  /** How far the leader's wall clock is ahead of this node's, in milliseconds. */
   get clockSkewMs(): number {
     return this.status().role === 'leader' ? 0 : this.#skew.ms;
   }
@@ -193,7 +206,7 @@ export class ClusterNode implements NodeCore {
     this.#endTurnSoon();
   }
 
-  /** Does nothing, because `#endTurnSoon` schedules this node's turns. */
+  /** A no-op: this node schedules its own flushes in `#endTurnSoon`. */
   endTurn(): void {}
 
   *list(prefix: string, after: string | null, limit: number): Iterable<StoredItem> {
@@ -249,7 +262,7 @@ export class ClusterNode implements NodeCore {
     };
   }
 
-  /** Logs an uncaught error of user code. `actor` is null if the error cannot be traced to an actor. */
+  /** Logs an uncaught error thrown by user code. `actor` is null if the error cannot be attributed to an actor. */
   reportStray(actor: string | null, text: string): void {
     this.#notify({
       kind: 'failed actor',
@@ -258,7 +271,10 @@ export class ClusterNode implements NodeCore {
     });
   }
 
-  /** Prepares a planned stop. If this node leads, it makes the most up-to-date follower the leader. Calls back once. */
+  /**
+   * Prepares for a graceful shutdown. If this node is the leader, it transfers leadership to the most up-to-date voter.
+   * Calls `done` once, when the transfer has finished or timed out.
+   */
   handOver(done: () => void): void {
     if (this.failure !== null) return done();
     const { timers, nowMs } = this.#ports;
@@ -280,7 +296,9 @@ export class ClusterNode implements NodeCore {
     transfer();
   }
 
-  /** Ends all invocations and streams. The node processes no more input. */
+  /**
+   * Stops the node: cancels the actors' running invocations, completes the change streams, and ignores further input.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#durable.close();
@@ -290,7 +308,7 @@ export class ClusterNode implements NodeCore {
     this.#durable.commits.complete();
   }
 
-  /** Schedules a turn, so that messages and requests that arrive together share one disk sync. */
+  /** Schedules processing of the queued messages and requests as one batch, so that they share one disk sync. */
   #endTurnSoon(): void {
     if (this.#isTurnDue) return;
     this.#isTurnDue = true;
@@ -299,7 +317,8 @@ export class ClusterNode implements NodeCore {
       if (this.#messages.length > 0) this.#member.deliver(this.#messages.splice(0));
       const isLingering = this.#lingers();
       if (!isLingering && this.#requests.length > 0) this.replica.submit(this.#requests.splice(0));
-      // Clear the flag only now: the work below covers all earlier wake-ups, so only later ones need another turn.
+      // Clear the flag here rather than at the start of the callback. Work that was scheduled up to this point is
+      // handled below, so it does not need another callback.
       this.#isTurnDue = false;
       if (this.#messages.length > 0 || (!isLingering && this.#requests.length > 0)) this.#endTurnSoon();
       this.#durable.work();
@@ -308,8 +327,8 @@ export class ClusterNode implements NodeCore {
   }
 
   /**
-   * Whether to delay the queued requests for a larger batch. Each batch costs a disk sync on every node, so a small one
-   * waits while a commit is in flight.
+   * Decides whether to delay the queued requests to form a larger batch, and updates the linger timer. Each batch costs
+   * a disk sync on every node, so a small batch waits while a commit is in flight.
    */
   #lingers(): boolean {
     const { length } = this.#requests;
@@ -334,7 +353,9 @@ export class ClusterNode implements NodeCore {
     return leader === this.id && commitIndex < lastIndex(log);
   }
 
-  /** Rejects the queued requests. The error is definite, because the replica has never seen them. */
+  /**
+   * Rejects the queued requests. They never reached the replica, so the error can guarantee that they had no effect.
+   */
   #refuseWaiting(): void {
     const refusal = this.#refusal();
     this.#answer(this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...refusal })));
@@ -362,8 +383,8 @@ export class ClusterNode implements NodeCore {
   }
 
   /**
-   * Restarts the timer with which the leader aborts an idle restore, or continues an abort that is in progress. Called
-   * whenever the restore's status changes.
+   * Resets the timer that makes the leader abort a stalled backup restore. If an abort is already in progress,
+   * schedules its next batch instead. Must be called whenever the restore status changes.
    */
   #watchRestore(): void {
     this.#restore = this.replica.state.restoreStatus;
@@ -379,8 +400,8 @@ export class ClusterNode implements NodeCore {
   }
 
   /**
-   * Periodically expires idempotency records. The leader advances the replicated clock by one minute after a minute has
-   * passed on its own monotonic clock, so wall-clock jumps cannot expire records early.
+   * Periodically expires idempotency records. Their age is measured by a replicated minute counter, which the leader
+   * increments after each minute on its monotonic clock. A wall-clock jump therefore cannot expire records early.
    */
   #expireRecords(delayMs = EXPIRY_MS): void {
     const { timers, nowMs } = this.#ports;
@@ -391,7 +412,8 @@ export class ClusterNode implements NodeCore {
       if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
       const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !idempotency.isEmpty;
       if (this.status().role !== 'leader' || !(isDue || isSweeping)) return;
-      // Overstate the request's size, so that the many items that a sweep changes count towards the next checkpoint.
+      // This small request can delete many records. Report an inflated size for it, so that the deletions count towards
+      // the size threshold that triggers the next checkpoint.
       const op = { type: 'forget', minute: isDue ? minute + 1 : minute } as const;
       this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
         index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),

@@ -26,8 +26,8 @@ import type { Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 
 /**
- * The most requests that wait while a new leader commits the entries of earlier terms. Further requests are dropped,
- * and their nodes send them again.
+ * The maximum number of requests that a new leader buffers until it has applied the entries of earlier terms. Further
+ * requests are dropped, and the nodes that sent them retry.
  */
 const MAX_EARLY = 20_000;
 
@@ -36,37 +36,47 @@ type Ownership = {
   readonly term: number;
   readonly owner: Owner;
   readonly timers: DueTimers<string>;
-  /** Entries that wait to be appended. The log refuses them during a leadership transfer. */
+  /**
+   * Entries not yet appended to the Raft log. They are retried if the append is rejected, as during a leadership
+   * transfer.
+   */
   unappended: Entry[];
-  /** One callback for each appended entry, in order. Those before `next` have been called. */
+  /**
+   * The commit callback of each proposed entry, in log order. Callbacks at positions below `next` have already been
+   * called.
+   */
   callbacks: ((index: number) => void)[];
   next: number;
 };
 
 /**
- * Durable actors on Raft. The leader owns all actors, and its term is the fencing token. It appends each change as an
- * entry of that term, and Raft commits a prefix of these entries, or none. All nodes apply the committed changes.
+ * Runs durable actors on Raft. The leader runs all actors, and its term serves as the fencing token. Each actor write
+ * is appended as a log entry in that term, so Raft always commits a (possibly empty) prefix of the leader's writes.
+ * Every node applies the committed writes.
  */
 export class RaftActors implements ActorHooks {
-  /** The committed changes of all actors, on every node. */
+  /** Emits each committed actor write with its log index, on followers as well as on the leader. */
   readonly commits = new Subject<{ readonly change: ActorChange; readonly index: number }>();
   readonly #replica: RaftReplica;
   readonly #host: OwnerHost;
   readonly #nonce: string;
-  /** The term that this node leads; null if it does not lead. */
+  /** The term in which this node is currently the leader, or null if it is not the leader. */
   #ledTerm: number | null = null;
   #early: OwnerRequest[] = [];
   #ownership: Ownership | null = null;
-  /** Earlier ownerships that still have invocations to stop. */
+  /**
+   * Cleanup tasks that are still stopping the actor invocations started before this node lost leadership or began a
+   * restore.
+   */
   #closing: ReturnType<Owner['close']>[] = [];
   #results: Result[] = [];
   /**
-   * Counts the starts and ends of restores. It is part of the epoch, because each begins a new ownership in the same
-   * term.
+   * Incremented whenever a backup restore starts or ends. A restore restarts the actors without changing the Raft term,
+   * so this counter is included in the epoch string to keep it unique.
    */
   #restores = 0;
 
-  /** @param nonce a random string that is unique to this start of this node */
+  /** @param nonce a random string that differs each time the node starts */
   constructor(id: string, replica: RaftReplica, streams: Streams, host: OwnerHost, nonce: string) {
     this.#replica = replica;
     this.#host = host;
@@ -82,17 +92,22 @@ export class RaftActors implements ActorHooks {
     });
   }
 
-  /** Whether this node has no uncommitted work as the owner. */
+  /** True if this node has no uncommitted actor work, or is not running the actors at all. */
   get isIdle(): boolean {
     return this.#ownership?.owner.isIdle ?? true;
   }
 
-  /** Null unless this node is the owner. */
+  /**
+   * Statistics on pending invocations and outbox messages. Null unless this node is the leader that runs the actors.
+   */
   get backlog(): Backlog | null {
     return this.#ownership?.owner.backlog ?? null;
   }
 
-  /** Runs the owner's pending work. It is not re-entrant, and the caller must end the replica's turn afterwards. */
+  /**
+   * Runs pending actor work and appends the resulting writes to the log. Not re-entrant. The caller must call
+   * `replica.endTurn` afterwards to flush the writes.
+   */
   work(): void {
     if (this.#closing.length > 0) {
       for (const one of this.#closing) one.work();
@@ -115,21 +130,24 @@ export class RaftActors implements ActorHooks {
     this.#ownership?.owner.release();
   }
 
-  /** Ends the ownership permanently, and stops its invocations. */
+  /** Stops running actors on this node for good, and cancels their running invocations. */
   close(): void {
     this.#lead(null);
     for (const one of this.#closing.splice(0)) while (one.hasWork) one.work();
   }
 
   /**
-   * Called when the first entry of a term is applied. A new leader then has the results of all earlier terms, and can
-   * start to run the actors.
+   * Called when the first entry of a term is applied. At that point a new leader has applied all entries of earlier
+   * terms, so it can start running the actors.
    */
   onTerm(term: number): void {
     if (term === this.#ledTerm) this.#host.wake();
   }
 
-  /** A restore replaces all actors, so the ownership ends. The next one begins in the same term. */
+  /**
+   * Called when a backup restore starts or ends. A restore replaces all actors, so the leader stops running them. It
+   * starts them again in the same term once the restore is over.
+   */
   onRestore(): void {
     this.#restores += 1;
     this.#endOwnership();
@@ -145,7 +163,9 @@ export class RaftActors implements ActorHooks {
       Object.assign(ownership, { callbacks: ownership.callbacks.slice(ownership.next), next: 0 });
   }
 
-  /** Serves a linearizable read, after a quorum has confirmed that this node leads. */
+  /**
+   * Serves a linearizable read. Must be called only after a quorum has confirmed that this node is still the leader.
+   */
   read(op: ReadActorOperation | StepLogOperation): Outcome {
     if (op.type === 'step_log') return { type: 'read_ok', value: this.#readStepLog(op) };
     return this.readActor(op, (name, row) => {
@@ -156,8 +176,8 @@ export class RaftActors implements ActorHooks {
   }
 
   /**
-   * Reads an actor from this node's state. The caller must ensure that the state is recent enough. Returns null if the
-   * actor needs a migration.
+   * Reads an actor from local state. The caller must ensure that this state is recent enough. Returns null if the actor
+   * must first be migrated to the current version of its machine.
    */
   readActor(
     { actor, id }: ReadActorOperation,
@@ -213,7 +233,10 @@ export class RaftActors implements ActorHooks {
     if (this.#results.length > 0) this.#replica.report(this.#results.splice(0));
   }
 
-  /** Creates the store for one ownership. If a read meets damaged data, the node stops, and the read never calls back. */
+  /**
+   * Creates the `ActorStore` that the leader uses during `term`. If a read finds corrupt data, the node stops and the
+   * read's callback is never called.
+   */
   #createStore(term: number, timers: DueTimers<string>): ActorStore {
     const { state } = this.#replica;
     const { tables } = state;
@@ -264,9 +287,9 @@ function buildEntry(change: ActorChange, term: number): Entry {
 }
 
 /**
- * Builds the idempotency key of a request. Nodes resend requests after a lost message or a change of leader, so a
- * request without a key gets one from its origin. That key contains a line break, so no client's key can collide with
- * it.
+ * Returns the idempotency key for a request. Nodes resend requests after a lost message or a leader change, so if the
+ * client supplied no key, one is derived from the originating node. Derived keys contain a newline, so they cannot
+ * collide with client-supplied keys.
  */
 function buildIdempotencyKey({ origin, number, op }: OwnerRequest): IdempotencyKey {
   const { once } = op;

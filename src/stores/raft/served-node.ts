@@ -11,11 +11,13 @@ import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
 import type { Change } from './change-history.ts';
 import type { NodeActors } from './node-actors.ts';
 
-/** A key of the store. Keys of the HTTP interface are strings; other clients may use any JSON. */
+/**
+ * An entry in the key-value store. Keys written over HTTP are strings; other clients may use any JSON value as a key.
+ */
 export type StoredItem = {
   readonly key: string;
   readonly value: Json;
-  /** The index of the latest write. */
+  /** The log index of the latest write to this key. */
   readonly index: number;
 };
 
@@ -25,21 +27,27 @@ export type NodeStatus = {
   readonly role: 'leader' | 'candidate' | 'follower' | 'learner';
   readonly term: number;
   readonly membership: Membership;
-  /**
-   * The last index in this node's log. `commitIndex` is the last committed one, and `appliedIndex` the last applied.
-   */
+  /** The index of the last entry in this node's log, whether committed or not. */
   readonly lastIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  /** The applied index as clients see it. After a restore, it has an offset added. */
+  /**
+   * The applied index as exposed to clients. After a backup is restored, it includes an offset, so that it continues
+   * above the revisions in the backup.
+   */
   readonly revision: number;
-  /** The revision at which the latest restore ended; 0 without one. Lower revisions belong to the old cluster. */
+  /**
+   * The revision at which the latest backup restore finished, or 0 if there was none. Lower revisions come from the
+   * cluster that was backed up.
+   */
   readonly restoredAt: number;
   /** True while a backup is being restored. The node then refuses client requests. */
   readonly isRestoring: boolean;
-  /** On the leader, the last index that each other member is known to have; empty on all other nodes. */
+  /**
+   * Raft's `matchIndex`: the highest log index known to be replicated on each other member. Empty except on the leader.
+   */
   readonly match: { readonly [node: string]: number };
-  /** Why the node cannot serve; null if it can. */
+  /** The reason why the node cannot serve requests, or null if it is healthy. */
   readonly failure: string | null;
 };
 
@@ -48,11 +56,11 @@ export type Invitation = { readonly cluster: string; readonly addresses: Address
 /** The interface of a running Raft node that the HTTP routes use. */
 export type ServedNode = {
   readonly id: string;
-  /** How many requests have no answer yet. */
+  /** The number of client requests in flight. */
   readonly openRequests: number;
-  /** Carries out an operation on the cluster. Resolves exactly once, with the outcome or an error. Never rejects. */
+  /** Executes an operation on the cluster. The promise never rejects: errors are returned as part of the result. */
   request(op: ClientOperation, bytes: number): Promise<Answer>;
-  /** Waits until this node has applied `index`. Resolves with false after `timeoutMs`. */
+  /** Resolves to true once this node has applied log index `index`, or to false after `timeoutMs`. */
   reaches(index: number, timeoutMs: number): Promise<boolean>;
   /**
    * Lists keys from this node's local state, in UTF-8 order.
@@ -61,25 +69,25 @@ export type ServedNode = {
   list(prefix: string, after: string | null, limit: number): Iterable<StoredItem>;
   /** Reads a key from this node's local state; null if it does not exist. */
   get(key: string): StoredItem | null;
-  /** A point-in-time view of the whole state. The caller must close `items`. */
+  /** Returns a point-in-time view of the entire replicated state. The caller must close `items`. */
   snapshot(): { readonly index: number; readonly items: FrozenItems };
   /**
-   * The changes of all keys, in the order of the log. Emits null when a snapshot of the leader has replaced the
-   * state, so that changes were skipped.
+   * Emits every committed write or deletion of a key, in log order. Emits null when a snapshot from the leader replaces
+   * the local state, which means that some writes were skipped.
    */
   readonly changes: Observable<Change | null>;
   readonly actors: NodeActors;
-  /** How far the clock of the leader is ahead of this node's, in milliseconds. */
+  /** How far the leader's wall clock is ahead of this node's, in milliseconds. */
   readonly clockSkewMs: number;
   readonly notices: Observable<Notice>;
   status(): NodeStatus;
-  /** How long each sync of the disk has taken, in milliseconds. */
+  /** Emits the duration of each disk sync, in milliseconds. */
   readonly syncs: Observable<number>;
   readonly measurements: Observable<Measurement>;
-  /** Records all steps and messages of this node, until the returned function is called. */
+  /** Starts recording this node's state transitions and messages. Returns a function that stops the recording. */
   trace(tracer: Tracer): () => void;
-  /** The connections to the other nodes. */
+  /** Returns the state of the connection to each peer. */
   peers(): readonly PeerState[];
-  /** What a joining node needs: the cluster's name and the peer addresses. */
+  /** Returns the cluster name and the peer addresses, which a new node needs in order to join. */
   invitation(): Invitation;
 };

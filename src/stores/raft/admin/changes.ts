@@ -1,12 +1,12 @@
-/** The body of a message: its type, and the fields of that type. */
+/** The body of an admin request or reply. Which fields it has depends on `type`. */
 export type Body = { readonly type: string; readonly [name: string]: unknown };
 
 export type Transport = {
   /**
-   * Sends a request and waits for its reply.
-   * @param to the node to ask; null for any
-   * @returns the body of the reply; null when none came in time, or there is no such node
-   * @throws AdminError when the connection is closed
+   * Sends a request and waits for the reply.
+   * @param to the id of the destination node, or null for any node
+   * @returns the reply body, or null if the request timed out or the node does not exist
+   * @throws AdminError if the connection is closed
    */
   request(to: string | null, body: Body): Promise<Body | null>;
   /** Monotonic time in milliseconds. */
@@ -14,7 +14,10 @@ export type Transport = {
   sleep(ms: number): Promise<void>;
 };
 
-/** An admin operation has failed. The message says why, and whether the change may still happen. */
+/**
+ * The error thrown when an admin operation fails. Its message gives the reason, and says if the operation may still
+ * take effect.
+ */
 export class AdminError extends Error {
   override readonly name = 'AdminError';
   /** The code of the last error reply (docs/protocol.md); 0 when there was none. */
@@ -30,19 +33,22 @@ export class AdminError extends Error {
 
 export type Members = {
   readonly voters: readonly string[];
-  /** The previous voters during a change; empty at all other times. */
+  /** The old voter set during a joint-consensus membership change. Empty at all other times. */
   readonly outgoing: readonly string[];
   readonly learners: readonly string[];
   readonly leader: string | null;
   /** The log index of the entry that set this membership. */
   readonly index: number;
-  /** The last log index that each member is known to have. */
+  /** The highest log index known to be replicated on each member, by node id. */
   readonly match: { readonly [node: string]: number };
   /** Members that have lost log entries. They do not count towards a quorum until they have caught up. */
   readonly recovering?: readonly string[];
   /** Members to which the queried node has no connection. Only `actorum serve` reports this. */
   readonly unreachable?: readonly string[];
-  /** True if this comes from a leader that a majority has confirmed. False if it is one node's local view. */
+  /**
+   * True if this membership was reported by a leader after confirming its leadership with a quorum. False if it is one
+   * node's local view, which may be stale.
+   */
   readonly isConfirmed: boolean;
 };
 
@@ -50,11 +56,11 @@ export type Members = {
 const PERMANENT_CODES: readonly unknown[] = [10, 14];
 
 /**
- * Fetches the membership from the leader. It tries the given nodes in order until one answers.
- * @param nodes the nodes to ask; null for any node
- * @param local true to accept the queried node's local view, which no leader has confirmed
- * @returns the members, or the text of the last error
- * @throws AdminError when the error is permanent
+ * Fetches the membership from the leader, trying the given nodes in order until one succeeds.
+ * @param nodes the nodes to ask; a null element means any node
+ * @param local if true, fetch the queried node's local view instead, which may be stale
+ * @returns the membership, or the last error message if every node failed
+ * @throws AdminError if a node returns a non-retryable error
  */
 export async function fetchMembers(
   transport: Transport,
@@ -71,7 +77,7 @@ export async function fetchMembers(
   return problem;
 }
 
-/** All members of the cluster, sorted. */
+/** Returns the sorted ids of all voters and learners. */
 export function listMembers({ voters, outgoing, learners }: Members): string[] {
   return [...new Set([...voters, ...outgoing, ...learners])].sort();
 }
@@ -84,28 +90,28 @@ function parseMembers(reply: Body, isConfirmed: boolean): Members {
 }
 
 /**
- * Membership changes and leadership transfers. A change takes several requests, and each may be lost or temporarily
- * refused. So these functions reconcile in a loop: fetch the members, compare them with the target, and request the
- * next step. They also finish if another operator makes the same change.
+ * The functions below change the membership and transfer leadership. A membership change takes several requests, any of
+ * which may be lost or temporarily rejected. It therefore runs as a reconciliation loop: fetch the membership, compare
+ * it with the target, and request the next step. The loop also ends if another operator makes the same change.
  */
 
 export type ChangeOptions = {
-  /** The nodes to ask, one after the other; any node by default. */
+  /** The nodes to send requests to, tried in order. By default, any node is used. */
   readonly nodes?: readonly (string | null)[];
-  /** The timeout in milliseconds. */
+  /** The timeout for the whole operation, including retries, in milliseconds. */
   readonly deadlineMs?: number;
   /** The pause between two attempts, in milliseconds. */
   readonly pollMs?: number;
-  /** Receives a line of progress after each attempt. The same line may repeat. */
+  /** Called with a progress message whenever the operation has to wait or retry. The same message may be repeated. */
   readonly tell?: (text: string) => void;
-  /** Cancels the wait at once. */
+  /** Aborting this signal stops further attempts. A change that was already requested may still take effect. */
   readonly signal?: AbortSignal;
 };
 
 export type Change = {
-  /** Nodes that become voters. They are learners until they have caught up. */
+  /** The nodes to add as voters. Each joins as a learner, and is promoted once it has caught up with the log. */
   readonly add?: readonly string[];
-  /** Nodes that receive the log but do not vote. */
+  /** The nodes to add as learners, which replicate the log but do not vote. */
   readonly learners?: readonly string[];
   readonly remove?: readonly string[];
 };
@@ -117,9 +123,9 @@ const PRECONDITION_FAILED = 22;
 const TRANSIENT_CODES: readonly unknown[] = [TIMEOUT, UNAVAILABLE, 13, PRECONDITION_FAILED];
 
 /**
- * Changes the members, and waits until the change is complete.
- * @returns the final members
- * @throws AdminError when the change is impossible, or not complete in time; it may still happen then
+ * Applies a membership change and waits for it to complete.
+ * @returns the resulting membership
+ * @throws AdminError if the change is rejected or times out. After a timeout, it may still take effect
  */
 export async function changeMembers(
   transport: Transport,
@@ -140,8 +146,8 @@ export async function changeMembers(
 }
 
 /**
- * Makes a voter the leader.
- * @throws AdminError when this is impossible, or does not happen in time; it may still happen then
+ * Transfers leadership to the voter `to`.
+ * @throws AdminError if the transfer is rejected or times out. After a timeout, it may still take effect
  */
 export async function transferLeadership(
   transport: Transport,
@@ -158,12 +164,15 @@ export async function transferLeadership(
   }
 }
 
-/** Added to the timeout error. A new node is a learner before it votes, and stays one after the timeout. */
+/**
+ * The suffix for the timeout error when adding voters. New nodes join as learners first, and a timeout does not undo
+ * that.
+ */
 const LEARNERS_STAY = '; the new nodes may already be learners: repeat the command, or remove them';
 
 /**
- * Returns a function that waits before the next attempt, and throws after the deadline or a cancellation.
- * @param left what an incomplete change may leave behind, for the error text
+ * Returns a function that sleeps until the next attempt, or throws if the operation has timed out or been cancelled.
+ * @param left a suffix for the timeout error that describes any partial effects of the operation
  */
 function createRetryDelay(
   transport: Transport,
@@ -175,7 +184,8 @@ function createRetryDelay(
     if (signal?.aborted)
       throw new AdminError(TIMEOUT, 'cancelled before the change was complete; it may still happen');
     if (transport.nowMs() + pollMs > endMs) {
-      // Drop "did not happen" from the last error, because an earlier attempt may have been applied.
+      // Strip "the operation did not happen" from the last error message, because an earlier attempt may have
+      // succeeded.
       const why = problem === null ? '' : ` (${problem.replace(/; the operation did not happen$/, '')})`;
       throw new AdminError(
         TIMEOUT,
@@ -187,8 +197,8 @@ function createRetryDelay(
 }
 
 /**
- * Fetches the members. A node that this change has removed can no longer reach the leader, so its local view is
- * accepted if it shows the completed removal.
+ * Fetches the membership to check the progress of `change`. A removed node can no longer reach the leader, so if no
+ * leader responds, the queried node's local view is accepted, provided that it shows the removal as complete.
  */
 async function readMembers(
   transport: Transport,
@@ -202,7 +212,10 @@ async function readMembers(
   return nextStep(local, change) === null ? local : members;
 }
 
-/** The next request, a reason to wait, or null when the change is complete. */
+/**
+ * Returns the next request needed to complete a membership change. Returns a message instead if the caller must wait,
+ * or null if the change is complete.
+ */
 function nextStep(members: Members, { add = [], learners = [], remove = [] }: Change): Body | string | null {
   const { voters, outgoing, index } = members;
   if (outgoing.length > 0) {
@@ -218,9 +231,9 @@ function nextStep(members: Members, { add = [], learners = [], remove = [] }: Ch
 }
 
 /**
- * Sends the request to one node after the other, until one answers.
- * @returns null when the request was granted, otherwise the reason for another attempt
- * @throws AdminError when the error is permanent
+ * Sends an admin request to each node in turn until one replies.
+ * @returns null on success, or an error message if the request should be retried
+ * @throws AdminError if the error is not retryable
  */
 async function sendStep(
   transport: Transport,

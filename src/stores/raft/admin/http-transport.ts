@@ -11,7 +11,10 @@ const PATHS: { readonly [type: string]: string } = {
   transfer_leadership: '/leader',
 };
 
-/** Sends admin requests to a node of `actorum serve`. The node passes them to the leader. */
+/**
+ * Returns a transport that sends admin requests over HTTP to one node of `actorum serve`, which forwards them to the
+ * leader.
+ */
 export function httpTransport({ url, ...access }: HttpAddress): Transport {
   return {
     nowMs: monotonicMs,
