@@ -5,7 +5,7 @@ type Body = { readonly [name: string]: Json };
 /** The fields of a peer message that `ClusterIdentity` checks. */
 type Message = { readonly type: string; readonly cluster?: string };
 
-/** The message types that only a leader sends. A node learns its cluster's id only from these. */
+/** The message types that only a leader sends. A node adopts a cluster id only from messages of these types. */
 const FROM_LEADER: readonly string[] = ['append.request', 'snapshot.request'];
 
 /**
@@ -21,20 +21,20 @@ export class ClusterIdentity {
   readonly #onLearnt: (id: string) => void;
 
   /**
-   * @param id null for a node that joins a cluster: it learns the identity from the first message of a leader
-   * @param onLearnt persists the identity
+   * @param id the cluster id, or null for a joining node, which learns the id from the first message a leader sends it
+   * @param onLearnt called whenever the id changes, to persist it
    */
   constructor(id: string | null, onLearnt: (id: string) => void) {
     this.#id = id;
     this.#onLearnt = onLearnt;
   }
 
-  /** Returns the message with this identity added. */
+  /** Returns a copy of the message body with the cluster id added. */
   sign(body: Body): Body {
     return { ...body, cluster: this.#id ?? '' };
   }
 
-  /** Whether the message is from a node of this cluster. */
+  /** Reports whether the message comes from this cluster. May also adopt the cluster id from a leader's message. */
   includes({ type, cluster = '' }: Message): boolean {
     if (cluster === this.#id) return true;
     if (this.#id === null) {
@@ -47,7 +47,10 @@ export class ClusterIdentity {
     return isLonger || this.#id.startsWith(`${cluster}.`);
   }
 
-  /** Adds the random suffix. Called when the first log entry is committed, with that entry's `number`. */
+  /**
+   * Appends the random suffix to the cluster id, unless it already has one. Called when the first log entry is
+   * committed; `number` is the random number stored in that entry.
+   */
   complete(number: number): void {
     if (number !== 0 && this.#id?.includes('.') === false) this.#learn(withRandomPart(this.#id, number));
   }
@@ -68,7 +71,7 @@ export function hashMembers(members: readonly string[]): string {
   return hash(0, JSON.stringify(members.toSorted())).toString(16).padStart(8, '0');
 }
 
-/** @param number a random integer above 0 */
+/** Returns the cluster id with `number`, a random positive integer, appended as a suffix. */
 export function withRandomPart(id: string, number: number): string {
   return `${id}.${number.toString(36)}`;
 }

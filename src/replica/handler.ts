@@ -15,27 +15,28 @@ import { createStepper, type Stepper } from '../runtime/step.ts';
 import type { RegisterStore, RegisterType } from './register-type.ts';
 
 /**
- * How a node serves one of Maelstrom's workloads (`src/maelstrom/handlers/`). The node provides the protocol, the disk and the
- * replication. `R` is the type of the valid requests.
+ * The application logic for one Maelstrom workload (see `src/maelstrom/handlers/`). The node that runs the handler
+ * takes care of the protocol, storage and replication. `R` is the type of a validated request.
  */
 export type WorkloadHandler<R = JsonEvent> = LogHandler<R> | LeaderlessHandler<R>;
 
 /** A handler that replicates through Raft: each request becomes a log entry. */
 export type LogHandler<R = JsonEvent> = {
   readonly replication: 'log';
-  /** Applies a committed request. Every node calls it once, in the order of the log, so it must be deterministic. */
+  /** Applies a committed request. Every node calls this once per request, in log order, so it must be deterministic. */
   apply(request: R, state: Values, charts: Charts): CallOutcome;
 };
 
 /** A handler without a leader: each node answers from its own state. */
 export type LeaderlessHandler<R = JsonEvent> = {
   /**
-   * - `gossip`: the node pushes its own changes to all others, and compares its state with theirs regularly.
-   * - `anti-entropy`: the node only compares. The handler decides what to push.
+   * How the handler's state reaches other nodes:
+   * - `gossip`: the node pushes its own changes to all peers, and periodically syncs with them to repair losses.
+   * - `anti-entropy`: the node only syncs periodically. The handler decides what to push.
    * - `none`: the node sends nothing to other nodes.
    */
   readonly replication: 'gossip' | 'anti-entropy' | 'none';
-  /** Called once, after `init`. */
+  /** Starts the handler and returns its callbacks. Called once, after the node receives Maelstrom's `init` message. */
   start(node: LeaderlessNode): Callbacks<R>;
 };
 
@@ -46,7 +47,7 @@ export type Callbacks<R = JsonEvent> = {
   merge?(name: string, value: Json, from: string): void;
 };
 
-/** The state of a handler. The node stores and replicates each value separately. */
+/** A handler's state, as a map from names to JSON values. Each value is stored and replicated separately. */
 export type Values = {
   get(name: string): Json | undefined;
   set(name: string, value: Json): void;
@@ -55,24 +56,24 @@ export type Values = {
 /** The services that a node offers to a leaderless handler. */
 export type LeaderlessNode = {
   readonly id: string;
-  /** All nodes, this one included. */
+  /** The ids of all nodes in the cluster, including this one. */
   readonly cluster: readonly string[];
-  /** A name that is unique to this start of this node. */
+  /** A unique name for this run of the node. It changes on every restart. */
   readonly incarnation: string;
   readonly charts: Charts;
   readonly state: Values & { entries(): readonly (readonly [name: string, value: Json])[] };
-  /** Sends these values of the state to another node, without an acknowledgement. */
+  /** Sends the named state values to the node `to`. Delivery is not acknowledged. */
   push(to: string, names: readonly string[]): void;
   /** Sets the handler's only timer, replacing any earlier one. */
   setTimer(ms: number, fire: () => void): void;
 };
 
-/** The outcome of a request that has succeeded. `body` is the reply without `msg_id` and `in_reply_to`. */
+/** Builds the outcome of a successful request. `body` is the reply without `msg_id` and `in_reply_to`. */
 export function reply(body: JsonEvent): CallOutcome {
   return { type: 'call_ok', body };
 }
 
-/** The prefix of a handler's values in the replicated state. */
+/** The key prefix under which a handler's values are stored in the replicated state. */
 export const VALUE = 'value/';
 
 /** Adapts a `LogHandler` to the replicated state machine, which passes it the committed `call` entries. */
@@ -95,13 +96,16 @@ export function handlerActors(
   };
 }
 
-/** A running chart. `send` returns the effects of the event. */
+/** A running statechart. `send` delivers an event to it and returns the effects that it emitted. */
 export type RunningChart<M extends AnyStateMachine> = {
   readonly snapshot: SnapshotFrom<M>;
   send(event: EventFromLogic<M>): readonly EmittedFrom<M>[];
 };
 
-/** The cached stepper of a chart, and a snapshot for each of its states. Both are built lazily to speed up start-up. */
+/**
+ * Cached data for one statechart: its stepper (transition function), and a template snapshot for each state name. Both
+ * are built on first use, to keep start-up fast.
+ */
 type Prepared<M extends AnyStateMachine> = {
   readonly stepper: Stepper<M>;
   readonly states: Map<string, SnapshotFrom<M>>;
@@ -113,7 +117,7 @@ function prepare<M extends AnyStateMachine>(machine: M): Prepared<M> {
   return prepared.get(machine) as Prepared<M>;
 }
 
-/** Runs the charts of a handler, and reports their steps to traces and the live view. */
+/** Runs a handler's statecharts, and reports their transitions for tracing and live inspection. */
 export class Charts {
   readonly #steps: Subject<ActorStep> | undefined;
 
@@ -121,13 +125,13 @@ export class Charts {
     this.#steps = steps;
   }
 
-  /** Starts a chart, whose initial state must emit no effects. Traces show it under the machine's id. */
+  /** Starts a statechart. Its initial state must not emit effects. Traces list it under the machine's id. */
   start<M extends AnyStateMachine>(machine: M, input: InputFrom<M>): RunningChart<M> {
     const { stepper } = prepare(machine);
     return this.#run(machine.id, stepper, stepper.start(input).snapshot);
   }
 
-  /** Creates a virtual actor from its stored state and context. Traces show it under the name `actor`. */
+  /** Resumes a statechart from a stored state value and context. Traces list it under the name `actor`. */
   resume<M extends AnyStateMachine>(
     actor: string,
     machine: M,

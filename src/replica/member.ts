@@ -10,19 +10,19 @@ import { RaftReplica } from './raft/raft-replica.ts';
 import type { NodeCore, NodeOptions, OpenedDisk, Replica, ReplicaOptions, Streams } from './replica.ts';
 
 /**
- * A node as a member of its cluster: its replica, and the identity that its messages carry. Requests of clients come
- * from the I/O chart of `Node`, or from the HTTP routes of `actorum serve`.
+ * One member of a cluster. It wraps the node's replica, adds the cluster id to outgoing peer messages, and checks the
+ * id on incoming ones. Client requests come from `Node` (under Maelstrom) or from the HTTP routes of `actorum serve`.
  */
 export class Member implements NodeCore {
   readonly replica: RaftReplica | LeaderlessReplica;
   readonly #identity: ClusterIdentity;
   readonly #streams: Streams;
-  /** The sender of the latest message from another cluster. */
+  /** The last node from another cluster that we warned about. Used to avoid repeating the warning. */
   #stranger: string | null = null;
 
   /**
-   * Creates the replica of the workload.
-   * @param ids the names of the initial members
+   * Creates the member, with the kind of replica that `options.workload` needs.
+   * @param ids the names of the cluster's initial members
    */
   constructor(
     id: string,
@@ -55,7 +55,7 @@ export class Member implements NodeCore {
     });
   }
 
-  /** Starts the replica. Subscribe to its streams first. */
+  /** Starts the replica. Subscribe to its streams before calling this, or early events are missed. */
   start(): void {
     this.replica.start();
   }

@@ -5,7 +5,7 @@ import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
 import type { Notice } from '../protocol/notice.ts';
 
-/** The notice that `node` has lost acknowledged log entries or, with `isOver`, has recovered them. */
+/** Builds the notice that `node` has lost acknowledged log entries or, if `isOver` is true, has recovered them. */
 export function recoveryNotice(node: string, isOver: boolean): Notice {
   if (isOver)
     return { kind: 'log restored', text: `${node} has all log entries again, and votes and counts again` };
@@ -17,7 +17,10 @@ export function recoveryNotice(node: string, isOver: boolean): Notice {
   };
 }
 
-/** Returns a warning if a node with an empty disk finds an established leader: it has probably lost log entries. */
+/**
+ * Returns a warning if this node started with an empty disk and finds that the cluster already has a leader, which
+ * means that the node has probably lost log entries. Otherwise returns an empty list.
+ */
 export function lossNotices(context: RaftContext): readonly Notice[] {
   const { leader, term, membership, settings } = context;
   // In term 1, an empty log more likely means that this node started later than the others.
@@ -26,8 +29,8 @@ export function lossNotices(context: RaftContext): readonly Notice[] {
 }
 
 /**
- * A suffix for timeout errors that names the nodes which have lost log entries. It is empty if there are none, or if
- * this node's log is empty, because the cluster may then simply be new.
+ * Returns a suffix for timeout errors that lists the nodes that have lost log entries. Returns '' if there are no such
+ * nodes, or if this node's log is empty, because the cluster may then simply be new.
  */
 export function recoveryHint(context: RaftContext): string {
   if (lastIndex(context.log) === 0) return '';
@@ -37,7 +40,7 @@ export function recoveryHint(context: RaftContext): string {
     : ` (${nodes} lost log entries and cannot vote until the others have restored them)`;
 }
 
-/** The notice for an ignored message from another cluster. */
+/** Builds the warning that a message was ignored because it came from another cluster. */
 export function strangerNotice(from: string, cluster = ''): Notice {
   const text =
     `ignored a message from ${JSON.stringify(from)}, which belongs to another cluster; ` +
@@ -46,7 +49,7 @@ export function strangerNotice(from: string, cluster = ''): Notice {
   return { kind: 'foreign message', text, stranger: { from, cluster } };
 }
 
-/** The notice for an ignored message that no correct node can have sent. */
+/** Builds the warning that a message was ignored because no correct Raft node could have sent it. */
 export function impossibleNotice({ type, from }: RaftMessage, reason: string): Notice {
   return {
     kind: 'impossible message',

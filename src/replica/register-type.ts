@@ -1,9 +1,9 @@
 import type { Json } from '../../machines/json.ts';
 import type { LoggedOperation, Outcome, UnloggedOperation } from '../../machines/operations.ts';
 
-/** The persistent state of a register. */
+/** The persistent state of a register (a single named value). */
 export type StoredRegister = {
-  /** The index of the log entry that last changed it. */
+  /** The index of the log entry that last changed the register. */
   readonly written: number;
   readonly value: Json;
 };
@@ -19,21 +19,21 @@ export function decodeRegister([written, value]: RegisterItem): StoredRegister {
   return { written, value };
 }
 
-/** All registers, by their names. Checkpoints, snapshots and change streams are made from them. */
+/** Reads and writes registers by name. Checkpoints, snapshots and change streams are built from this store. */
 export type RegisterStore = {
   get(name: string): StoredRegister | undefined;
-  /** @param stored undefined deletes the register */
+  /** Writes a register, or deletes it if `stored` is undefined. */
   set(name: string, stored: StoredRegister | undefined): void;
 };
 
 /**
- * A kind of register that the log drives, such as the keys of the key-value store or the logs of kafka. For each
- * operation it reads a register from the `RegisterStore`, steps its chart, and writes the new value back.
- * `ReplicatedState` does the rest for all kinds: the order of entries, repeated requests and checkpoints.
+ * Implements the operations of one kind of register, such as a key-value pair or a kafka log. For each operation it
+ * loads the register from the `RegisterStore`, runs the register's statechart, and stores the new value. Ordering,
+ * deduplication and checkpoints are left to `ReplicatedState`.
  */
 export type RegisterType<Op extends { readonly type: string } = LoggedOperation | UnloggedOperation> = {
   /** The operation types that `perform` handles. */
   readonly operations: readonly Op['type'][];
-  /** @param index the index of the operation's entry; for a read, the last index that was applied */
+  /** Executes an operation. `index` is the index of its log entry or, for a read, the last applied index. */
   perform(op: Op, index: number): Outcome;
 };

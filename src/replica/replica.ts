@@ -11,17 +11,17 @@ import type { WorkloadHandler } from './handler.ts';
 import type { raftStepper } from './raft/raft-core.ts';
 import type { RequestsSettings } from './raft/requests.ts';
 
-/** The options of a node of the conflict store. */
+/** Options for leaderless replication, as used by the conflict store (`lww-kv`). */
 export type StoreOptions = {
   /** The initial mode for `kv_` requests. A client can change it with `set_mode`. */
   readonly mode: Mode;
-  /** A new name for this node in version vectors. A node that finds an earlier name on its disk keeps that one. */
+  /** A fresh id for this node in version vectors. Ignored if the node already has such an id on disk. */
   readonly incarnationId: string;
-  /** The state on the node's disk at its start, null if there was none. Left out for a node without a disk. */
+  /** The state loaded from disk at start-up: null if the disk was empty, omitted if the node has no disk. */
   readonly restored?: Restored['store'];
-  /** The interval between comparisons with each other node. */
+  /** The interval between anti-entropy rounds with each peer. */
   readonly gossipIntervalMs: number;
-  /** The shortest time to keep a tombstone. */
+  /** The minimum time that a tombstone is kept before it may be garbage-collected. */
   readonly tombstoneGraceMs: number;
 };
 
@@ -33,9 +33,9 @@ export type OpenedDisk = {
   readonly isDurable: boolean;
 };
 
-/** The options of a replica: those of its node, and the state on its disk. */
+/** Everything needed to create a replica: the node's configuration and the state restored from its disk. */
 export type ReplicaOptions = {
-  /** Selects the requests that the node accepts, and the fields of its replies. */
+  /** Determines which request types the node accepts, and which fields its replies contain. */
   readonly workload: Workload;
   /** The handler of the workload; omitted for the key-value workloads. */
   readonly handler?: WorkloadHandler | undefined;
@@ -43,31 +43,34 @@ export type ReplicaOptions = {
   readonly store: StoreOptions;
   /** How long a follower waits to catch up with a read-your-writes token before it forwards the read to the leader. */
   readonly rywWaitMs: number;
-  /** The limits of open requests; the defaults suit the clients of Maelstrom. */
+  /** Overrides the limits and timeouts for pending requests. The defaults suit Maelstrom's clients. */
   readonly requests?: Partial<RequestsSettings>;
   /** Seeds the election timeouts. Nodes may share a seed, because each one mixes in its own name. */
   readonly seed: number;
   /**
-   * An unsigned 32-bit integer, which should be different at each start. It marks the requests of this node in the log,
-   * together with `incarnation`. The default is `seed`.
+   * An unsigned 32-bit integer that should differ on every start. Together with `incarnation`, it identifies this
+   * process's requests in the log. Defaults to `seed`.
    */
   readonly nonce?: number;
-  /** The number of this incarnation, higher than all earlier ones. Milliseconds since 1970 are suitable. */
+  /** A number that increases every time the node starts, such as the start time in milliseconds since 1970. */
   readonly incarnation: number;
-  /** The node ignores the members in `init`, and waits until a leader adds it to a cluster. */
+  /** If true, the node ignores the initial member list and waits for a leader to add it to an existing cluster. */
   readonly joins?: boolean;
   /**
    * True if this node has never run before. Only the simulator can know that: a real node with an empty disk may have
    * lost its data.
    */
   readonly isNew?: boolean;
-  /** Replaces the raft chart. The simulator plants bugs in this way. */
+  /** Replaces the Raft statechart. The simulator uses this to inject bugs. */
   readonly raftStepper?: typeof raftStepper | undefined;
   readonly restored?: RaftInput['restored'];
   readonly settings?: RaftInput['settings'];
 };
 
-/** What the Maelstrom I/O chart drives: a `Member`, or a `ClusterNode`, which adds durable actors. */
+/**
+ * The interface through which the Maelstrom I/O layer drives a node. Implemented by `Member`, and by `ClusterNode`,
+ * which adds durable actors.
+ */
 export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'deliver' | 'endTurn'> & {
   readonly replica: Replica;
   /** Prepares a graceful stop by transferring leadership, and then calls `done`. */
@@ -77,9 +80,9 @@ export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'deliver' 
 };
 
 export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
-  /** In a simulation, the number of deploys so far. It selects the version of the machines that the node runs. */
+  /** Simulation only: the number of deploys so far. Selects which version of the actors' machines the node runs. */
   readonly build?: number;
-  /** Creates the core of a node with durable actors. */
+  /** Creates the `NodeCore` for a node that runs durable actors, in place of a plain `Member`. */
   readonly createCore?:
     | ((
         id: string,
@@ -91,10 +94,10 @@ export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
       ) => NodeCore)
     | undefined;
   /**
-   * Opens the storage of the node after `init`. Calls back once:
-   * - with the storage,
-   * - with a refusal, if the storage belongs to another node; the text says what to do,
-   * - or with the failure of the disk.
+   * Opens the node's storage, after the `init` message has arrived. Calls `opened` exactly once, with one of:
+   * - the opened storage;
+   * - a refusal that tells the operator what to do, if the storage belongs to another node;
+   * - a disk failure.
    */
   readonly open: (
     nodeId: string,
@@ -103,7 +106,7 @@ export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
   ) => void;
 };
 
-/** Emitted when a node's known leader changes. */
+/** Emitted when a node learns of a new leader, or no longer knows who the leader is. */
 export type LeaderChange = {
   /** The node that has observed the change. */
   readonly node: string;
@@ -134,10 +137,10 @@ export class Streams {
   }
 }
 
-/** The part of a node that serves one workload. It is created once the node knows its name. */
+/** The part of a node that stores and replicates a workload's data. It is created once the node knows its id. */
 export type Replica = {
   readonly answers: Subject<readonly ClientAnswer[]>;
-  /** Emits once, if the disk fails. By then all open requests are answered, and the replica has stopped. */
+  /** Emits once if the disk fails. By then all pending requests have been answered and the replica has stopped. */
   readonly failures: Subject<DiskFailure>;
   /** True in a single-node cluster. */
   readonly isAlone: boolean;

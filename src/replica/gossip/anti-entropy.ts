@@ -16,22 +16,22 @@ import { type Items, readItem } from './items.ts';
  * A reply depends only on the request and on the items, so the replying node keeps no state.
  */
 
-/** A range with at most this many items is listed instead of divided. */
+/** A range with at most this many items is sent as a list of item hashes instead of being split into subranges. */
 const MAX_LISTED_RANGE = 16;
-/** The maximum number of items in one list. A range exceeds it only if many ids have the same hash. */
+/** The maximum number of items in one list. A larger range, possible only if many ids collide, takes several lists. */
 const MAX_LIST_ITEMS = 512;
 /** The approximate size limit of a message. A single larger item is sent in a message of its own. */
 export const MESSAGE_BYTES = 256 * 1024;
 
 const UTF8_WORST = 3;
 
-/** The first message of a comparison: the root digest. */
+/** Builds the first message of an anti-entropy round, which contains only the root digest. */
 export function startComparison(items: Items): Findings {
   return { ...NOTHING, ranges: [['', [items.shared.digest('')]]] };
 }
 
 /**
- * Computes the reply to one step of a comparison. The caller must first merge the items in `asked`.
+ * Computes the reply to a peer's anti-entropy message. The caller must first merge the items in `asked`.
  *
  * @param round rotates the order of the ranges, so that a full message does not omit the same items in every round
  */

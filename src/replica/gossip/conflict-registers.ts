@@ -19,7 +19,7 @@ import type { Gossip } from './gossip.ts';
 
 type Lww = typeof lwwRegisterMachine;
 type Siblings = typeof siblingsRegisterMachine;
-/** All registers that run the chart `M`. Each is addressed by `name`, its key as canonical JSON. */
+/** All registers that run the statechart `M`. A register is addressed by `name`, which is its key as canonical JSON. */
 type Registers<M extends Lww | Siblings> = VirtualActors<
   M,
   { readonly name: string; readonly event: EventFromLogic<M> }
@@ -42,8 +42,8 @@ const [deletedVersions, settledVersions, conflictedVersions] = (
 ];
 
 /**
- * The registers of the conflict store. Each key has two independent ones: one with timestamps, and one with version
- * vectors. They are virtual actors: the chart of a key is created for each operation from its stored value.
+ * The registers of the conflict store. Each key has two independent registers: a last-writer-wins one, and one that
+ * uses version vectors. A register's statechart is rebuilt from its stored value for each operation.
  */
 export class ConflictRegisters {
   readonly lww: Registers<Lww>;
@@ -54,13 +54,13 @@ export class ConflictRegisters {
   #lwwEffects: LwwEffect[] = [];
   #siblingsEffects: SiblingsEffect[] = [];
   #owner: Owner;
-  /** The state of the random generator that picks the gaps between event numbers. */
+  /** The state of the random generator that picks the gaps between version counters. */
   #random: number;
 
   /**
-   * @param gossip stores the value of each key, under the key's canonical JSON
-   * @param keepFloor persists the highest event number used so far. New events must get higher numbers (owner.ts)
-   * @param seed seeds the random gaps between event numbers
+   * @param gossip stores each key's value, under the key's canonical JSON
+   * @param keepFloor persists the highest version counter used so far; new writes must use higher ones (owner.ts)
+   * @param seed seeds the random gaps between version counters
    */
   constructor(
     gossip: Gossip,
@@ -96,10 +96,7 @@ export class ConflictRegisters {
     return extractAnswer(this.#stepEntry(name, { type: 'entry.read' }));
   }
 
-  /**
-   * Merges an entry of another node.
-   * @returns whether it has changed the register
-   */
+  /** Merges a last-writer-wins entry received from a peer. Returns true if the register changed. */
   mergeEntry(name: string, entry: LwwEntry): boolean {
     return this.#stepEntry(name, { type: 'entry.merged', entry }).length > 0;
   }
@@ -126,17 +123,14 @@ export class ConflictRegisters {
     return outcome.values;
   }
 
-  /**
-   * Merges versions of another node.
-   * @returns whether they have changed the register
-   */
+  /** Merges versions received from a peer into a version-vector register. Returns true if the register changed. */
   mergeVersions(name: string, versions: Versions): boolean {
     return this.#stepVersions(name, { type: 'versions.merged', versions, owner: this.#owner }).length > 0;
   }
 
   /**
-   * Called when a tombstone is removed. A single-node cluster numbers events per key, so it raises the floor to avoid
-   * reusing the tombstone's numbers.
+   * Called when a tombstone is garbage-collected. A single-node cluster keeps version counters per key, so it raises
+   * the floor (the lower bound for new counters) to avoid reusing the tombstone's counters.
    */
   forget(item: Item): void {
     if (item.kind !== 'vv' || !isAlone(this.#owner)) return;
@@ -175,7 +169,10 @@ export class ConflictRegisters {
     else if (effect.type === 'number.spent') this.#spend();
   }
 
-  /** Raises the floor after an event number was used. A single-node cluster skips this: it numbers events per key. */
+  /**
+   * Raises the lower bound for new version counters after a write has used one. A single-node cluster skips this,
+   * because it keeps counters per key.
+   */
   #spend(): void {
     if (isAlone(this.#owner)) return;
     const { floor, random } = raisedFloor(this.#owner.floor, this.#random);

@@ -18,7 +18,7 @@ type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 /** The replica of the conflict store (`lww-kv`). Its registers use timestamps or version vectors. */
 export class ConflictStoreReplica extends LeaderlessReplica {
   readonly #ports: Ports;
-  /** The size of the cluster. */
+  /** The number of nodes in the cluster. */
   readonly #nodes: number;
   readonly #registers: ConflictRegisters;
   /** The mode for `kv_read`, `kv_write` and `kv_delete`. The `vv_` operations always use version vectors. */
@@ -44,27 +44,30 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     this.journal?.count('life', counters.life);
   }
 
-  /** Reads a key's entry in mode lww, without waiting for the disk. */
+  /** Returns a key's last-writer-wins entry, or null if it has none. The entry may not be durable yet. */
   entry(name: string): LwwEntry | null {
     return this.gossip.items.entry(name);
   }
 
-  /** Reads a key's versions in mode vv, without waiting for the disk. */
+  /** Returns a key's versions in version-vector mode. They may not be durable yet. */
   versions(name: string): Versions {
     return this.gossip.items.versions(name);
   }
 
-  /** The name of this node in version vectors. It stays the same as long as the node has its disk. */
+  /** This node's id in version vectors. It changes only if the node loses its disk. */
   get incarnationId(): string {
     return this.counters.life;
   }
 
-  /** The number of keys in both modes, tombstones included. */
+  /** The number of stored keys, summed over the `lww` and `vv` modes, including tombstones. */
   get size(): number {
     return this.gossip.items.size;
   }
 
-  /** The keys of one mode as canonical JSON, in no particular order. Includes keys that have only a tombstone. */
+  /**
+   * Yields the keys stored in the given mode as canonical JSON, in no particular order. Includes deleted keys that
+   * still have a tombstone.
+   */
   names(mode: Mode): Generator<string, void> {
     return this.gossip.items.names(mode);
   }
@@ -121,7 +124,7 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     return { type: 'error', code: ERROR.keyDoesNotExist, text: 'Key not found' };
   }
 
-  /** @returns how many keys have changed */
+  /** Merges last-writer-wins entries, and returns the number of keys that changed. */
   #mergeEntries(entries: readonly (readonly [key: string, entry: LwwEntry])[]): number {
     return entries.filter(([key, entry]) => this.#registers.mergeEntry(canonical(key), entry)).length;
   }

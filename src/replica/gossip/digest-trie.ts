@@ -2,18 +2,18 @@ import { invariant } from '../../../machines/assert.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 
 /**
- * Hashes and digests of items. A hash has two lanes of 32 bits. They are signed integers, because V8 stores those
- * without an object. The mixing function is that of cyrb53 (bryc, public domain). It is suitable for replicas that
- * trust each other, and does not protect against intended collisions.
+ * Hashing for anti-entropy, based on cyrb53 (bryc, public domain). A hash is a pair of 32-bit halves, called lanes.
+ * Lanes are signed, because V8 can store signed 32-bit integers without allocating. The hash is not cryptographic: it
+ * assumes that replicas trust each other.
  */
 
 /** A 64-bit hash as two 32-bit lanes. A digest is the lane-wise sum of such hashes. */
 type Lanes = readonly [high: number, low: number];
 
-/** Hashed between the id and the text. It lies outside the range of UTF-16 code units, so neither can contain it. */
+/** Separates the id from the text in the hash input. It is not a valid UTF-16 code unit, so no string contains it. */
 const SEPARATOR = 0x10000;
 
-/** The hash of an item, from its id and its text. */
+/** Hashes an item's id and serialized text. */
 export function hashItem(id: string, text: string): Lanes {
   let a = 0xdeadbeef;
   let b = 0x41c6ce57;
@@ -60,7 +60,7 @@ function formatLane(lane: number): string {
  * To save memory, a leaf keeps up to `MAX_LEAF_ITEMS` items in one flat array: position, id, text, position, id, text.
  */
 
-/** A leaf with more items than this splits into sixteen. A branch that shrinks to half of this becomes a leaf again. */
+/** A leaf with more items than this splits into 16 children. A branch that shrinks to half as many becomes a leaf. */
 const MAX_LEAF_ITEMS = 32;
 const JOIN_AT = MAX_LEAF_ITEMS / 2;
 /** Each item takes three slots of a leaf's array: its position, its id and its text. */
@@ -88,7 +88,7 @@ type Branch = {
 
 type TrieNode = Leaf | Branch;
 
-/** What an insertion or a removal adds to the digest and the count of each ancestor. */
+/** The amounts that an insertion or removal adds to the digest and the item count of each ancestor node. */
 type Delta = { high: number; low: number; count: number };
 
 /** One item with its position in the trie. */
@@ -101,7 +101,7 @@ export class DigestTrie {
     return countItems(this.#root);
   }
 
-  /** The item's text; null when there is none. */
+  /** Returns the serialized text of the item, or null if the trie does not contain it. */
   get(id: string): string | null {
     const position = hashPosition(id);
     let node = this.#root;
@@ -123,14 +123,17 @@ export class DigestTrie {
     this.#root = remove(this.#root, 0, hashPosition(id), id, { high: 0, low: 0, count: 0 });
   }
 
-  /** The digest of a range: 16 hexadecimal digits, or the empty string when nothing is in it. */
+  /**
+   * Returns the digest of a range (all items whose position starts with the hex prefix `range`) as 16 hexadecimal
+   * digits, or '' if the range is empty.
+   */
   digest(range: string): string {
     const node = this.#find(range);
     if (node !== null && isWhole(node)) return formatDigest(node.node);
     return formatSum(this.#within(range));
   }
 
-  /** The digests of the sixteen parts of a range. */
+  /** Returns the digests of the 16 subranges formed by appending one hex digit to the prefix `range`. */
   digests(range: string): readonly string[] {
     const found = this.#find(range);
     if (found !== null && isWhole(found) && !found.node.isLeaf) return found.node.children.map(formatDigest);
@@ -139,14 +142,14 @@ export class DigestTrie {
     return parts.map(formatSum);
   }
 
-  /** How many items are in a range. */
+  /** Returns the number of items whose position starts with the hex prefix `range`. */
   count(range: string): number {
     const found = this.#find(range);
     if (found === null) return 0;
     return isWhole(found) ? countItems(found.node) : [...this.#within(range)].length;
   }
 
-  /** The items of a range, in no particular order. */
+  /** Yields the items whose position starts with the hex prefix `range`, in no particular order. */
   *entries(range = ''): Iterable<readonly [id: string, text: string]> {
     for (const [, id, text] of this.#within(range)) yield [id, text];
   }
@@ -175,7 +178,10 @@ export class DigestTrie {
   }
 }
 
-/** `rest` holds the digits of the range that were left when the search reached a leaf; empty for an exact match. */
+/**
+ * The result of looking up a hex prefix. `rest` holds the digits left over if the lookup reached a leaf early, and is
+ * empty if `node` matches the prefix exactly.
+ */
 type Found = { readonly node: TrieNode; readonly rest: string };
 
 function isWhole({ rest }: Found): boolean {
@@ -227,10 +233,7 @@ function putIntoLeaf(leaf: Leaf, [position, id, text]: Entry, delta: Delta): voi
   change(leaf, delta);
 }
 
-/**
- * Removes an item below a trie node.
- * @returns null if no item is left there
- */
+/** Removes an item from the subtree at `node`. Returns the new subtree, or null if it is now empty. */
 function remove(
   node: TrieNode | null,
   depth: number,

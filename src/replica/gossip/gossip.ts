@@ -20,33 +20,33 @@ const START_DELAY_MS = 500;
 /** The settings and callbacks that `Gossip` needs from its replica. */
 export type GossipHost = {
   readonly id: string;
-  /** All nodes of the cluster, this one included. */
+  /** The ids of all nodes in the cluster, including this one. */
   readonly cluster: readonly string[];
-  /** The interval between comparisons with each other node. */
+  /** The interval between anti-entropy rounds with each peer. */
   readonly intervalMs: number;
-  /** How long a comparison waits for an answer. */
+  /** How long an anti-entropy round waits for the peer's reply. */
   readonly replyTimeoutMs: number;
-  /** The shortest time to keep a tombstone. */
+  /** The minimum time that a tombstone is kept before it may be garbage-collected. */
   readonly graceMs: number;
   readonly seed: number;
-  /** The number of this incarnation, higher than all earlier ones. Milliseconds since 1970 are suitable. */
+  /** A number that increases every time the node starts, such as the start time in milliseconds since 1970. */
   readonly epoch: number;
   readonly timers: Timers;
   /** Sends a message, as soon as all earlier changes are durable. */
   send(to: string, body: { readonly [name: string]: Json }): void;
   /** Monotonic time in milliseconds. */
   nowMs(): number;
-  /** Milliseconds since 1970 by the clock of this node. */
+  /** This node's wall-clock time, in milliseconds since 1970. */
   wallMs(): number;
-  /** Merges an item from a peer into its register. The register calls `Gossip.keep` if it changes. */
+  /** Merges an item received from a peer into the local state. Must call `Gossip.keep` if that changes the item. */
   merge(item: Item, from: string): void;
   /** Called when an item changes, with its new serialized text. */
   onChange(id: string, text: string): void;
-  /** Called when a tombstone is removed. Its event numbers must not be used again. */
+  /** Called when a tombstone is garbage-collected. The host must never reuse the tombstone's version counters. */
   onDrop(item: Item): void;
-  /** Called when this node raises its epoch, which must then be persisted. */
+  /** Called when this node increases its epoch. The host must persist the new value. */
   onEpoch(epoch: number): void;
-  /** Ends the replica's turn after a timer has fired, so that the resulting messages are sent. */
+  /** Flushes pending messages and disk writes. Called after a timer has fired. */
   endTurn(): void;
 };
 
@@ -54,31 +54,31 @@ type Peer = {
   readonly name: string;
   readonly link: Link;
   readonly actor: ChartActor<typeof gossipMachine>;
-  /** The epochs of all nodes, as the peer has last reported them. */
+  /** The epoch (restart number) of every node, as last reported by this peer. */
   view: readonly number[];
 };
 
 /**
- * Holds a replica's items, and replicates them to its peers. Changes are pushed at the end of each turn. Periodic
- * comparisons (anti-entropy) repair lost messages. Tombstones are removed when all nodes have them.
+ * Holds a replica's items and replicates them to its peers. Local changes are pushed after each batch of input, and
+ * periodic anti-entropy rounds make up for lost messages. A tombstone is garbage-collected once all nodes have it.
  */
 export class Gossip {
   readonly items = new Items();
   /**
-   * How many messages were ignored: duplicates, late ones, those to or from an earlier incarnation, and those of
-   * unknown nodes.
+   * The number of messages ignored because they were stale, came from an unknown node, or were sent by or to a node
+   * before its last restart.
    */
   passedOver = 0;
   readonly #host: GossipHost;
   readonly #peers = new Map<string, Peer>();
   readonly #tombstones: Tombstones;
-  /** The items that this node has changed in this turn, by id. `endTurn` pushes them. */
+  /** The items changed locally since the last `endTurn`, keyed by id. `endTurn` pushes them to the peers. */
   readonly #changed = new Map<string, Item>();
   #epoch: number;
-  /** True while items from a peer are merged. Such changes are not pushed on to other peers. */
+  /** True while merging items from a peer. Changes made by a merge are not pushed on to other peers. */
   #isMerging = false;
   #sweeps = false;
-  /** The disk has failed: this node sends nothing more. */
+  /** True once the disk has failed. The node then stops gossiping. */
   #stopped = false;
 
   constructor(host: GossipHost, steps: Subject<ActorStep>) {
@@ -104,7 +104,7 @@ export class Gossip {
     });
   }
 
-  /** Restores the items from the disk. The age of tombstones starts from zero again. */
+  /** Loads the items that were read from disk. Each tombstone's grace period starts over. */
   restore(items: Iterable<readonly [id: string, text: string]>): void {
     for (const [id, text] of items) {
       this.items.set(id, text);
@@ -112,7 +112,7 @@ export class Gossip {
     }
   }
 
-  /** Sends nothing from now on. */
+  /** Stops all periodic gossip and tombstone collection. */
   stop(): void {
     this.#stopped = true;
   }
@@ -130,7 +130,7 @@ export class Gossip {
     }
   }
 
-  /** Stores a changed item. Returns whether this node itself has changed it in this turn. */
+  /** Stores a changed item. Returns true if it was changed locally since the last `endTurn`, not just by a merge. */
   keep(item: Item): boolean {
     const id = buildItemId(item);
     const text = serializeItem(item);
@@ -138,13 +138,13 @@ export class Gossip {
     this.#host.onChange(id, text);
     this.#tombstones.track(id, isTombstone(item));
     this.#scheduleSweep();
-    // If a peer changes an item after this node did in the same turn, the merged item is sent.
+    // If a merge changes an item that is already queued for pushing, push the merged version.
     const isOwn = !this.#isMerging || this.#changed.has(id);
     if (isOwn && item.kind !== 'crdt' && this.#peers.size > 0) this.#changed.set(id, item);
     return isOwn;
   }
 
-  /** Sends the registers that have changed in this turn to all peers that this node has heard from. */
+  /** Pushes the items changed locally since the last call to every peer that this node has heard from. */
   endTurn(): void {
     if (this.#changed.size === 0) return;
     const chunks = this.#chunks(this.#changed);
@@ -187,8 +187,8 @@ export class Gossip {
     if (outlivedBy !== null || isNewIncarnation) this.#tombstones.startOver();
     if (isNewIncarnation) peer.actor.inbox.next({ type: 'peer.met' });
     if (needsHello) this.#send(peer, { type: 'gossip.hello' });
-    // The epoch checks only protect the removal of tombstones. CRDTs have no tombstones, so their items are always
-    // merged.
+    // Merge CRDT items even from stale messages. Rejecting stale messages only matters for tombstone collection, and
+    // CRDTs have no tombstones.
     const isCrdt = message.type === 'gossip.push' && message.items[0]?.kind === 'crdt';
     if (taken || isCrdt) this.#take(peer, message);
     else this.passedOver += 1;
@@ -232,7 +232,7 @@ export class Gossip {
     peer.actor.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
   }
 
-  /** @returns how many items have changed */
+  /** Merges the items in a peer's message, and returns the number of local items that changed. */
   #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>): number {
     let changed = 0;
     this.#isMerging = true;
@@ -281,7 +281,10 @@ export class Gossip {
     }
   }
 
-  /** Sends the pending tombstone statements to a peer, once both agree on the epochs of all nodes. */
+  /**
+   * Sends a peer the next batch of tombstone announcements ("I have this tombstone"). Does nothing until both nodes
+   * agree on the epoch of every node.
+   */
   #tell(peer: Peer): void {
     const view = this.#view();
     if (!isComplete(view) || !isSameView(view, peer.view)) return;
@@ -296,7 +299,7 @@ export class Gossip {
     this.#host.send(name, body as { readonly [name: string]: Json });
   }
 
-  /** The epochs of all nodes as this one knows them, in the order of their names; 0 for an unknown one. */
+  /** Returns the latest known epoch (restart number) of every node, ordered by node name; 0 if it is unknown. */
   #view(): readonly number[] {
     const { id, cluster } = this.#host;
     return [...cluster]
@@ -307,8 +310,8 @@ export class Gossip {
   #isPast(item: Item): boolean {
     if (item.kind === 'lww') return this.#host.wallMs() / 1000 > item.entry.ts;
     if (item.kind === 'crdt') return false;
-    // A single-node cluster continues counting above a removed tombstone's event numbers. So it keeps tombstones with
-    // huge numbers, or it could run out of numbers.
+    // In a single-node cluster, new version counters start above those of all removed tombstones. Keep tombstones with
+    // huge counters, because removing them could exhaust the counter range.
     return this.#peers.size > 0 || item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
   }
 
@@ -325,7 +328,7 @@ export class Gossip {
   }
 }
 
-/** A single-node cluster never removes a tombstone that has an event number above this. */
+/** A single-node cluster never garbage-collects a tombstone that has a version counter above this value. */
 const MAX_DROPPED_COUNT = 2 ** 40;
 
 function isComplete(view: readonly number[]): boolean {

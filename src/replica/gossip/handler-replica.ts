@@ -9,7 +9,10 @@ import { type Callbacks, Charts, type LeaderlessHandler, type LeaderlessNode } f
 import type { ReplicaOptions, Streams } from '../replica.ts';
 import { LeaderlessReplica } from './leaderless-replica.ts';
 
-/** A node compares with at most this many peers per gossip interval, so that traffic does not grow quadratically. */
+/**
+ * The average number of anti-entropy rounds that a node may start per gossip interval. Larger clusters stretch the
+ * interval, so that total traffic does not grow quadratically.
+ */
 const PEERS_PER_INTERVAL = 4;
 
 /** The replica for a leaderless workload handler. Each value of the handler's state is one `Gossip` item. */
@@ -17,7 +20,7 @@ export class HandlerReplica extends LeaderlessReplica {
   readonly #handlers: Callbacks;
   /** The nodes to which this node pushes each of its changes. */
   readonly #receivers: readonly string[];
-  /** The ids of the items that this node has changed in this turn. */
+  /** The ids of the items changed locally since the last `endTurn`. */
   readonly #changed = new Set<string>();
 
   constructor(
@@ -34,8 +37,7 @@ export class HandlerReplica extends LeaderlessReplica {
     this.#handlers = handler.start({
       id,
       cluster,
-      // `incarnation` grows while the disk survives. The random id keeps the name unique if the disk is lost and the
-      // clock is set back.
+      // The `incarnation` number alone could repeat if the disk is lost and the clock is set back, so add a random id.
       incarnation: `${id}-${Math.floor(incarnation).toString(36)}-${store.incarnationId}`,
       charts: new Charts(streams.steps),
       state: this.#state(),

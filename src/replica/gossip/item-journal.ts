@@ -4,23 +4,23 @@ import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskWrite, Restored } from '../../runtime/ports.ts';
 
-/** The counters of the conflict store that must survive a restart, beside its items. */
+/** The conflict store's metadata that must survive a restart. It is stored alongside the items. */
 export type StoreCounters = {
-  /** `Owner.incarnationId`; `life` is its name on disk. It stays the same as long as the node keeps its disk. */
+  /** This node's id in version vectors (`Owner.incarnationId`). It changes only if the node loses its disk. */
   readonly life: string;
-  /** New events in version vectors get numbers above this (owner.ts). */
+  /** New writes get version-vector counters above this value (see owner.ts). */
   readonly floor: number;
-  /** The latest timestamp of this node's own writes, in seconds; null before the first. */
+  /** The highest timestamp that this node has given to a write, in seconds; null before its first write. */
   readonly lastTs: number | null;
-  /** The latest timestamp of a removed tombstone, in seconds; null before the first. */
+  /** The highest timestamp of any garbage-collected tombstone, in seconds; null if none has been collected. */
   readonly removedTs: number | null;
-  /** The number of this incarnation in messages to peers: higher than all earlier ones (gossip/link.ts). */
+  /** A number that increases on every restart. Peers use it to reject stale messages (see link.ts). */
   readonly epoch: number;
 };
 
 type StoreWrite = Extract<DiskWrite, { type: 'store' }>;
 
-/** Collects the changes of a turn, and writes them together when the turn ends. */
+/** Buffers changes to items and counters, and writes them to disk as one batch when `endTurn` is called. */
 export class ItemJournal {
   readonly #queue: PersistFirst<unknown>;
   readonly #changes = new Map<string, string | null>();
@@ -33,8 +33,8 @@ export class ItemJournal {
   }
 
   /**
-   * The number of the disk sync that will make the latest change durable; 0 before the first change. The change itself
-   * may not be written until the turn ends.
+   * The sequence number of the disk sync that will make the latest change durable, even if that change is still
+   * buffered; 0 before the first change.
    */
   get latestSync(): number {
     return this.#latestSync;
@@ -54,7 +54,7 @@ export class ItemJournal {
     this.#counters[name] = value;
   }
 
-  /** Writes the changes of this turn, if there are any. */
+  /** Writes the buffered changes to disk, if there are any. */
   endTurn(): void {
     if (!this.#isOpen) return;
     const write: StoreWrite = { type: 'store', changes: [...this.#changes], counters: this.#counters };
@@ -71,11 +71,11 @@ export class ItemJournal {
 }
 
 /**
- * Returns the counters with which a node starts: the stored ones, with a new epoch.
+ * Returns the counters that a node starts with: the ones stored on disk, with a higher epoch.
  *
- * @param restored what the node has found on its disk; null if the disk was empty
- * @param incarnationId the node's name in version vectors, used only if the disk has none
- * @param incarnation the number of this incarnation, higher than all earlier ones that the node knows of
+ * @param restored the state read from disk; null if the disk was empty
+ * @param incarnationId the node's id in version vectors, used only if none is stored
+ * @param incarnation a number that increases on every start; the new epoch is at least this high
  */
 export function resumeCounting(
   restored: Restored['store'],
@@ -93,24 +93,24 @@ export function resumeCounting(
   };
 }
 
-/** A clock that steps back by more than this many seconds is assumed to have been wrong before the step. */
+/** If the wall clock jumps back by more than this many seconds, its earlier readings are assumed to have been wrong. */
 const WRONG_CLOCK_S = 60;
 
 /**
- * The timestamps of a node's own writes, in seconds since 1970. They come from its wall clock. They strictly increase
- * even if this clock stands still or steps back a little. After a large step back they follow the clock again, and
- * increase only for each key. So a clock that was far ahead for a moment affects only the keys that were written
- * then.
+ * Issues timestamps for this node's writes, in seconds since 1970, based on the wall clock. Timestamps strictly
+ * increase even if the clock stalls or jumps back a little. After a large jump back they follow the clock again, and
+ * are only guaranteed to increase per key. So a clock that was briefly far ahead affects only the keys written at that
+ * time.
  *
- * The node stores no last timestamp per key. It uses an upper bound instead: the timestamp of the key's current
- * entry, or the latest one that the node has issued, whichever is lower.
+ * The last timestamp issued for each key is not stored. An upper bound is used instead: the lower of the timestamp of
+ * the key's current entry and the highest timestamp that this node has issued.
  */
 export class Timestamps {
-  /** The latest timestamp that this node has given out, for any key; null before the first. */
+  /** The highest timestamp that this node has issued for any key; null if it has issued none. */
   #lastTs: number | null;
-  /** The latest timestamp of a removed tombstone; null before the first. */
+  /** The highest timestamp of any garbage-collected tombstone; null if none has been collected. */
   #removedTs: number | null;
-  /** The latest timestamp that the clock has given; lower than `#lastTs` after a large step back. */
+  /** The last timestamp derived from the wall clock. It is lower than `#lastTs` after the clock jumps far back. */
   #clockTs: number | null;
 
   constructor({ lastTs, removedTs }: Pick<StoreCounters, 'lastTs' | 'removedTs'>) {
@@ -128,9 +128,9 @@ export class Timestamps {
   }
 
   /**
-   * The timestamp of a new write: later than all earlier writes of this node to the key.
-   * @param nowMs the wall clock, in milliseconds since 1970
-   * @param held returns the entry that the key has now; called only after a large step back
+   * Returns the timestamp for a new write. It is higher than that of any earlier write by this node to the same key.
+   * @param nowMs the wall-clock time, in milliseconds since 1970
+   * @param held returns the key's current entry; called only after the clock has jumped far back
    */
   next(nowMs: number, held: () => LwwEntry | null): number {
     const wasWrong = this.#clockTs !== null && this.#clockTs - nowMs / 1000 > WRONG_CLOCK_S;
@@ -144,7 +144,7 @@ export class Timestamps {
     return ts;
   }
 
-  /** Notes a removed tombstone: later writes of its key must have later timestamps. */
+  /** Records that a tombstone was garbage-collected, so that later writes to its key still get higher timestamps. */
   remove({ ts }: LwwEntry): void {
     this.#removedTs = Math.max(ts, this.#removedTs ?? 0);
   }

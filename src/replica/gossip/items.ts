@@ -6,19 +6,19 @@ import { NO_VERSIONS, read, type Slot, type Versions } from '../../../machines/r
 import { DigestTrie, formatLanes, hashItem } from './digest-trie.ts';
 
 /**
- * Serializes an item as canonical JSON without field names. Items are stored as text, because a million objects
- * would take several times as much memory. Equal items have equal texts, so digests hash the text.
+ * Serializes an item as canonical JSON without field names. Items are stored as text, because objects would take
+ * several times as much memory. Equal items serialize identically, so digests can hash the text. The formats are:
  *
- * - with timestamps: `[ts,value]`, or `[ts]` for a deletion
- * - with version vectors: for each actor `[actor,count,value,vector]`, or `[actor,count]` if its version was replaced
- * - of a CRDT: its value
+ * - last-writer-wins: `[ts,value]`, or `[ts]` for a deletion
+ * - version vectors: one `[actor,count,value,vector]` per writer, or `[actor,count]` if its version was replaced
+ * - CRDT: the value itself
  */
 export function serializeItem(item: Item): string {
   if (item.kind === 'crdt') return canonical(item.value);
   return item.kind === 'lww' ? serializeEntry(item.entry) : serializeVersions(item.versions);
 }
 
-/** Reads an item from its id and its text. */
+/** Parses an item from its id and the text that `serializeItem` produced. */
 export function readItem(id: string, text: string): Item {
   const name = parseName(id);
   if (parseKind(id) === 'crdt') return { kind: 'crdt', name, value: JSON.parse(text) as Json };
@@ -67,11 +67,12 @@ export function readVersions(text: string): Versions {
 }
 
 /**
- * All items of a node. Most are in the trie that is compared with other nodes. A tombstone that is about to be removed
- * is set aside: digests and messages omit it, but it still rejects late copies of the writes that it deleted.
+ * All items stored on a node. Most are in `shared`, the Merkle trie used for anti-entropy. A tombstone that is about to
+ * be garbage-collected is set aside: it is no longer replicated, but it still rejects late copies of the deleted
+ * writes.
  */
 export class Items {
-  /** The items that are compared with other nodes. */
+  /** The items that take part in anti-entropy with other nodes. */
   readonly shared = new DigestTrie();
   readonly #aside = new Map<string, string>();
 
@@ -89,12 +90,12 @@ export class Items {
     return text === null ? NO_VERSIONS : readVersions(text);
   }
 
-  /** The text of an item; null if this node does not have it. */
+  /** Returns an item's serialized text, or null if this node does not have the item. */
   text(id: string): string | null {
     return this.shared.get(id) ?? this.#aside.get(id) ?? null;
   }
 
-  /** The hash of an item, 16 hexadecimal digits; null if this node does not have it. */
+  /** Returns an item's hash as 16 hexadecimal digits, or null if this node does not have the item. */
   hash(id: string): string | null {
     const text = this.text(id);
     return text === null ? null : formatLanes(hashItem(id, text));
@@ -126,26 +127,30 @@ export class Items {
     this.shared.delete(id);
   }
 
-  /** The names of the items of one kind, without those set aside, in no particular order. */
+  /**
+   * Yields the names of all items of one kind, in no particular order. Skips tombstones that are about to be removed.
+   */
   *names(kind: Item['kind']): Generator<string, void> {
     for (const [id] of this.shared.entries()) if (parseKind(id) === kind) yield parseName(id);
   }
 
-  /** All items, including those set aside, in no particular order. */
+  /** Yields all items in no particular order, including tombstones that are about to be removed. */
   *[Symbol.iterator](): Iterator<Item> {
     for (const [id, text] of this.shared.entries()) yield readItem(id, text);
     for (const [id, text] of this.#aside) yield readItem(id, text);
   }
 }
 
-/** Like `isTombstone`, but skips parsing where it can, because start-up checks every item. */
+/**
+ * Like `isTombstone`, but for a serialized item. It avoids parsing where possible, because start-up checks every item.
+ */
 export function isTombstoneText(id: string, text: string): boolean {
   const isEntry = id.startsWith('l');
   // An lww tombstone is serialized as `[ts]`, so it has no comma.
   return isEntry ? !text.includes(',') : isTombstone(readItem(id, text));
 }
 
-/** Whether an item has no value. */
+/** Reports whether the item is a tombstone, that is, a marker for a deleted key. */
 export function isTombstone(item: Item): boolean {
   if (item.kind === 'crdt') return false;
   return item.kind === 'lww' ? item.entry.deleted : read(item.versions).length === 0;

@@ -12,9 +12,9 @@ import { Gossip } from './gossip.ts';
 import { ItemJournal, resumeCounting, type StoreCounters } from './item-journal.ts';
 import { buildItemId } from './items.ts';
 
-/** How long a comparison waits for a reply, as a multiple of the gossip interval. */
+/** How long an anti-entropy round waits for the peer's reply, as a multiple of the gossip interval. */
 const REPLY_TIMEOUT_INTERVALS = 4;
-/** How many answers may wait for the disk. Further requests are refused before they have any effect. */
+/** The maximum number of responses that may wait for a disk sync. Further requests are rejected without being run. */
 const MAX_HELD_BACK = 10_000;
 export const OVERLOADED: ClientOutcome = {
   type: 'error',
@@ -22,17 +22,17 @@ export const OVERLOADED: ClientOutcome = {
   text: `${MAX_HELD_BACK} requests are waiting for the disk of this node already; try again later, or ask another node`,
 };
 
-/** An output of the replica: answers to clients, or a message to another node. */
+/** An output of the replica: either responses to clients or a message to a peer. */
 type Output =
   | { readonly answers: readonly ClientAnswer[] }
   | { readonly to: string; readonly body: { readonly [name: string]: Json } };
 
 /**
- * A replica without a leader. It answers each request from its own state, and sends changes to the other nodes at the end
- * of the turn.
+ * A replica without a leader. It serves each request from its local state, and sends its changes to the other nodes
+ * after each batch of input.
  *
- * With a disk, every output waits until the changes before it are durable. This includes messages, because peers
- * remove a tombstone once this node confirms that it has stored it.
+ * If the node has a disk, every output waits until all earlier changes are durable. That includes peer messages,
+ * because peers may remove a tombstone once this node confirms that it has stored it.
  */
 export abstract class LeaderlessReplica implements Replica {
   readonly answers = new Subject<readonly ClientAnswer[]>();
@@ -41,15 +41,15 @@ export abstract class LeaderlessReplica implements Replica {
   readonly #ports: Ports;
   protected readonly gossip: Gossip;
   readonly #queue: PersistFirst<Output>;
-  /** Null if the node has no disk. Outputs are then sent without waiting. */
+  /** Buffers changes for the disk. Null if the node has no disk, in which case outputs are sent without waiting. */
   protected readonly journal: ItemJournal | null;
   #onDrained: (() => void) | null = null;
-  /** How many answers wait for the disk. */
+  /** The number of client responses that are waiting for a disk sync. */
   #heldBack = 0;
-  /** The counters as they were when this node started. */
+  /** The persistent counters, as they were at start-up. This copy is not updated afterwards. */
   protected readonly counters: StoreCounters;
 
-  /** @param intervalMs the interval between comparisons with each other node */
+  /** @param intervalMs the interval between anti-entropy rounds with each peer */
   constructor(
     id: string,
     cluster: readonly string[],
@@ -97,19 +97,19 @@ export abstract class LeaderlessReplica implements Replica {
     this.journal?.count('epoch', counters.epoch);
   }
 
-  /** Carries out a request on the state of this node. */
+  /** Executes a client request against this node's local state. */
   protected abstract operate(request: ClientRequest): ClientOutcome;
-  /** Merges an item of the node `from`. */
+  /** Merges an item received from the peer `from` into the local state. */
   protected abstract merge(item: Item, from: string): void;
-  /** Called when a tombstone was removed. */
+  /** Called after a tombstone has been garbage-collected. */
   protected forget(_item: Item): void {}
 
-  /** The digest of all items that are compared with other nodes. Nodes with the same items have the same digest. */
+  /** The root digest used for anti-entropy. Nodes that have the same items have the same digest. */
   get digest(): string {
     return this.gossip.items.shared.digest('');
   }
 
-  /** All items of this node. */
+  /** Returns all items stored on this node, including tombstones. */
   items(): Iterable<Item> {
     return this.gossip.items;
   }
@@ -130,7 +130,7 @@ export abstract class LeaderlessReplica implements Replica {
     if (this.#queue.isClear) this.#finishDraining();
   }
 
-  /** Calls back when all pending answers are durable and sent. This never waits for another node. */
+  /** Calls `completed` once all pending responses have been sent. This waits only for the disk, never for a peer. */
   drain(completed: () => void): void {
     this.#onDrained = completed;
     this.endTurn();
@@ -154,7 +154,7 @@ export abstract class LeaderlessReplica implements Replica {
     this.#send({ answers });
   }
 
-  /** An output may depend on any earlier change, so it waits until the latest one is durable. */
+  /** Sends an output once all changes made so far are durable, because the output may depend on any of them. */
   #send(output: Output): void {
     this.#queue.put(output, this.journal?.latestSync ?? 0);
   }

@@ -8,23 +8,26 @@ export type Arrival = {
   readonly isNewIncarnation: boolean;
   /** True if the node must reply with a hello, because the message carries an outdated epoch. */
   readonly needsHello: boolean;
-  /** Set if the peer knows a higher epoch for this node than its current one. The node must then raise its epoch. */
+  /**
+   * The epoch that the peer has on record for this node, if higher than the node's own; otherwise null. The node must
+   * then raise its epoch above this value.
+   */
   readonly outlivedBy: number | null;
 };
 
 /**
  * One end of the link between two nodes. Messages may be lost, duplicated and reordered, but the link gives two
- * guarantees that the removal of tombstones needs:
- * - After it accepts a tombstone statement (tombstone.machine.ts), it rejects all messages that the peer sent earlier.
- * - It rejects messages that were sent to an earlier incarnation of this node.
+ * guarantees that tombstone garbage collection relies on:
+ * - Once it accepts a tombstone announcement (see tombstone.machine.ts), it rejects all earlier messages from the peer.
+ * - It rejects messages that were sent to this node before its last restart.
  *
- * An epoch is the number of an incarnation: the wall clock at its start. If a clock was turned back, a new epoch can be
- * lower than an earlier one. A peer that knows the earlier one reports it, and the node then raises its epoch.
+ * Each run of a node has an epoch, normally the wall-clock time at start-up. If the clock was set back, the new epoch
+ * can be lower than an earlier one. A peer that knows the earlier epoch reports it, and the node then raises its own.
  */
 export class Link {
-  /** The latest epoch of the peer; 0 before its first message. */
+  /** The peer's latest known epoch; 0 until its first message arrives. */
   #theirEpoch = 0;
-  /** The highest fence accepted from this incarnation of the peer. Messages with a lower fence are rejected. */
+  /** The highest fence number received from the peer since it last started. Messages with a lower one are rejected. */
   #theirFence = 0;
   #fence = 0;
 
@@ -32,17 +35,20 @@ export class Link {
     return this.#theirEpoch;
   }
 
-  /** The fields that this node adds to each message to the peer. */
+  /** Returns the header fields that this node adds to every message to the peer. */
   fields(epoch: number): Omit<LinkFields, 'from'> {
     return { epoch, to: this.#theirEpoch, fence: this.#fence };
   }
 
-  /** Called before sending tombstone statements. Once the peer accepts them, it rejects all earlier messages. */
+  /**
+   * Increments the fence number that outgoing messages carry. Once the peer sees the new number, it rejects all earlier
+   * messages. Called before sending tombstone announcements.
+   */
   raiseFence(): void {
     this.#fence += 1;
   }
 
-  /** @param epoch the epoch of this node */
+  /** Decides whether an incoming message is current or stale. `epoch` is this node's own epoch. */
   receive(message: LinkFields, epoch: number): Arrival {
     const outlivedBy = message.to > epoch ? message.to : null;
     if (message.epoch < this.#theirEpoch) {

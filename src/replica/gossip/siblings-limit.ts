@@ -3,24 +3,30 @@ import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
 import { read, type Versions } from '../../../machines/register/versions.ts';
 
 /**
- * The limits for the versions of one key. A write that exceeds them is refused; no version is ever dropped.
+ * Limits on the concurrent versions (siblings) of one key. A write that would exceed a limit is rejected; existing
+ * versions are never dropped.
  *
- * - Count: a write takes time for every version of its key, and the version vector keeps an entry for each. Clients
- *   that write without a context would otherwise add versions forever.
- * - Size: all versions of a key travel in one message of limited size. After a partition, a key holds the last writes
- *   of every node. So each node may fill only its share of a message, and the merged versions always fit.
+ * - Count: each version slows down writes to its key and adds an entry to the version vector. Without a limit,
+ *   clients that write without a causal context would add versions forever.
+ * - Size: all versions of a key must fit in one message. After a partition, a key can hold writes from every node,
+ *   so each node may fill only its share of a message.
  */
 
-/** A write may not add a sibling to a key that has this many. Riak has the same default (`object.siblings.maximum`). */
+/**
+ * The maximum number of siblings (concurrent versions) per key. A write that would add another is rejected. Riak has
+ * the same default (`object.siblings.maximum`).
+ */
 export const MAX_SIBLINGS = 100;
 
-/** The size limit for all versions of a key: the 16 MiB of a message, less 64 KiB for its other fields. */
+/** The size limit for all versions of a key: the 16 MiB message limit, minus 64 KiB for the message's other fields. */
 export const VERSIONS_LIMIT_BYTES = 16 * 1024 * 1024 - 64 * 1024;
 
-/** The maximum number of actors in a key's version vectors, including those in the context of a write. */
+/** The maximum number of writers in a key's version vectors. A write whose context would exceed it is rejected. */
 export const MAX_ACTORS = 1000;
 
-/** A request within `SMALL_BYTES` to a key with at most `FEW_VERSIONS` versions skips the size check. */
+/**
+ * The size check is skipped if the request is at most `SMALL_BYTES` and the key has at most `FEW_VERSIONS` versions.
+ */
 const SMALL_BYTES = 16 * 1024;
 const FEW_VERSIONS = 64;
 
@@ -31,13 +37,13 @@ const ADVICE = 'read the key, and write with the context of that read';
 type Refusal = Extract<ClientOutcome, { type: 'error' }>;
 
 /**
- * Limits the unknown actors in the context of a write or a deletion. A valid context may name events that have not
- * reached this node yet, but invented ones would stay in the key's versions forever.
+ * Checks that the causal context of a write or deletion does not add too many unknown writers to the key. A valid
+ * context may mention writes that have not reached this node yet, but made-up writers would stay in the key forever.
  *
  * @returns the error for the client; null if the context is acceptable
  */
 export function checkContextLimit(versions: Versions, context: VersionVector, nodes: number): Refusal | null {
-  // A single-node cluster already limits the actors that it takes from a context (owner.ts).
+  // A single-node cluster needs no check, because owner.ts already limits which writers it accepts from a context.
   if (nodes === 1 || versions.length + context.length <= MAX_ACTORS) return null;
   const known = new Set(versions.map(({ actor }) => actor));
   const unknown = context.filter(([actor]) => !known.has(actor)).length;
@@ -49,9 +55,9 @@ export function checkContextLimit(versions: Versions, context: VersionVector, no
 /**
  * Checks that the key stays within its limits after a write.
  *
- * @param bytes the length of the request
- * @param context the versions that the write replaces
- * @param nodes the size of the cluster
+ * @param bytes the size of the request
+ * @param context the version vector of the versions that the write replaces
+ * @param nodes the number of nodes in the cluster
  * @returns the error for the client; null if the write fits
  */
 export function checkWriteLimits(
@@ -70,7 +76,7 @@ export function checkWriteLimits(
     const text = `the key has ${alive} versions that "context" does not cover; the limit is ${MAX_SIBLINGS}; ${ADVICE}`;
     return { type: 'error', code: ERROR.temporarilyUnavailable, text };
   }
-  // The size limit exists for messages, and a single-node cluster sends none.
+  // Skip the size check for small writes, and in a single-node cluster, which never sends versions in a message.
   if (nodes === 1 || (bytes <= SMALL_BYTES && versions.length <= FEW_VERSIONS)) return null;
   const limit = Math.floor(VERSIONS_LIMIT_BYTES / nodes);
   if (bytes > limit) {

@@ -10,14 +10,14 @@ import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { type Items, readItem } from './items.ts';
 
-/** The maximum number of statements in one message. */
+/** The maximum number of tombstone announcements (`Statement`) in one message. The rest wait for the next one. */
 const MAX_BATCH_STATEMENTS = 512;
 /** The approximate limit for the total length of the ids in one message. A single longer id is sent alone. */
 const MAX_BATCH_CHARACTERS = 64 * 1024;
 
 /**
- * The tombstone statements that one peer has not acknowledged yet. Only the latest statement about each tombstone is
- * kept.
+ * The tombstone announcements ("I have this tombstone", "all nodes have it") that one peer has not acknowledged yet.
+ * Only the latest announcement for each tombstone is kept.
  */
 class Outbox {
   readonly #waiting = new Map<string, Statement>();
@@ -29,7 +29,7 @@ class Outbox {
   }
 
   put(id: string, hash: string, stage: Stage): void {
-    // Move the statement to the end of the queue, so that one that the peer keeps refusing does not block the others.
+    // Move the entry to the end of the queue, so that an entry the peer keeps rejecting cannot block the others.
     this.#waiting.delete(id);
     this.#waiting.set(id, [id, hash, stage]);
   }
@@ -43,7 +43,8 @@ class Outbox {
   }
 
   /**
-   * Returns the next batch to send; null if nothing is waiting. Acknowledgements of earlier batches are then ignored.
+   * Returns the next batch to send, or null if the queue is empty. Once a new batch is returned, acknowledgements of
+   * earlier batches are ignored.
    */
   next(): { readonly number: number; readonly statements: readonly Statement[] } | null {
     const statements: Statement[] = [];
@@ -63,7 +64,7 @@ class Outbox {
     return { number: this.#number, statements };
   }
 
-  /** Removes the statements of an acknowledged batch, and queues the refused ones again. */
+  /** Handles the peer's acknowledgement of batch `number`: dequeues its entries, and requeues those in `refused`. */
   acknowledge(number: number, refused: readonly string[]): void {
     if (number !== this.#number) return;
     const again = new Set(refused);
@@ -79,17 +80,17 @@ class Outbox {
 
 const stepper = createStepper(tombstoneMachine);
 
-/** How many tombstones one sweep checks. */
+/** The maximum number of tombstones that one call to `sweep` checks. The rest wait for the next call. */
 const MAX_SWEPT = 4096;
 
 /** The settings and callbacks that `Tombstones` needs from `Gossip`. */
 type TombstonesHost = {
   readonly peers: readonly string[];
   readonly items: Items;
-  /** The shortest time to keep a tombstone. */
+  /** The minimum time that a tombstone is kept before it may be garbage-collected. */
   readonly graceMs: number;
   nowMs(): number;
-  /** Whether all later writes of this node will be newer than this tombstone. */
+  /** Reports whether every future write by this node is guaranteed to be newer than the tombstone. */
   isPast(item: Item): boolean;
   /** Called after a tombstone was removed. */
   onDrop(item: Item): void;
@@ -100,12 +101,14 @@ type State = 'held' | 'ripe' | 'condemned';
 /** The saved state of one tombstone's chart. A tombstone has no record until its first event. */
 type Record = { readonly value: State; readonly context: TombstoneContext };
 
-/** Garbage-collects a node's tombstones. Each one is a virtual actor; tombstone.machine.ts explains the protocol. */
+/**
+ * Garbage-collects a node's tombstones. Each tombstone runs its own statechart; tombstone.machine.ts has the protocol.
+ */
 export class Tombstones {
   readonly #host: TombstonesHost;
   readonly #fresh: SnapshotFrom<typeof tombstoneMachine>;
   readonly #outboxes: ReadonlyMap<string, Outbox>;
-  /** The tombstones that are still in their grace period, with the time at which it began, oldest first. */
+  /** Maps the id of each tombstone in its grace period to the time at which that period began. Ordered oldest first. */
   readonly #ageing = new Map<string, number>();
   readonly #records = new Map<string, Record>();
 
@@ -120,12 +123,15 @@ export class Tombstones {
     return this.#ageing.size;
   }
 
-  /** The statements that wait to be sent to a peer. */
+  /** Returns the queue of tombstone announcements that `peer` has not acknowledged yet. */
   outbox(peer: string): Outbox {
     return this.#outboxes.get(peer) ?? new Outbox();
   }
 
-  /** Notes that an item has changed. All statements about its previous content are dropped. */
+  /**
+   * Records that an item has changed. This cancels any garbage collection in progress for the item, and starts a new
+   * grace period if the item is now a tombstone.
+   */
   track(id: string, isTombstone: boolean): void {
     this.#records.delete(id);
     for (const outbox of this.#outboxes.values()) outbox.delete(id);
@@ -150,8 +156,8 @@ export class Tombstones {
   }
 
   /**
-   * Records a peer's statements about tombstones.
-   * @returns the ids of the refused statements, for which this node does not have the same tombstone
+   * Records a peer's announcements of how far it has got in garbage-collecting each tombstone.
+   * @returns the ids of the announcements rejected because this node does not have the same tombstone
    */
   take(from: string, statements: readonly Statement[]): string[] {
     const { items } = this.#host;
@@ -163,18 +169,22 @@ export class Tombstones {
       } else if (own !== null || stage === 'ripe') {
         refused.push(id);
       }
-      // Otherwise this node has already removed the condemned tombstone, so the statement needs no action.
+      // Otherwise the peer is ready to remove a tombstone that this node has already removed, so there is nothing to
+      // do.
     }
     return refused;
   }
 
-  /** Restarts the removal of a tombstone. A peer has sent a write that it deletes, so that peer does not have it. */
+  /**
+   * Restarts garbage collection of a tombstone. Called when a peer sends a write that the tombstone deleted, which
+   * shows that the peer does not have the tombstone.
+   */
   doubt(id: string): void {
     this.#step(id, { type: 'doubted' });
     this.#ageing.set(id, this.#host.nowMs());
   }
 
-  /** Restarts the removal of all tombstones, because the restart of any node invalidates all statements. */
+  /** Restarts garbage collection of all tombstones. Called when any node restarts, as it may have lost its progress. */
   startOver(): void {
     for (const outbox of this.#outboxes.values()) outbox.clear();
     for (const [id, { value }] of [...this.#records]) {

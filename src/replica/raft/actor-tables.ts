@@ -27,14 +27,14 @@ import { fromSortable, sortable } from './key-registers.ts';
 import { type FrozenItems, type StateItems, take } from './state-items.ts';
 
 /**
- * The prefixes of the items that hold durable actors. `name` is `type/id`, and `group` stands for a type, a status, a
- * version and a state value. Each value is a pair of a revision and the content.
+ * The key layout for durable actors in the replicated state. Below, `name` is `type/id`, and `group` identifies a
+ * combination of actor type, status, version and state value. Each item is stored as `[revision, content]`.
  *
  * | item                   | content                                                  |
  * | ---------------------- | -------------------------------------------------------- |
  * | `actors/name`          | `[row, sinceMs, [firstStep, nextStep, singleEnd], open]` |
- * | `blocks/name/step`     | the short steps among `BLOCK` steps from that one on     |
- * | `history/name/step`    | a long step: `[revision of the one before, ...texts]`    |
+ * | `blocks/name/step`     | the short history steps in the block starting at `step`  |
+ * | `history/name/step`    | one long history step: `[previous revision, ...texts]`   |
  * | `outbox/id`            | `[position in its commit, message]`                      |
  * | `deleted/bucket`       | nothing; the revision is that of the deletion            |
  * | `count/type/group`     | `[count, summary]`                                       |
@@ -43,8 +43,9 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  * | `timers/dueMs/name`    | nothing                                                  |
  * | `recover/name`         | nothing                                                  |
  *
- * The last five are indexes, which `#put` derives from the actors. Writing one more item costs a checkpoint as much as
- * 3 kB of content. So short steps are grouped into blocks, and stay in the actor's item (`open`) until their block is full.
+ * The last five are secondary indexes, maintained by `#put`. Each extra item costs about as much to checkpoint as 3 kB
+ * of content, so short history steps are grouped into blocks. They stay in the actor's own item (`open`) until their
+ * block is full.
  */
 export const ACTORS = 'actors/';
 const BLOCKS = 'blocks/';
@@ -56,23 +57,32 @@ const STATE = 'state/';
 const AGE = 'age/';
 const TIMERS = 'timers/';
 const RECOVER = 'recover/';
-/** The prefixes of all items that belong to existing actors. */
+/** The key prefixes of all items that describe existing actors. Deletion markers are not included. */
 export const ACTOR_PREFIXES = [ACTORS, BLOCKS, HISTORY, OUTBOX, COUNT, STATE, AGE, TIMERS, RECOVER];
 
 const NOTHING = [0, null] as const;
-/** Deletions are recorded in this many buckets, by a hash of the name, so that their records take bounded space. */
+/**
+ * Deleted actors' names are hashed into this many buckets. Each bucket stores only the revision of its latest deletion,
+ * so deletion markers take bounded space.
+ */
 const DELETION_BUCKETS = 4096;
-/** The most steps that one change removes from a history, after its limit was lowered. */
+/**
+ * The maximum number of old steps that one commit removes from an actor's history. If the history limit is lowered, the
+ * excess is therefore removed gradually.
+ */
 const MAX_TRIMMED = 100;
-/** The number of steps that a block covers, which stored data depend on, and the most characters of a step in a block. */
+/**
+ * History is stored in blocks of `BLOCK` steps; changing this value breaks existing data. A step longer than
+ * `SHORT_STEP` characters is stored as a separate item instead of in its block.
+ */
 const BLOCK = 8;
 const SHORT_STEP = 400;
 
-/** Tells in which items the steps of an actor are stored. */
+/** Describes where the steps of an actor's history are stored. */
 type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
-  /** No step from this number on has an item of its own. */
+  /** Steps numbered `singleEnd` or higher are all stored in blocks or in `open`, never as separate items. */
   readonly singleEnd: number;
-  /** The short steps of the block that is not full yet. They stay encoded, because each step writes them again. */
+  /** The steps of the newest block, which is not full yet. They are kept encoded because every step rewrites them. */
   readonly open: readonly StepItem[];
 };
 type StepItem = readonly [number: number, revision: number, before: number, ...EncodedStep];
@@ -80,7 +90,7 @@ type Actor = StoredActor & History;
 
 const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
 
-/** The actors of a type that have the same summary. */
+/** A group of actors that share the same actor type, status, version and state value. */
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
 
 type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
@@ -93,7 +103,10 @@ type BlockItem = readonly [number, readonly StepItem[]];
 type HistoryItem = readonly [number, readonly [before: number, ...EncodedStep]];
 type CountItem = readonly [number, readonly [number, ActorSummary]];
 
-/** The durable actors in the replicated state, with their histories, the outbox, and the indexes. It runs no user code. */
+/**
+ * Stores durable actors in the replicated state, along with their histories, the outbox and the secondary indexes. This
+ * class never runs user code.
+ */
 export class ActorTables {
   readonly #items: StateItems;
 
@@ -101,13 +114,13 @@ export class ActorTables {
     this.#items = items;
   }
 
-  /** Null if the actor does not exist. @param name `type/id` */
+  /** Returns the actor named `name` (`type/id`), or null if it does not exist. */
   get(name: string): Actor | null {
     const item = this.#items.get<ActorItem>(ACTORS + sortable(name));
     return item === undefined ? null : decodeActor(item);
   }
 
-  /** Stores the result of a step. */
+  /** Applies a committed change to an actor: updates its row and history, and adds or removes outbox messages. */
   apply({ name, timeMs, row, emitted, step, sent = [], taken = [] }: ActorChange, revision: number): void {
     for (const [position, message] of sent.entries())
       this.#items.add(OUTBOX + message.id, [revision, [position, message]]);
@@ -137,7 +150,7 @@ export class ActorTables {
     this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open }, [was, is]);
   }
 
-  /** Adds a record of a backup. */
+  /** Imports one record from a backup. */
   load(record: ActorRecord): void {
     const { index } = record;
     if ('actor' in record) {
@@ -147,7 +160,7 @@ export class ActorTables {
         since: sinceMs,
         steps: [firstStep, nextStep],
       } = record;
-      // Each step of a backup has an item of its own.
+      // Steps restored from a backup are stored as separate items, not in blocks.
       const history = { firstStep, nextStep, singleEnd: nextStep, open: [] };
       this.#put(actor, this.get(actor), { row: decodeRow(row), index, sinceMs, ...history });
     } else if ('history' in record)
@@ -158,7 +171,7 @@ export class ActorTables {
     else this.#items.set(OUTBOX + record.message.id, [index, [record.place, record.message]]);
   }
 
-  /** Replaces an actor, and updates the indexes. Null stands for an actor that does not exist. */
+  /** Writes an actor and updates the indexes. `before` is null for a new actor; `after` is null for a deleted one. */
   #put(
     name: string,
     before: Actor | null,
@@ -190,9 +203,10 @@ export class ActorTables {
   }
 
   /**
-   * The steps of an actor after a revision, oldest first.
-   * @returns `isTruncated`: the history has dropped steps after `after`. `isComplete`: it has dropped none, and no
-   * earlier actor with this name was deleted since then
+   * Returns the steps in an actor's history whose revision is greater than `after`, oldest first.
+   *
+   * `isTruncated` is true if some of those steps have already been trimmed from the history. `isComplete` is true if
+   * none were trimmed, and no earlier actor with the same name was deleted after that revision.
    */
   history(
     name: string,
@@ -230,7 +244,7 @@ export class ActorTables {
     };
   }
 
-  /** The groups of a type that have actors. @param type the name of the type, with a slash at its end */
+  /** Returns the non-empty groups of an actor type. `type` is the type's name followed by a slash. */
   groups(type: string): readonly ActorGroup[] {
     const prefix = COUNT + sortable(type);
     return Array.from(this.#items.scan<CountItem>(prefix), ([name, [, [count, summary]]]) => ({
@@ -241,8 +255,8 @@ export class ActorTables {
   }
 
   /**
-   * The ids of the actors in some groups of a type, in the order of their UTF-8 bytes.
-   * @param groups null for all
+   * Lists up to `limit` actor ids of one actor type, in UTF-8 byte order, starting after the id `after`.
+   * @param groups lists only the actors in these groups; null lists all actors of the type
    */
   ids(type: string, groups: readonly ActorGroup[] | null, after: string | null, limit: number): string[] {
     const prefixes = groups?.map(({ key }) => `${STATE}${key}/`) ?? [ACTORS + sortable(type)];
@@ -250,8 +264,8 @@ export class ActorTables {
   }
 
   /**
-   * The actors in some groups, sorted by when they entered their state value, oldest first.
-   * @param after the `position` of the last actor of the previous page
+   * Lists the actors in the given groups, starting with the one that has been in its current state the longest.
+   * @param after the `position` of the last actor on the previous page
    */
   oldest(
     groups: readonly ActorGroup[],
@@ -267,8 +281,8 @@ export class ActorTables {
   }
 
   /**
-   * The actors with timers, by the time of their next one. `dueMs` is rounded up.
-   * @param after the `position` of the last actor of the previous page
+   * Lists the actors that have a pending timer, earliest deadline first. `dueMs` is rounded up.
+   * @param after the `position` of the last actor on the previous page
    */
   *timers(
     after: string | null,
@@ -280,12 +294,12 @@ export class ActorTables {
     }
   }
 
-  /** The actors that a new owner must load. */
+  /** Lists the actors that a new leader must load, because they have running invocations or are suspended. */
   toRecover(): readonly string[] {
     return this.#listSuffixes([RECOVER], null, Number.POSITIVE_INFINITY);
   }
 
-  /** The outbox, in the order of its commits. */
+  /** Returns all outbox messages, in commit order. */
   outbox(): readonly OutboxMessage[] {
     const items = this.#items.scan<OutboxItem>(OUTBOX);
     return Array.from(items, ([, [revision, [position, message]]]) => ({ revision, position, message }))
@@ -299,7 +313,7 @@ export class ActorTables {
     this.#put(name, actor, null);
   }
 
-  /** Adds a step to a history, and keeps the latest `limit` steps. */
+  /** Appends a step to an actor's history, and trims the history towards its latest `limit` steps. */
   #append(name: string, { firstStep, singleEnd, open }: History, step: StepItem, limit: number): History {
     const [number, revision, before, cause, view, emitted] = step;
     const nextStep = number + 1;
@@ -318,7 +332,7 @@ export class ActorTables {
     return { firstStep: kept, nextStep, singleEnd, open };
   }
 
-  /** Removes the items of the steps with `from <= number < to`. A block is removed together with its last step. */
+  /** Deletes the stored steps numbered `from` up to, but not including, `to`. A block is deleted with its last step. */
   #trim(name: string, from: number, to: number, singleEnd: number): void {
     for (let step = from; step < to; step += 1) {
       if (step < singleEnd) this.#items.set(stepName(HISTORY, name, step), undefined);
@@ -326,7 +340,7 @@ export class ActorTables {
     }
   }
 
-  /** Changes the size of a group. @returns its key */
+  /** Adds `by` to the number of actors in a group, and returns the group's key. */
   #count(type: string, summary: ActorSummary, by: number): string {
     const key = groupKey(type, summary);
     const count = (this.#items.get<CountItem>(COUNT + type + key)?.[1][0] ?? 0) + by;
@@ -346,8 +360,8 @@ export class ActorTables {
 }
 
 /**
- * Converts an item to backup records; null for an item of an index, which a restore derives again.
- * @param items used to look up the actor that a block belongs to
+ * Converts a state item to backup records. Returns null for index entries, because a restore rebuilds the indexes.
+ * @param items used to look up the actor that a history block belongs to
  */
 export function toBackupRecords(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
   if (name.startsWith(OUTBOX)) {
@@ -376,7 +390,7 @@ function toStepRecord(history: string, [number, index, before, ...step]: StepIte
   return { history, number, index, before, step };
 }
 
-/** @returns also `before`: the revision of the step before this one, or 0 */
+/** Decodes a history step. `before` is the revision of the previous step, or 0 if there is none. */
 function decodeStepItem([, index, before, ...step]: StepItem): HistoryEntry & { readonly before: number } {
   return { index, before, step: decodeStep(step) };
 }

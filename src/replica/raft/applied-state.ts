@@ -8,37 +8,43 @@ import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
 import { isDamage, unlessDamaged } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
-/** This many bytes of a checkpoint are verified before it is used. The disk verifies the rest in the background. */
+/** When a checkpoint is loaded, this many bytes are verified up front. The rest is verified in the background. */
 const VERIFIED_BYTES = 4 * 1024 * 1024;
 
-/** The callbacks of `AppliedState`. */
+/** The callbacks that `AppliedState` needs from its replica. */
 type AppliedStateHost = {
-  /** A checkpoint at this index is durable. */
+  /** Called when the checkpoint at `index` has become durable. */
   onCheckpoint(index: number): void;
-  /** Ends the turn, after a callback of the disk that came outside of any turn. */
+  /** Flushes pending messages and writes. Called after an asynchronous disk callback. */
   endTurn(): void;
-  /** The disk has failed, or holds damaged data. */
+  /** Called when the disk fails or returns corrupt data. */
   onFailure(failure: DiskFailure): void;
 };
 
 type Chunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
 
-/** A chunk that adds nothing to a snapshot and does not end it. The follower answers with the last key that it has. */
+/** A snapshot chunk without data, sent as a heartbeat. The follower replies with the last key it has received. */
 const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
-/** The most empty chunks between two copies of a large item: 2 s of heartbeats. */
+/** The maximum number of empty chunks sent between two retransmissions of a large item (2 s of heartbeats). */
 const MAX_EMPTY_CHUNKS = 25;
 
-/** The replicated state and its checkpoints: writes checkpoints, restores them, and reads chunks of them for followers. */
+/**
+ * Manages checkpoints of the replicated state: writes them, restores from them, and reads them in chunks to send to
+ * followers as snapshots.
+ */
 export class AppliedState {
   readonly state: ReplicatedState;
   readonly #disk: Disk;
   readonly #host: AppliedStateHost;
   /**
-   * The snapshots that this leader is sending. Each follower has a reader of its own, which stays open from the first
-   * chunk to the last. So all chunks show the same checkpoint, even if the leader takes a later one meanwhile.
+   * Maps each follower that is receiving a snapshot to its reader. The reader stays open for the whole transfer, so all
+   * chunks come from the same checkpoint even if the leader writes a newer one in the meantime.
    */
   readonly #readers = new Map<string, SnapshotReader>();
-  /** The latest new chunk for each follower, and the number of empty chunks since its last copy. */
+  /**
+   * Maps each follower to the position of the last new chunk sent to it, and to the number of empty chunks sent since
+   * that chunk was last transmitted.
+   */
   readonly #sent = new Map<
     string,
     { readonly index: number; readonly after: string | null; empty: number }
@@ -53,22 +59,22 @@ export class AppliedState {
     state.items.onDamage = host.onFailure;
   }
 
-  /** How many followers have an open snapshot. */
+  /** The number of followers to which a snapshot is being sent. */
   get openReaders(): number {
     return this.#readers.size;
   }
 
   /**
    * Applies committed entries.
-   * @returns the outcomes of the operations that this call has applied for the first time
+   * @returns the results of the operations, excluding duplicates of operations that were applied earlier
    */
   apply(firstIndex: number, entries: readonly Entry[]): readonly Result[] {
-    // These entries waited for the disk while a later checkpoint was installed. The checkpoint contains them.
+    // Skip entries that are already part of a snapshot that was installed while they were waiting for the disk.
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return [];
     return unlessDamaged(() => this.state.apply(firstIndex, entries)) ?? [];
   }
 
-  /** Writes a checkpoint in the background. It consists of the items that have changed since the last one. */
+  /** Writes a checkpoint in the background. Only the items changed since the previous checkpoint are written. */
   checkpoint(checkpoint: Checkpoint): void {
     const { appliedIndex } = this.state;
     invariant(appliedIndex === checkpoint.index, 'a checkpoint is what is applied', () => ({
@@ -79,8 +85,7 @@ export class AppliedState {
     this.#disk.checkpoint(checkpoint, this.state.takeChanges(), (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
       const reader = this.#disk.openSnapshot();
-      // The disk may hold a later checkpoint by now, installed from the leader's snapshot. Then `restore` switches to
-      // it.
+      // A newer snapshot from the leader may have replaced this checkpoint on disk. If so, `restore` will load it.
       if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
       else reader?.close();
       this.#host.onCheckpoint(checkpoint.index);
@@ -89,9 +94,9 @@ export class AppliedState {
     isLate = true;
   }
 
-  /** Replaces the state by the checkpoint on the disk. */
+  /** Replaces the in-memory state with the checkpoint on disk. */
   restore(checkpoint: Checkpoint): void {
-    // An earlier call may have restored a later checkpoint from the disk. It contains this one.
+    // Nothing to do if this checkpoint, or a newer one, has already been restored.
     if (checkpoint.index <= this.#restoredIndex) return;
     this.#catchDamage(() => {
       const reader = this.#disk.openSnapshot();
@@ -107,18 +112,19 @@ export class AppliedState {
   }
 
   /**
-   * Reads the chunk of a checkpoint that follows the key `after`, for one follower. A repeated chunk has only its first
-   * items: see `REPEATED_BYTES`. The follower's answer says where to continue, whichever copy it has received.
-   * A larger item is repeated less often, with empty chunks in between.
-   * @returns null if the disk has replaced this checkpoint by a later one, or has failed (`onFailure`)
+   * Reads the next snapshot chunk for the follower `to`, starting after the key `after`.
+   *
+   * To save bandwidth, a retransmitted chunk is cut to `REPEATED_BYTES`. This is safe because the follower's response
+   * says where to continue. An item above that size is retransmitted less often, with empty chunks in between.
+   * @returns null if a newer checkpoint has replaced this one, or if the disk has failed (see `onFailure`)
    */
   chunk(to: string, checkpoint: Checkpoint, after: string | null, maxBytes: number): Chunk | null {
     return this.#catchDamage(() => {
       const reader = this.#openReader(to, checkpoint);
       if (reader === null) return null;
       const sent = this.#sent.get(to);
-      // A request for the first chunk counts as a repetition: the leader starts over when a follower does not answer,
-      // but that follower may only have been busy receiving a large item.
+      // Treat another request for the first chunk as a retransmission. The leader starts over when a follower does not
+      // respond, but the follower may just be busy receiving a large item.
       if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
         this.#sent.set(to, { index: checkpoint.index, after, empty: 0 });
         return { after, ...reader.read(after, maxBytes) };
@@ -145,19 +151,19 @@ export class AppliedState {
     return reader;
   }
 
-  /** Closes the snapshot of a follower that needs no more chunks. */
+  /** Closes the snapshot reader for a follower that needs no more chunks. */
   endChunks(to: string): void {
     this.#readers.get(to)?.close();
     this.#readers.delete(to);
   }
 
-  /** Closes the snapshots of all followers. */
+  /** Closes the snapshot readers for all followers. */
   endAllChunks(): void {
     for (const to of [...this.#readers.keys()]) this.endChunks(to);
     this.#sent.clear();
   }
 
-  /** Runs a read of the disk. If the data are damaged, it stops this node as a failed write does, and returns null. */
+  /** Runs a disk read. If the data is corrupt, reports a disk failure, which stops the node, and returns null. */
   #catchDamage<R>(read: () => R): R | null {
     try {
       return read();

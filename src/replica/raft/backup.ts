@@ -8,17 +8,17 @@ import { REQUESTS } from './idempotency.ts';
 import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
 
-/** Converts the replicated state to the records of a backup, and restores it from them. */
+/** This module converts the replicated state to backup records, and restores the state from such records. */
 
 const KEY_PREFIXES = [STRING_KEYS, OTHER_KEYS];
-/** The prefixes of all items that a restore writes. */
+/** The key prefixes of all state items that restoring a backup writes. */
 const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, REQUESTS];
-/** A page of a backup has about this many records, or characters. */
+/** A backup page ends as soon as it reaches either this many records or this many characters. */
 const PAGE = { items: 500, characters: 256 * 1024 } as const;
-/** How many items one `abort` looks at. */
+/** The maximum number of items per key prefix that one `abort` operation scans. Later operations do the rest. */
 export const ABORTED_ITEMS = 1000;
 
-/** The records of a state as JSON, in pages. The state may change between two pages. */
+/** Yields the backup records of a frozen state as pages of JSON strings. The live state may change between pages. */
 export function* backupPages(items: FrozenItems): Generator<readonly string[], void> {
   for (const prefix of PREFIXES) {
     for (let after: string | null = null, isLast = false; !isLast; ) {
@@ -53,19 +53,22 @@ function toRecords([name, item]: StateItem, items: FrozenItems): readonly Backup
   return [{ key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index }];
 }
 
-/** The latest restore, as an item of the state. */
+/** The progress of the most recent restore from a backup. It is stored in the replicated state. */
 export type RestoreStatus = {
-  /** Clients see revisions: the log index plus this offset. Each restore raises it above the revisions in the backup. */
+  /**
+   * Added to a log index to get the revision that clients see. A restore raises the offset so that new revisions are
+   * higher than all revisions in the backup.
+   */
   readonly offset: number;
   readonly id: string;
   readonly phase: 'loading' | 'aborting' | 'over';
-  /** The number of loaded parts; -1 after an abort. */
+  /** The number of backup parts loaded so far; -1 if the restore was aborted. */
   readonly parts: number;
   /** The revision at which the restore began. */
   readonly began: number;
-  /** The revision at which the latest complete restore has ended. Lower ones belong to another cluster. */
+  /** The revision at which the last successful restore ended. Lower revisions come from the backed-up cluster. */
   readonly floor: number;
-  /** The name after which the abort continues. */
+  /** While aborting: the name of the last item that was cleaned up. The next `abort` operation resumes after it. */
   readonly after: string | null;
 };
 
@@ -73,7 +76,7 @@ const RESTORE = 'restore';
 const NEVER: RestoreStatus = { offset: 0, id: '', phase: 'over', parts: -1, began: 0, floor: 0, after: null };
 const DONE = { type: 'restore_ok' } as const;
 
-/** The answer to all other requests during a restore. */
+/** The error returned to ordinary requests while a backup is being restored. */
 export const RESTORING = {
   type: 'error',
   code: ERROR.temporarilyUnavailable,
@@ -85,9 +88,9 @@ export function readRestoreStatus(items: StateItems): RestoreStatus {
 }
 
 /**
- * Applies a part of a restore. A restore is all or nothing: from its first part to its end the cluster serves no client, and
- * an abort leaves it empty again.
- * @param logIndex the index of the entry
+ * Applies one operation of a restore: loads a part of the backup, finishes, or aborts. A restore is atomic: the cluster
+ * serves no clients while it is in progress, and aborting it leaves the cluster empty again.
+ * @param logIndex the index of the log entry that contains `op`
  */
 export function applyRestore(
   items: StateItems,
@@ -127,13 +130,16 @@ export function applyRestore(
 
 function load(items: StateItems, tables: ActorTables, record: BackupRecord, revision: number): void {
   if ('key' in record) items.set(nameOfKey(record.key), [record.index, record.value]);
-  // Idempotency records get the present revision, so they last for another hour.
+  // Restored idempotency records get the current revision, so that they are kept for another hour.
   else if ('requests' in record)
     items.set(REQUESTS + record.requests, [revision, record.floor, record.results]);
   else tables.load(record);
 }
 
-/** Removes the next items of an aborted restore. @returns the name after which to continue; null at the end */
+/**
+ * Deletes the next batch of items written by an aborted restore.
+ * @returns the item name to resume after, or null when all items are deleted
+ */
 function removeSome(items: StateItems, { after, began }: RestoreStatus): string | null {
   const first = after === null ? 0 : PREFIXES.findIndex((prefix) => after.startsWith(prefix));
   for (const [position, prefix] of PREFIXES.slice(first).entries()) {

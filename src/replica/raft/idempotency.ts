@@ -20,34 +20,37 @@ import type { StateItems } from './state-items.ts';
 
 /** The idempotency records of one client. */
 type Client = {
-  /** The index at which a request of this client was last applied. */
+  /** The log index of this client's most recently applied request. */
   index: number;
-  /** @see IdempotencyKey.ackedBelow */
+  /** The client has acknowledged the responses to all requests numbered below this, so their results are dropped. */
   ackedBelow: number;
-  /** By request number. They stay encoded, because each checkpoint writes all of them. */
+  /** Maps request numbers to results. The results are kept encoded, because a checkpoint rewrites all of them. */
   readonly results: TransientMap<number, EncodedResult>;
-  /** The state has no item for this client yet. */
+  /** True if this client has not been written to the replicated state yet. */
   readonly isNew: boolean;
 };
 type ClientItem = readonly [index: number, ackedBelow: number, results: EncodedResults];
 
-/** The replicated clock by which records expire. It counts the minutes that leaders have measured. */
+/** The replicated clock used to expire idempotency records. The leader advances it once a minute through the log. */
 type Clock = {
   readonly minute: number;
-  /** The index at the end of each recent minute, oldest first. */
+  /** The log index at the end of each recent minute, oldest first. */
   readonly indexes: readonly number[];
-  /** The client after which the sweep continues: empty at its start, and null while no sweep is under way. */
+  /**
+   * The cursor of the sweep that deletes expired records: the last client id checked, '' when the sweep has just
+   * started, or null if no sweep is running.
+   */
   readonly sweepAfter: string | null;
 };
 type ClockItem = readonly [index: number, clock: readonly [number, readonly number[], string | null]];
 
-/** The prefix of the clients' items, and the name of the clock's item. */
+/** The key prefix under which each client's idempotency records are stored. */
 export const REQUESTS = 'once/';
 const CLOCK = 'minutes';
-/** A record lasts at least this many minutes. A sweep for older records begins every `SWEEP_MINUTES`. */
+/** Records are kept for at least `KEPT_MINUTES`. A sweep that deletes older ones starts every `SWEEP_MINUTES`. */
 const KEPT_MINUTES = 60;
 const SWEEP_MINUTES = 10;
-/** How many clients a sweep checks for each log entry. */
+/** The maximum number of clients that one `forget` log entry checks for expiry. Later entries check the rest. */
 export const SWEPT_CLIENTS = 500;
 
 /**
@@ -56,7 +59,7 @@ export const SWEPT_CLIENTS = 500;
  */
 export class IdempotencyRecords {
   readonly #items: StateItems;
-  /** The clients that have changed since the last `flush`. This saves rewriting a client's item for each request. */
+  /** The clients changed since the last `flush`, by client id. Buffering avoids rewriting a client on every request. */
   readonly #changed = new Map<string, Client>();
 
   constructor(items: StateItems) {
@@ -67,15 +70,15 @@ export class IdempotencyRecords {
     return this.#changed.size === 0 && this.#items.page(REQUESTS, null, 1).length === 0;
   }
 
-  /** The latest minute of the replicated clock, and whether a sweep is under way. */
+  /** The current minute of the expiry clock, and whether a sweep of expired records is in progress. */
   get clock(): { readonly minute: number; readonly isSweeping: boolean } {
     const { minute, sweepAfter } = this.#readClock();
     return { minute, isSweeping: sweepAfter !== null };
   }
 
   /**
-   * Applies a new request, or returns the stored result for a retry.
-   * @param request the request without its key, as JSON. A different request with the same key gets an error
+   * Applies a new request, or returns the stored result if the request is a retry.
+   * @param request the request as JSON, without its idempotency key. Reusing a key for a different request is an error.
    */
   apply(
     key: IdempotencyKey,
@@ -99,7 +102,10 @@ export class IdempotencyRecords {
     return { index: stored.index, outcome: stored.outcome };
   }
 
-  /** The stored result of a request; `expired` if its client has acknowledged the answer, and null for a new request. */
+  /**
+   * Returns the stored result of a request, `expired` if the result has been dropped (normally because the client
+   * acknowledged it), or null if the request is new.
+   */
   find({ clientId, number }: IdempotencyKey): StoredResult | 'expired' | null {
     const { results, ackedBelow } = this.#readClient(clientId);
     const found = results.get(number);
@@ -141,8 +147,8 @@ export class IdempotencyRecords {
   }
 
   /**
-   * Advances the clock if `nextMinute` follows its present minute, and continues the sweep. The clock counts only minutes
-   * that a leader has measured, so neither a wrong wall clock nor a restart can shorten the life of a record.
+   * Advances the expiry clock if `nextMinute` is its next minute, and deletes the next batch of expired records. The
+   * clock counts only minutes that a leader has timed, so a wrong wall clock or a restart cannot expire a record early.
    */
   forget(nextMinute: number, index: number): void {
     let { minute, indexes, sweepAfter } = this.#readClock();
@@ -161,7 +167,7 @@ export class IdempotencyRecords {
     this.#items.set(CLOCK, [index, [minute, indexes, sweepAfter]] satisfies ClockItem);
   }
 
-  /** Writes the changed clients to the items. */
+  /** Writes the buffered client records to the replicated state. */
   flush(): void {
     for (const [clientId, client] of this.#changed) this.#writeClient(clientId, client);
     this.#changed.clear();

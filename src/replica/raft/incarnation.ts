@@ -3,51 +3,51 @@ import type { ForwardRefusal, ForwardRequest, Origin } from '../../../machines/r
 import { hash } from '../../util/hash.ts';
 
 /**
- * The number that marks the requests of a node in the log, so that they differ from those of its earlier starts. The
- * log applies the requests of one incarnation at a time. A new incarnation is accepted only if it names the one before
- * it (see `Origins`).
+ * Tracks this node's incarnation: a number that tags its requests in the log, to tell them apart from requests made
+ * before a restart. The state machine accepts requests from only one incarnation per node, and switches to a new
+ * incarnation only if that one names its predecessor (see `Origins`).
  */
 export class Incarnation {
   readonly #first: number;
   #current: number;
-  /** The incarnation before this one; null if the log has none. */
+  /** The incarnation that the current one replaces; null if no earlier one is known from the log. */
   #previous: number | null = null;
-  /** Requests of this incarnation were applied. */
+  /** True once a request from the current incarnation has been applied. */
   #isInLog = false;
-  /** The highest log index that `follow` has seen. Older reports are ignored. */
+  /** The highest log index passed to `follow`. Calls with a lower index are ignored. */
   #index = 0;
 
-  /** @param first a number that no other start of the node has; see `firstIncarnation` */
+  /** @param first the initial incarnation number, which must be unique to this process; see `firstIncarnation` */
   constructor(first: number) {
     this.#first = first;
     this.#current = first;
   }
 
-  /** Whether this process has used the incarnation. */
+  /** Reports whether the given incarnation number belongs to this process. */
   includes(incarnation: number): boolean {
     return incarnation >= this.#first && incarnation <= this.#current;
   }
 
   /**
-   * Takes the incarnation whose requests were applied last, as of a log index. If it is neither the current
-   * incarnation nor the one before, the log accepts no requests of the current one. So a new incarnation begins, and
-   * the node must send its requests again.
-   * @param latest null for none
-   * @returns whether a new incarnation begins
+   * Records that `latest` is this node's most recently applied incarnation as of log index `index`. If that is neither
+   * the current incarnation nor its predecessor, the state machine would reject our requests, so a new incarnation
+   * starts.
+   * @param latest null if no request from this node has been applied
+   * @returns true if a new incarnation has started, in which case the caller must resend its pending requests
    */
   follow(latest: number | null, index: number): boolean {
     if (latest === null || index < this.#index) return false;
     this.#index = index;
     if (latest === this.#current) this.#isInLog = true;
-    // If the log has moved on from this incarnation, a later process with the same node name has replaced this one. Do
-    // not compete with it. If the log still has the previous incarnation, it will accept the current one.
+    // Once our incarnation has been applied, any other one belongs to a newer process with the same node name, and we
+    // must not compete with it. If `latest` is still our predecessor, our requests will be accepted as they are.
     if (this.#isInLog || latest === this.#previous) return false;
     this.#current += 1;
     this.#previous = latest;
     return true;
   }
 
-  /** The origin of requests that the node sends now. */
+  /** Returns the sender information to attach to new requests. All requests numbered below `floor` are finished. */
   origin(node: string, floor: number): Origin {
     const incarnation = this.#current;
     if (this.#isInLog || this.#previous === null) return { node, incarnation, floor };
@@ -56,9 +56,9 @@ export class Incarnation {
 }
 
 /**
- * This process's first incarnation: 32 random bits, then the low 21 bits of the wall clock.
- * @param nonce an unsigned 32-bit integer, random at each start; by default `seed`
- * @param incarnation the wall clock at the start, in milliseconds
+ * Computes this process's first incarnation number: 32 random bits followed by the low 21 bits of the wall clock.
+ * @param nonce an unsigned 32-bit integer, chosen randomly on every start; defaults to `seed`
+ * @param incarnation the wall-clock time at start-up, in milliseconds
  */
 export function firstIncarnation({
   seed,
@@ -73,8 +73,9 @@ export function firstIncarnation({
 }
 
 /**
- * Returns a refusal if the log would not accept forwarded requests from their incarnation; null if it may.
- * @param latest the incarnation of the sender whose requests were applied last, as of `index`; null for none
+ * Checks the incarnation of a node that has forwarded requests. Returns a refusal to send back if the state machine
+ * would reject the requests, and null otherwise.
+ * @param latest the sender's most recently applied incarnation as of log index `index`; null if there is none
  */
 export function checkIncarnation(
   { term, entries }: ForwardRequest,
@@ -87,7 +88,7 @@ export function checkIncarnation(
   return { type: 'forward.refusal', term, incarnation: latest, index };
 }
 
-/** The options of a node that its raft chart needs. */
+/** The subset of a node's options that the Raft statechart needs. */
 type Options = Pick<RaftInput, 'seed'> & {
   readonly incarnation?: number | undefined;
   readonly nonce?: number | undefined;
@@ -97,8 +98,8 @@ type Options = Pick<RaftInput, 'seed'> & {
 };
 
 /**
- * The input of the raft chart.
- * @param seed may be the same for all nodes, because the name of the node is added to it
+ * Builds the input for the Raft statechart.
+ * @param seed may be the same on all nodes, because the node's id is mixed into it
  */
 export function raftInput(
   id: string,
@@ -108,7 +109,7 @@ export function raftInput(
   return {
     id,
     voters,
-    // Nodes with different names have different election timeouts.
+    // Mix in the node id, so that each node gets different election timeouts.
     seed: hash(seed, id),
     ...(incarnation === undefined || isNew === true
       ? {}
@@ -119,8 +120,9 @@ export function raftInput(
 }
 
 /**
- * Whether an earlier incarnation of this node may have answered clients. The log does not show it, because committed
- * entries are applied before they are on this disk. The term does: it is durable before the first answer.
+ * Reports whether this node may have responded to clients before it was restarted. This checks the stored term, which
+ * is always durable before the first response. The log may still be empty, because a node can apply committed entries
+ * before they reach its own disk.
  */
 export function hasEarlierIncarnation(restored: RestoredState | undefined): boolean {
   return restored !== undefined && restored.term > 0;

@@ -13,16 +13,19 @@ import {
 import { createStepper } from '../../runtime/step.ts';
 import type { RegisterStore, RegisterType } from '../register-type.ts';
 
-/** The prefixes of registers in the state. The names of string keys have the order of their UTF-8 bytes. */
+/**
+ * Name prefixes in the replicated state: `STRING_KEYS` for string keys, which sort in UTF-8 byte order, and
+ * `OTHER_KEYS` for all other JSON keys.
+ */
 export const STRING_KEYS = 'kv/';
 export const OTHER_KEYS = 'key/';
 
-/** The name of a key's register in the state. */
+/** Returns the name under which a client's key is stored in the replicated state. */
 export function nameOfKey(key: Json): string {
   return typeof key === 'string' ? STRING_KEYS + sortable(key) : OTHER_KEYS + canonical(key);
 }
 
-/** The key with this name in the state; null if it is no string, or no key. */
+/** The inverse of `nameOfKey` for string keys. Returns null if `name` does not belong to a string key. */
 export function keyOf(name: string): string | null {
   return name.startsWith(STRING_KEYS) ? fromSortable(name.slice(STRING_KEYS.length)) : null;
 }
@@ -30,8 +33,8 @@ export function keyOf(name: string): string | null {
 const HIGH = /[\ud800-\uffff]/g;
 
 /**
- * A text that sorts by code units as the given one sorts by its UTF-8 bytes. The two orders differ only for characters
- * outside the basic plane: their code units (d800 to dfff) must come after all others.
+ * Remaps a string so that JavaScript's UTF-16 comparison orders it as UTF-8 bytes would be ordered. The two orders
+ * differ only for surrogates (d800 to dfff), which must sort after all other code units.
  */
 export function sortable(text: string): string {
   return text.replace(HIGH, (unit) => shifted(unit, unit < '\ue000' ? 0x2000 : -0x800));
@@ -52,15 +55,15 @@ const present = stepper.machine.resolveState({
   context: { value: null, written: 0, index: 1 },
 });
 
-/** An operation for the register with this name, at this index of the log. */
+/** An operation, together with the name of the register it targets and its log index. */
 type KeyEnvelope = { readonly name: string; readonly index: number; readonly event: Operation };
 
-/** The key-value store: one virtual actor of the chart `linear-register` for each key. */
+/** The linearizable key-value store. Each key is a `linear-register` statechart, loaded for each operation. */
 export class KeyRegisters implements RegisterType<Operation> {
   readonly operations = ['read', 'write', 'cas', 'delete'] as const;
   readonly actors: VirtualActors<typeof linearRegisterMachine, KeyEnvelope>;
   readonly #store: RegisterStore;
-  /** The answer to the current operation; null until the register has emitted it. */
+  /** The outcome of the operation in progress; null until the register emits it. */
   #outcome: Outcome | null = null;
 
   constructor(store: RegisterStore, steps?: Subject<ActorStep>) {

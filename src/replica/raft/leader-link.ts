@@ -2,23 +2,21 @@ import type { ForwardedOutcome } from '../../../machines/operations.ts';
 import { isLarge, type RequestContext } from '../../../machines/requests/context.ts';
 
 export type LeaderLinkSettings = {
-  /**
-   * After this time without a response from the leader, requests are forwarded again. Large ones wait twice as long.
-   */
+  /** How long to wait for the leader's response before forwarding a request again. Doubled for large requests. */
   readonly retryMs: number;
   /**
-   * How long a large request may wait to be forwarded before the node refuses it. The rest of its deadline is left for
-   * the leader.
+   * How long a large request may be queued for forwarding before this node rejects it. This leaves the leader enough
+   * time to handle the request before its deadline.
    */
   readonly maxWaitMs: number;
   /**
-   * The most bytes of large requests that are forwarded and not answered yet. A single larger request is still
-   * forwarded.
+   * The maximum total size of large requests in flight to the leader. Further large requests wait. A request that
+   * exceeds the limit by itself is forwarded once no other is in flight.
    */
   readonly maxForwardedBytes: number;
 };
 
-/** After this time without a response, all forwarded requests count as lost. */
+/** If the leader sends no response for this long, all large requests in flight are assumed to be lost. */
 const MAX_SILENCE_MS = 2000;
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -26,21 +24,23 @@ const NEVER = Number.NEGATIVE_INFINITY;
 type InFlight = Pick<RequestContext, 'kind'> & { readonly bytes: number; readonly forwardedMs: number };
 
 /**
- * Tracks the requests that this node has forwarded to the current leader: which are unanswered, and which were lost.
+ * Tracks the requests that this node has forwarded to the current leader, to detect lost ones and to limit the bytes in
+ * flight.
  *
- * Only a few bytes of large requests are forwarded at a time. Otherwise they would fill the connection: heartbeats and
- * small requests would wait behind them, and the leader would work on requests whose clients have timed out.
+ * Without that limit, large requests would saturate the connection. Heartbeats and small requests would queue behind
+ * them, and the leader would work on requests whose clients have already timed out.
  */
 export class LeaderLink {
   readonly #settings: LeaderLinkSettings;
-  /** When this node learned of the leader. */
+  /** The time at which this node learned of the current leader. */
   #sinceMs = 0;
-  /** When the leader last answered. */
+  /** The time of the leader's most recent response. */
   #responseMs = 0;
-  /** When the latest of the answered requests of each kind was forwarded. */
+  /** For each request kind, the time at which the newest request that got a response was forwarded. */
   #answered = { read: NEVER, write: NEVER, admin: NEVER };
   /**
-   * The large requests that the leader has not answered, by number. This node may have answered some with an error.
+   * The large requests awaiting the leader's response, keyed by request number. This includes requests that have
+   * already timed out on this node.
    */
   readonly #inFlight = new Map<number, InFlight>();
 
@@ -48,7 +48,7 @@ export class LeaderLink {
     this.#settings = settings;
   }
 
-  /** Starts over for a new leader, which has received no request yet. */
+  /** Resets the tracking for a new leader, which has not received any requests yet. */
   change(nowMs: number): void {
     this.#sinceMs = nowMs;
     this.#responseMs = nowMs;
@@ -56,24 +56,25 @@ export class LeaderLink {
   }
 
   /**
-   * Takes a response of the leader. Some outcomes may be for requests that this node has already answered with an
-   * error.
+   * Records a response from the leader, and frees the bytes reserved for the requests that it covers, even if those
+   * have already timed out on this node.
    */
   takeResponse(outcomes: readonly ForwardedOutcome[], nowMs: number): void {
     this.#responseMs = nowMs;
     if (this.#inFlight.size > 0) for (const { number } of outcomes) this.#inFlight.delete(number);
   }
 
-  /** Notes that the leader has answered some of these requests. */
+  /** Records that the leader has responded to at least one request in this batch. */
   noteAnswered({ kind, forwardedMs }: RequestContext): void {
     if (forwardedMs !== null && forwardedMs > this.#answered[kind]) this.#answered[kind] = forwardedMs;
   }
 
   /**
-   * Whether requests must be forwarded to the same leader again. The leader answers requests of one kind in the order
-   * of their arrival. So a request was lost if a later one has its answer, or if no answers arrive at all. Otherwise
-   * the leader is busy, and a copy would only add to its work. A read whose answer was too old is also forwarded
-   * again.
+   * Reports whether a batch of requests seems lost and should be forwarded to the same leader again.
+   *
+   * The leader responds to requests of one kind in arrival order. So an overdue request is lost if a later one got a
+   * response, or if the leader has gone silent. Otherwise the leader is just busy, and a retry would add to its load. A
+   * read that got a stale result also counts as lost.
    */
   hasLost(context: RequestContext, nowMs: number): boolean {
     const { kind, forwardedMs } = context;
@@ -82,7 +83,7 @@ export class LeaderLink {
     return this.#answeredLater({ kind, forwardedMs }) || this.#responseMs + timeoutMs <= nowMs;
   }
 
-  /** Whether the leader has answered a request of this kind that was forwarded later, or at the same time. */
+  /** Reports whether the leader has responded to a request of this kind forwarded at or after `forwardedMs`. */
   #answeredLater({ kind, forwardedMs }: Pick<InFlight, 'kind' | 'forwardedMs'>): boolean {
     return forwardedMs <= this.#answered[kind];
   }
@@ -93,8 +94,8 @@ export class LeaderLink {
     if (this.#responseMs + MAX_SILENCE_MS <= nowMs) this.#inFlight.clear();
     let sum = 0;
     for (const [number, one] of this.#inFlight) {
-      // Free the bytes of a lost request. If its client already has an error, it is not forwarded again, and no answer
-      // frees them.
+      // Free the bytes reserved for lost requests. A lost request that has timed out is never retried, so no response
+      // would ever free them.
       const isLost = one.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#answeredLater(one);
       if (isLost) this.#inFlight.delete(number);
       else sum += one.bytes;
@@ -104,18 +105,18 @@ export class LeaderLink {
     return true;
   }
 
-  /** Whether these requests were forwarded to this leader. */
+  /** Reports whether this batch of requests has been forwarded to the current leader. */
   wasForwarded({ forwardedMs }: RequestContext): boolean {
     return forwardedMs !== null && forwardedMs >= this.#sinceMs;
   }
 
-  /** Whether a large request has waited so long that the leader could hardly answer it in time. */
+  /** Reports whether a large request has been queued so long that the leader is unlikely to meet its deadline. */
   isTooLate({ sinceMs }: RequestContext, nowMs: number): boolean {
     return Math.max(sinceMs, this.#sinceMs) + this.#settings.maxWaitMs <= nowMs;
   }
 }
 
-/** The size of a large request; 0 for small ones. */
+/** Returns the size in bytes if the batch is a single large request, and 0 if it consists of small requests. */
 export function largeBytes({ requests }: RequestContext): number {
   const one = requests[0];
   return one != null && isLarge(one) ? one.bytes : 0;

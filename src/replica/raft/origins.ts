@@ -4,29 +4,29 @@ import { TransientMap } from '../../util/transient-map.ts';
 
 type Requests = {
   incarnation: number;
-  /** The origin has an answer for each request with a lower number, and never sends it again. */
+  /** The sending node has finished all requests numbered below this, and will never resend them. */
   floor: number;
-  /** The requests from `floor` on that were applied. */
+  /** The set of applied request numbers that are at or above `floor`. */
   readonly applied: TransientMap<number, true>;
 };
 
 /**
- * Tracks which requests of each node (their origin) were applied, so that a request that is in the log twice is applied
- * once (see thesis section 6.3).
+ * Deduplicates requests. It tracks the applied request numbers of each origin (the node that a request came from), so
+ * that a request that is in the log twice is applied only once. See section 6.3 of the Raft thesis.
  *
- * This is part of the replicated state: all nodes decide alike, because they have the same log. Each origin reports the
- * number below which all of its requests are settled, so only the later ones are kept.
+ * This is part of the replicated state, so all nodes make the same decisions. To bound its size, each origin reports a
+ * floor below which all its requests are finished, and lower numbers are forgotten.
  */
 export class Origins {
   readonly #byNode = new Map<string, Requests>();
-  /** The nodes whose requests have changed since the last `takeChanges`. */
+  /** The nodes whose records have changed since the last call to `takeChanges`. */
   readonly #changed = new Set<string>();
 
   /**
-   * Records a request. A new incarnation of a node begins only if it names the one before it. So a late message of an
-   * earlier incarnation cannot replace the current one, whatever the clocks say.
-   * @param number the number of the request at its origin
-   * @returns whether this is its first copy, so that it must be applied
+   * Records a request, and returns true if it should be applied. Returns false for a duplicate, or for a request from a
+   * stale incarnation (an earlier run of the sending node). A new incarnation is accepted only if it names the current
+   * one as its predecessor, so this check does not depend on clocks.
+   * @param number the sequence number that the sending node gave the request
    */
   admit({ node, incarnation, floor, previous }: Origin, number: number): boolean {
     const requests = this.#byNode.get(node);
@@ -44,8 +44,8 @@ export class Origins {
   }
 
   /**
-   * The records of all nodes that have changed since the last call, as JSON: the incarnation, the floor, and the
-   * applied requests in ascending order. Equal records have equal texts.
+   * Returns the record of each node that has changed since the last call, as `[incarnation, floor, applied numbers]`.
+   * The numbers are sorted, so that equal records serialize identically.
    */
   takeChanges(): (readonly [node: string, value: Json])[] {
     const changes = [...this.#changed]
@@ -55,7 +55,7 @@ export class Origins {
     return changes;
   }
 
-  /** Restores the record of a node, as returned by `takeChanges`. */
+  /** Restores one node's record from a value that `takeChanges` returned. */
   restore(node: string, value: Json): void {
     const [incarnation, floor, applied] = value as readonly [number, number, readonly number[]];
     this.#byNode.set(node, {
@@ -65,12 +65,12 @@ export class Origins {
     });
   }
 
-  /** The incarnation of a node whose requests were applied last; null for none. */
+  /** Returns the incarnation (run number) of the node's most recently applied request, or null if there is none. */
   incarnationOf(node: string): number | null {
     return this.#byNode.get(node)?.incarnation ?? null;
   }
 
-  /** How many requests are kept. */
+  /** The total number of request numbers remembered for deduplication. */
   get size(): number {
     let size = 0;
     for (const requests of this.#byNode.values()) size += requests.applied.size;
@@ -83,7 +83,7 @@ function encodeRequests({ incarnation, floor, applied }: Requests): Json {
 }
 
 function forgetBelow(requests: Requests, floor: number): void {
-  // If the floor has risen far, it is cheaper to go through the requests than through the numbers.
+  // Iterate over whichever is smaller: the remembered requests, or the numbers between the old and the new floor.
   if (floor - requests.floor > requests.applied.size) {
     for (const number of requests.applied.keys()) if (number < floor) requests.applied.delete(number);
   } else {

@@ -15,32 +15,32 @@ import { PersistFirst, type PersistFirstHost } from '../../runtime/persist-first
 import type { Disk, DiskFailure } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 
-/** The stepper of the raft chart. */
+/** The transition function of the Raft statechart. */
 export const raftStepper = createStepper(raftMachine);
 
-/** An effect that the node carries out; `RaftCore` handles all others itself. */
+/** An effect of the Raft statechart that the replica must execute. `RaftCore` handles disk writes itself. */
 export type RaftTask = Exclude<Released, { type: 'log.durable' }>;
 
-/** The callbacks of `RaftCore`. */
+/** The callbacks that `RaftCore` needs from its replica. */
 type RaftCoreHost = {
-  /** Carries out an effect. The writes that it depends on are durable. */
+  /** Executes an effect. Called only after the disk writes that the effect depends on are durable. */
   release(effect: RaftTask): void;
-  /** A sync has ended. The effects that it released may have opened a turn. */
+  /** Called after each disk sync. The effects that were waiting for it may have produced output to flush. */
   onSync(): void;
-  /** The disk has failed for good. Called once. */
+  /** Called once if the disk fails permanently. */
   onFailure(failure: DiskFailure): void;
 };
 
 /**
- * The raft actor and its outlet. Events come in turns: the chart replicates and commits once for all events of a turn,
- * and one sync makes all their writes durable.
+ * Runs the Raft statechart, and holds back its effects until the writes they depend on are durable. Events are handled
+ * in batches called turns: replication, commit and the disk sync each happen once per turn.
  */
 export class RaftCore {
   readonly actor: ChartActor<typeof raftMachine>;
   readonly #id: string;
   readonly #outlet: Outlet;
   readonly #host: RaftCoreHost;
-  /** The actor has taken an event since the last turn ended. */
+  /** True if the statechart has received an event since the last call to `endTurn`. */
   #isOpen = false;
 
   constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<ActorStep>, stepper = raftStepper) {
@@ -55,7 +55,7 @@ export class RaftCore {
     listen(this.actor.outlet, (effect) => this.#outlet.take(effect));
   }
 
-  /** No effect waits for the disk. */
+  /** True if no effect is waiting for a disk sync. */
   get isClear(): boolean {
     return this.#outlet.isClear;
   }
@@ -64,14 +64,14 @@ export class RaftCore {
     this.actor.start(input);
   }
 
-  /** Passes an event to the chart. Ignores it if the disk has failed. */
+  /** Sends an event to the Raft statechart. Does nothing if the disk has failed. */
   tell(event: RaftEvent): void {
     if (this.#outlet.hasFailed) return;
     this.#isOpen = true;
     this.actor.inbox.next(event);
   }
 
-  /** Takes a message of another node. A newer term is handled before the message itself: see `terms.ts`. */
+  /** Handles a peer's message. If it carries a newer term, the node adopts that term first (see `terms.ts`). */
   receive(message: RaftMessage): void {
     let event = triage(this.actor.snapshot.context.term, message, false);
     if (event?.type === 'term.seen') {
@@ -81,14 +81,14 @@ export class RaftCore {
     if (event !== null) this.tell(event);
   }
 
-  /** Opens a turn without an event, so that the next `endTurn` ends one. */
+  /** Forces the next call to `endTurn` to do its work even if no event has arrived. */
   openTurn(): void {
     this.#isOpen = true;
   }
 
   /**
-   * Ends the open turn. @returns false if there was none. After true, call it again: the effects may have opened
-   * another turn
+   * Ends the current turn (batch of events), and starts syncing its writes. Returns false if there was nothing to do.
+   * Call it until it returns false, because the released effects may produce further events.
    */
   endTurn(): boolean {
     if (!this.#isOpen || this.#outlet.hasFailed) return false;
@@ -98,21 +98,24 @@ export class RaftCore {
     return true;
   }
 
-  /** Stops the core, because another user of the disk found that the disk has failed. */
+  /** Stops Raft after another component has detected a disk failure. */
   fail(failure: DiskFailure): void {
     this.#outlet.fail(failure);
   }
 
   #release(effect: Released): void {
     if (effect.type !== 'log.durable') return this.#host.release(effect);
-    // Only a leader counts copies of the log, so other nodes skip this event.
+    // Only the leader needs `log.durable`, to count its own log towards the commit quorum.
     if (this.actor.snapshot.context.leader === this.#id) this.tell(effect);
   }
 }
 
-/** The effects that are writes. */
+/** The types of the Raft effects that write to disk. */
 type Written = 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install';
-/** The other effects, and the event that tells the chart how far its log is durable. */
+/**
+ * What `Outlet` passes on: every Raft effect except disk writes, and the `log.durable` event, which tells Raft how much
+ * of its log is on disk.
+ */
 export type Released = Exclude<RaftEffect, { type: Written }> | EventOf<RaftEvent, 'log.durable'>;
 
 type Acknowledgement = {
@@ -122,21 +125,24 @@ type Acknowledgement = {
 };
 
 /**
- * Carries the effects of the raft chart to the disk and to the node. An effect waits only for the writes that it depends
- * on: `#dependsOn` says which, and why.
+ * Routes the effects of the Raft statechart: writes go to the disk, and all other effects go to the host. Each effect
+ * is held back only until the writes it depends on are durable. `#dependsOn` defines those dependencies.
  */
 export class Outlet {
   readonly #queue: PersistFirst<Released>;
   readonly #host: PersistFirstHost<Released>;
-  /** The numbers of the syncs that make the latest vote, log entries and snapshot durable; 0 before the first write. */
+  /**
+   * `#voteSync`, `#logSync` and `#snapshotSync` hold the sequence number of the disk sync that makes the latest vote,
+   * log entry or snapshot durable. Each is 0 before the first such write.
+   */
   #voteSync = 0;
-  /** The sync that makes the first term of this incarnation durable. */
+  /** The sequence number of the disk sync that persists the first term written by this process. */
   #firstVoteSync = 0;
   #logSync = 0;
   #snapshotSync = 0;
-  /** The latest acknowledgement that was sent. */
+  /** The last successful `append.response` sent to the leader. */
   #sent: Acknowledgement | null = null;
-  /** An acknowledgement of this turn that should not wait for the disk: see `#answerNow`. */
+  /** A successful `append.response` that the leader needs before the disk sync completes; see `#answerNow`. */
   #urgent: Acknowledgement | null = null;
 
   constructor(disk: Disk, host: PersistFirstHost<Released>) {
@@ -148,12 +154,12 @@ export class Outlet {
     });
   }
 
-  /** No effect waits for the disk. */
+  /** True if no effect is waiting for a disk sync. */
   get isClear(): boolean {
     return this.#queue.isClear;
   }
 
-  /** The disk has failed. No effect is released any more. */
+  /** True once the disk has failed. No further effects are released after that. */
   get hasFailed(): boolean {
     return this.#queue.hasFailed;
   }
@@ -192,51 +198,51 @@ export class Outlet {
     }
   }
 
-  /** Makes the writes of this turn durable, and releases what waited for them. */
+  /** Syncs the writes of the current batch of events to disk, and then releases the effects that waited for them. */
   endTurn(): void {
     this.#queue.endTurn();
     this.#answerNow();
   }
 
-  /** Stops the outlet, because another user of the disk found that the disk has failed. */
+  /** Stops releasing effects after another component has detected a disk failure. */
   fail(failure: DiskFailure): void {
     this.#queue.fail(failure);
   }
 
   /**
-   * The sync that must end before an effect is released.
+   * Returns the sequence number of the disk sync that must complete before the effect is released.
    *
-   * Almost all effects wait for the latest term and vote. A node that forgot them could vote twice in a term, or lead it
-   * twice.
+   * Almost every effect waits for the latest term and vote to be durable. A node that lost them in a crash could vote
+   * twice in one term, or become leader of the same term twice.
    */
   #dependsOn(effect: Exclude<Released, { type: 'log.durable' }>): number {
     if (effect.type === 'leader.changed') {
-      // A node may forward requests to a new leader while its own disk still writes the new term, because forwarding
-      // is no vote. The first term is an exception: after a restart, a term on the disk shows that clients may have
-      // had answers (`hasEarlierIncarnation`).
+      // Forwarding requests to a new leader is not a vote, so it need not wait for the new term to be durable. The
+      // first term is the exception: after a restart, a stored term is the only sign that this node may have responded
+      // to clients (see `hasEarlierIncarnation`).
       return Math.max(this.#firstVoteSync, this.#snapshotSync);
     }
     if (effect.type !== 'send') {
-      // Committed entries are applied and answered before they are on this disk, because a majority has them on disk.
-      // But the state of a snapshot is read from this disk, and later entries are applied to it.
+      // Committed entries are already durable on a majority, so they can be applied before they reach this disk. They
+      // must wait for a pending snapshot, though, because they are applied on top of it.
       return Math.max(this.#voteSync, this.#snapshotSync);
     }
     const { message } = effect;
     switch (message.type) {
       case 'append.response':
-        // The leader counts this copy of the log as durable. A refusal depends only on the term.
+        // On success, the leader assumes that the entries are durable here. A rejection depends only on the term.
         return message.success ? Math.max(this.#voteSync, this.#logSync) : this.#voteSync;
       case 'snapshot.response':
-        // The leader does not send this chunk again. After the last chunk, it counts the log up to the snapshot as
-        // durable.
+        // The chunk must be durable, because the leader will not resend it. After the last chunk, the leader also
+        // assumes that everything up to the snapshot is durable here.
         return Math.max(this.#voteSync, this.#logSync, this.#snapshotSync);
       case 'vote.request':
       case 'vote.response':
         // The message contains this node's vote. A candidate votes for itself.
         return this.#voteSync;
       case 'append.request':
-        // Followers may get the entries before they are on the leader's disk (thesis section 10.2.1). The leader
-        // counts its own copy only after `log.durable`.
+        // The leader may send entries before they are on its own disk (Raft thesis, section 10.2.1). It counts its own
+        // log towards the quorum only after `log.durable`.
         return this.#voteSync;
       case 'snapshot.request':
       case 'campaign.request':
@@ -256,8 +262,8 @@ export class Outlet {
   }
 
   /**
-   * Marks an acknowledgement as urgent if it confirms reads or answers a heartbeat. An acknowledgement of new entries
-   * can wait for the disk.
+   * Marks an `append.response` as urgent if it confirms reads, answers a heartbeat, or is the first in its term. Any
+   * other response only acknowledges new entries, and can wait for the disk sync.
    */
   #noteUrgent(effect: Acknowledgement): void {
     const isOfNewEntries = this.#logSync === this.#queue.nextSync;
@@ -267,11 +273,11 @@ export class Outlet {
   }
 
   /**
-   * Answers the leader before the new entries are on disk: repeats the last acknowledgement, with the new round of
-   * reads. An acknowledgement stays true for the whole term.
+   * Responds to the leader without waiting for new entries to reach the disk. The response repeats the index that was
+   * last acknowledged in this term, which is still valid, with the latest read-confirmation round.
    *
-   * In a new term there is no earlier one. Then a refusal shows the leader that this node follows it. Otherwise the
-   * leader would step down if its followers need longer than an election timeout to write the first entries.
+   * If nothing has been acknowledged in this term yet, it sends a rejection, which still shows that this follower is
+   * alive. Without it, the leader would step down whenever the first write takes longer than an election timeout.
    */
   #answerNow(): void {
     const urgent = this.#urgent;
@@ -279,7 +285,7 @@ export class Outlet {
     this.#urgent = null;
     if (urgent === null || this.#queue.hasFailed) return;
     if (sent?.message.term === urgent.message.term) {
-      // All other fields are the new ones: the node may have noticed meanwhile that it is recovering.
+      // Reuse only the old index. The other fields must be current, as the node may have entered recovery since.
       return this.#release({ ...urgent, message: { ...urgent.message, index: sent.message.index } });
     }
     if (!this.#queue.isDurable(this.#voteSync)) return;

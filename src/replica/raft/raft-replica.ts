@@ -30,19 +30,19 @@ import { Requests, type RequestsHost } from './requests.ts';
 import { unlessDamaged } from './state-items.ts';
 import { ReplicatedState } from './state-machine.ts';
 
-/** How many clients a node remembers by name; a session takes about a hundred bytes. */
+/** The maximum number of client sessions per node (about 100 bytes each). The least recently used is evicted. */
 const MAX_SESSIONS = 100_000;
-/** How many read-your-writes reads may wait at one node until it has applied the index in their token. */
+/** The maximum number of read-your-writes reads that may be waiting on one node. Further reads are rejected. */
 const MAX_READERS = 10_000;
 
 /**
- * The replica of workloads with a log: the `raft` actor, open requests, waiting reads, and the registers that the
- * log changes.
+ * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and the
+ * replicated state machine.
  */
 export class RaftReplica {
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly failures = new Subject<DiskFailure>();
-  /** Requests for durable actors that have reached this node as the leader of `term`. */
+  /** Emits the durable-actor requests that were forwarded to this node as the leader of `term`. */
   readonly ownerRequests = new Subject<{
     readonly term: number;
     readonly requests: readonly OwnerRequest[];
@@ -58,14 +58,14 @@ export class RaftReplica {
   readonly #state: AppliedState;
   readonly #input: RaftInput;
   #hasEarlierIncarnation: boolean;
-  /** The disk has failed, and this node handles nothing more. */
+  /** True once the disk has failed. The replica then ignores all input. */
   #stopped = false;
   #onDrained: (() => void) | null = null;
-  /** The time at which this turn first read the clock; null before. */
+  /** The cached clock reading for the current batch of input; null until `#nowMs` is first called for that batch. */
   #turnMs: number | null = null;
   /**
-   * The answers that this turn has produced without the leader, and the read-your-writes reads that it must pass to the
-   * leader.
+   * Output buffered until the current batch of input ends: `#readAnswers` holds responses produced locally, and
+   * `#redirects` holds read-your-writes reads to forward to the leader.
    */
   #readAnswers: ClientAnswer[] = [];
   #redirects: Submission[] = [];
@@ -139,9 +139,9 @@ export class RaftReplica {
     return this.#core.actor;
   }
 
-  /** Whether the log has this node as its only member. That may change. */
+  /** True if this node is currently the only member of the cluster. */
   get isAlone(): boolean {
-    // If the disk fails at the start, the raft actor has no snapshot.
+    // Check this first: if the disk failed during start-up, the Raft actor never started and has no snapshot.
     if (this.#stopped) return false;
     const { peers, membership } = this.raft.snapshot.context;
     return peers.length === 0 && membership.voters.length > 0;
@@ -156,7 +156,7 @@ export class RaftReplica {
     this.endTurn();
   }
 
-  /** Takes requests of clients. Read-your-writes reads start at this node; all other requests go to the leader. */
+  /** Accepts client requests. Read-your-writes reads and local member queries start here; the rest go to the leader. */
   submit(requests: readonly ClientRequest[]): void {
     const nowMs = this.#nowMs();
     const submissions: Submission[] = [];
@@ -178,8 +178,8 @@ export class RaftReplica {
   #beginRead(request: ReadRequest): void {
     const { client, op } = request;
     if (op.lastWriteIndex !== null) return this.readers.begin(request, op.lastWriteIndex, true);
-    // Sessions are lost in a restart, so an unknown client may have seen more than its token shows. A node with an
-    // empty disk cannot rule out that it has restarted.
+    // Sessions do not survive a restart, so after one, an unknown client may have seen newer data than we know of. A
+    // node with an empty disk must assume that it has restarted.
     const isNew = !this.#hasEarlierIncarnation && !isRecovering(this.raft.snapshot.context);
     this.readers.begin(request, this.sessions.tokenOf(client), isNew || this.sessions.knows(client));
   }
@@ -190,8 +190,9 @@ export class RaftReplica {
   }
 
   /**
-   * Appends entries of this node as the leader of `term`. Call it outside of any step, and end the turn afterwards.
-   * @returns false if none was appended, because the node does not lead that term, or is handing the leadership over
+   * Appends entries to the log as the leader of `term`. Do not call this from inside a statechart transition, and call
+   * `endTurn` afterwards.
+   * @returns false if nothing was appended, because this node is not the leader of `term` or is transferring leadership
    */
   append(term: number, entries: readonly Entry[]): boolean {
     if (this.#stopped) return false;
@@ -200,13 +201,15 @@ export class RaftReplica {
     return lastIndex(this.raft.snapshot.context.log) > before;
   }
 
-  /** Asks the raft actor to transfer its leadership to another node, if it leads. */
+  /** Starts a leadership transfer to the node `to`, if this node is the leader. */
   transferLeadership(to: string): void {
     this.#core.tell({ type: 'transfer.requested', to });
     this.endTurn();
   }
 
-  /** Ends the turn, and all turns that its effects open. */
+  /**
+   * Ends the current batch of input: flushes its messages and disk writes, and repeats while that causes new events.
+   */
   endTurn(): void {
     if (this.#stopped) return;
     this.#settleReads();
@@ -226,7 +229,7 @@ export class RaftReplica {
     const completed = this.#onDrained;
     this.#onDrained = null;
     if (completed === null) return;
-    // A cluster of one gets no messages that could still answer a request, so all of them time out now.
+    // In a single-node cluster, no peer message can complete the remaining requests, so time them out now.
     if (this.isAlone) {
       this.requests.checkTimes(Number.MAX_SAFE_INTEGER);
       this.#settleReads();
@@ -241,18 +244,21 @@ export class RaftReplica {
     emit(this.answers, answers);
   }
 
-  /** Stops for good, as after a failure of the disk. @param text why, and what to do */
+  /** Stops the replica permanently, as if its disk had failed. `text` tells the operator why, and what to do. */
   halt(text: string): void {
     this.#core.fail({ kind: 'damaged', text });
   }
 
-  /** All events of a turn have the same time. */
+  /** Returns the current time. The value is cached, so that all events in one batch of input see the same time. */
   #nowMs(): number {
     this.#turnMs ??= this.#ports.nowMs();
     return this.#turnMs;
   }
 
-  /** Answers all requests with an error, except forwarded ones: the other nodes send those to the next leader. */
+  /**
+   * Stops the replica and fails the pending requests of its own clients. Requests forwarded by other nodes get no
+   * response; those nodes retry them with the next leader.
+   */
   #fail(failure: DiskFailure): void {
     this.#stopped = true;
     this.#state.endAllChunks();
@@ -283,13 +289,15 @@ export class RaftReplica {
     else emit(this.#streams.notices, impossibleNotice(message, reason));
   }
 
-  /** Checks whether the log has accepted another incarnation of this node. */
+  /**
+   * Tells `Requests` which incarnation (run) of this node last had a request applied, so that it can resend if needed.
+   */
   #followIncarnation(): void {
     const { state } = this;
     this.requests.followIncarnation(state.incarnationOf(this.#id), state.appliedIndex, this.#nowMs());
   }
 
-  /** Sends all answers of this turn at once, and passes all reads for the leader on at once. */
+  /** Sends the buffered read responses in one batch, and forwards the buffered redirected reads in another. */
   #settleReads(): void {
     if (this.#readAnswers.length > 0) {
       const answers = this.#readAnswers;
@@ -360,7 +368,7 @@ export class RaftReplica {
     this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
   }
 
-  /** Sends requests to the leader, which may be this node, or outcomes to a follower. */
+  /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */
   #forward(to: string, message: Parameters<RequestsHost['send']>[1]): void {
     if (to === this.#id) return this.#take({ ...message, from: to });
     if (message.type !== 'forward.request') return this.#send(to, message);
@@ -374,7 +382,7 @@ export class RaftReplica {
 
   #setTimer(timer: Extract<RaftEffect, { type: 'timer.set' }>['timer'], ms: number): void {
     const event: RaftEvent = { type: `${timer}.timeout` };
-    // A timeout of 0 ms fires in this turn.
+    // Fire a zero timeout immediately, without setting a timer.
     if (ms === 0) return this.#core.tell(event);
     this.#ports.timers.set(timer, ms, () => {
       this.#core.tell(event);
@@ -382,7 +390,7 @@ export class RaftReplica {
     });
   }
 
-  /** Answers requests with their results. If another node has forwarded a request, the result goes to that node. */
+  /** Delivers results to the waiting clients. The result of a forwarded request goes to the node that forwarded it. */
   report(results: readonly Result[]): void {
     if (results.length > 0) this.requests.takeResults(results, this.#nowMs());
   }

@@ -22,15 +22,17 @@ const tracking: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.res
   context: { shownIndex: 0 },
 });
 
-/** Clients with longer names are not remembered, so that a session takes a bounded amount of memory. */
+/**
+ * The maximum length of a client name. Clients with longer names get no session, which bounds the size of a session.
+ */
 const MAX_NAME_LENGTH = 256;
 
 /**
- * The latest index that this node has shown to each client. Sessions are virtual actors, and their number is bounded:
- * the least recently used one is removed first.
+ * Tracks, for each client, the highest log index that this node has returned to it. The number of sessions is bounded,
+ * and the least recently used session is evicted first.
  *
- * A removed client still reads its own writes. The node treats each unknown client as if it had seen everything that
- * any removed client has seen. At worst its reads wait longer.
+ * An evicted client still reads its own writes, because an unknown client is assumed to have seen the highest index of
+ * any evicted session. At worst, its reads wait longer than necessary.
  */
 export class Sessions {
   readonly actors: VirtualActors<
@@ -38,14 +40,14 @@ export class Sessions {
     { readonly client: string; readonly event: SessionEvent }
   >;
   readonly #capacity: number;
-  /** In order of last use, the least recently used first. */
+  /** Maps each client name to the highest index returned to that client. Ordered least recently used first. */
   readonly #shown = new Map<string, number>();
   #latest: string | null = null;
   #forgottenIndex = 0;
 
   /**
-   * @param capacity how many clients are remembered; with 0 all clients share one index
-   * @param steps emits each step; costs nothing without an observer
+   * @param capacity the maximum number of sessions; with 0, all clients share a single index
+   * @param steps receives every statechart transition, for tracing
    */
   constructor(capacity: number, steps?: Subject<ActorStep>) {
     this.#capacity = capacity;
@@ -57,22 +59,22 @@ export class Sessions {
     listen(this.actors.outlet, ({ cause, effect }) => this.#shown.set(cause.client, effect.index));
   }
 
-  /** How many clients are remembered. */
+  /** The number of client sessions currently stored. */
   get size(): number {
     return this.#shown.size;
   }
 
-  /** Whether the client is remembered, and has seen an answer of this incarnation. */
+  /** Reports whether this node has a session for the client. */
   knows(client: string): boolean {
     return this.#shown.has(client);
   }
 
-  /** The oldest index that a read of this client may return. */
+  /** Returns the minimum log index that a read by this client must reflect. */
   tokenOf(client: string): number {
     return this.#shown.get(client) ?? this.#forgottenIndex;
   }
 
-  /** Records that a reply with this index goes to the client. */
+  /** Records that the client is being sent a response that reflects log index `index`. */
   show(client: string, index: number): void {
     if (this.#capacity === 0 || client.length > MAX_NAME_LENGTH) {
       this.#forgottenIndex = Math.max(this.#forgottenIndex, index);
@@ -85,8 +87,8 @@ export class Sessions {
   }
 
   /**
-   * Makes this session the most recently used one. A new session starts at the highest index of all removed ones,
-   * because its client may be one of them.
+   * Marks the client's session as the most recently used. A new session starts at the highest index of any evicted
+   * session, because this client may have been evicted earlier.
    */
   #touch(client: string): void {
     if (client === this.#latest) return;
@@ -113,8 +115,8 @@ export class Sessions {
 const stepper = createStepper(rywReadMachine);
 
 /**
- * All reads start from this snapshot. Entering the first state again would cost several times as much as a
- * transition.
+ * The shared initial snapshot for all reads. Copying it is several times cheaper than starting the statechart each
+ * time.
  */
 const beginning = stepper.start({
   id: '',
@@ -128,35 +130,37 @@ const beginning = stepper.start({
 }).snapshot;
 
 /**
- * A read-your-writes read. Its token is the oldest index that the answer may have; it comes with the request, or from
- * the client's session at this node.
+ * A read-your-writes read. Its token is the minimum log index that the result must reflect. The token comes from the
+ * request, or else from the client's session on this node.
  */
 export type ReadRequest = ClientRequest & { readonly op: RywReadOperation };
 
-/** The ports of `Readers`. */
+/** The settings and callbacks that `Readers` needs from its replica. */
 type ReadersHost = {
   readonly id: string;
   readonly waitMs: number;
-  /** How many reads may wait at one time. The node refuses all others. */
+  /** The maximum number of reads that may wait at once. Further reads are rejected. */
   readonly maxReaders: number;
   readonly timers: Timers;
   nowMs(): number;
   appliedIndex(): number;
   leads(): boolean;
-  /** Whether this node belongs to the cluster. Its state may be empty or old if not. */
+  /** Reports whether this node is a member of the cluster. A non-member's state may be empty or stale. */
   isMember(): boolean;
-  /** The value of a key in the applied state. Null if the disk is damaged; `fail` has then answered the read. */
+  /**
+   * Reads a key from the local state. Returns null if the data is corrupt; `fail` has then already rejected the read.
+   */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> | null;
-  /** Passes a read to the leader. `settle` takes the result. */
+  /** Forwards a read to the leader. The result comes back through `Readers.settle`. */
   redirect(submission: Submission): void;
-  /** Ends the turn after a timeout. */
+  /** Flushes pending responses and messages. Called after a timer has fired. */
   endTurn(): void;
   answer(answer: ClientAnswer): void;
 };
 
 type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly request: ReadRequest };
 
-/** The read-your-writes reads that wait at this node. Each has a chart actor, which is removed when the read ends. */
+/** Manages the read-your-writes reads waiting on this node. Each read runs its own statechart until it finishes. */
 export class Readers {
   readonly #host: ReadersHost;
   readonly #steps: Subject<ActorStep>;
@@ -168,15 +172,15 @@ export class Readers {
     this.#steps = steps;
   }
 
-  /** How many reads are waiting. */
+  /** The number of reads that are waiting. */
   get size(): number {
     return this.#waiting.size;
   }
 
   /**
    * Starts a read.
-   * @param token the oldest index that the answer may have
-   * @param remembers whether the token covers everything that the client has seen from this node
+   * @param token the minimum log index that the result must reflect
+   * @param remembers true if `token` is known to cover everything that the client has seen from this node
    */
   begin(request: ReadRequest, token: number, remembers: boolean): void {
     const { id, waitMs, maxReaders } = this.#host;
@@ -211,7 +215,10 @@ export class Readers {
     this.#tell(number, { type: 'read.began' });
   }
 
-  /** The node has applied the log up to `index`, so reads with lower tokens can be served. */
+  /**
+   * Called when the log has been applied up to `index`. Wakes the reads that were waiting for that index or a lower
+   * one.
+   */
   advance(index: number): void {
     for (const [number, { actor }] of this.#waiting) {
       if (actor.snapshot.context.token > index) continue;
@@ -223,18 +230,18 @@ export class Readers {
     for (const number of [...this.#waiting.keys()]) this.#tell(number, { type: 'leader.changed', leads });
   }
 
-  /** Takes the result of a read that was passed to the leader. */
+  /** Completes a read that was forwarded to the leader, using the leader's result. */
   settle({ reader, outcome, index, servedBy }: SettledRead): void {
     this.#tell(reader, { type: 'leader.answered', outcome, index, servedBy, nowMs: this.#host.nowMs() });
   }
 
-  /** Answers all reads with an error that has this text. */
+  /** Fails all waiting reads, with `text` as the error message. */
   fail(text: string): void {
     for (const { request } of this.#waiting.values()) this.#refuse(request, text);
     this.end();
   }
 
-  /** Ends all reads, because the input of the node has ended and no further entries will arrive. */
+  /** Ends all waiting reads. Called when the node shuts down and will apply no more log entries. */
   end(): void {
     for (const number of [...this.#waiting.keys()]) this.#tell(number, { type: 'input.ended' });
   }

@@ -26,7 +26,7 @@ import { LeaderLink, type LeaderLinkSettings, largeBytes } from './leader-link.t
 type Snapshot = SnapshotFrom<typeof requestMachine>;
 
 const stepper = createStepper(requestMachine);
-/** All charts start from this snapshot, because entering the first state costs several times as much as a transition. */
+/** The shared initial snapshot for all requests. Copying it is several times cheaper than starting the statechart. */
 const arrived = stepper.start({
   first: 1,
   requests: [
@@ -44,15 +44,15 @@ const arrived = stepper.start({
 
 export type RequestsSettings = LeaderLinkSettings & {
   readonly id: string;
-  /** A number that no other start of this node has. */
+  /** A number that identifies this run of the node. It must differ on every restart. */
   readonly incarnation: number;
-  /** How long after its arrival a request is answered at the latest. */
+  /** A request times out if it has no result this long after its arrival. */
   readonly deadlineMs: number;
-  /** How many requests may be open at one time. The node refuses all others. */
+  /** The maximum number of pending requests. Further requests are rejected. */
   readonly maxOpen: number;
-  /** The most bytes of large requests that may be open at one time. */
+  /** The maximum total size of pending large requests. Further large requests are rejected. */
   readonly maxOpenBytes: number;
-  /** The most bytes of requests or outcomes in one message, unless a single one is larger. */
+  /** The size limit for one message of forwarded requests or results. A single larger one is sent by itself. */
   readonly maxMessageBytes: number;
 };
 
@@ -66,46 +66,48 @@ const LIMITS = {
   maxMessageBytes: 256 * 1024,
 } as const;
 
-/** The ports of `Requests`. */
+/** The callbacks that `Requests` needs from its replica. */
 export type RequestsHost = {
-  /** Calls `checkTimes` in `ms` milliseconds. A later call replaces this one. */
+  /** Schedules a call to `checkTimes` in `ms` milliseconds, replacing any call scheduled earlier. */
   setTimer(ms: number): void;
   answer(answers: readonly ClientAnswer[]): void;
-  /** Passes the leader's answer to the read-your-writes read (`ryw_read`) that has asked for it. */
+  /** Delivers the leader's result for a read-your-writes read that was redirected to the leader. */
   settleRead(read: SettledRead): void;
   /** Sends a message to a node, which may be this one. */
   send(to: string, message: MessageBody<ForwardRequest | AdminRequest | ForwardResponse>): void;
 };
 
 /**
- * The requests that have no outcome yet at this node. It forwards them to the leader, again after a change of leader
- * or a lost message. A request that is in the log twice is applied once (thesis section 6.3).
+ * Tracks this node's pending client requests and forwards them to the leader. It forwards them again if the leader
+ * changes or a message is lost. Retries are safe, because the state machine skips duplicates (Raft thesis, section
+ * 6.3).
  *
- * Large requests wait for the answers to earlier ones. Requests that arrive together share one `request` chart.
+ * Large requests are throttled by `LeaderLink`. Small requests of one kind that arrive together form a batch, which
+ * shares one `request` statechart.
  */
 export class Requests {
   readonly #host: RequestsHost;
   readonly #settings: RequestsSettings;
   readonly #steps: Subject<ActorStep> | undefined;
-  /** The snapshots of the charts with open requests, in the order of their request numbers. */
+  /** One statechart snapshot for each batch that still has pending requests, ordered by request number. */
   #open: readonly Snapshot[] = [];
   #nextNumber = 1;
-  /** The size of all large requests that are open. */
+  /** The total size in bytes of all pending large requests. */
   #largeBytes = 0;
   #leader: string | null = null;
   readonly #link: LeaderLink;
-  /** The term of the leader, or the latest term that is known. */
+  /** The current leader's term or, if there is no leader, the latest known term. */
   #term = 0;
   readonly #incarnation: Incarnation;
-  /** When the timer fires; null while it does not run. */
+  /** The time at which the timer will fire; null if it is not set. */
   #timeoutMs: number | null = null;
-  /** What the charts have emitted since the last `#carryOut`. */
+  /** This field and the next three buffer the effects emitted by the request statecharts until they are executed. */
   #answers: (readonly ClientAnswer[])[] = [];
   #reads: SettledRead[] = [];
   #forwards: RequestContext[] = [];
   #postponed: Submission[] = [];
 
-  /** @param steps emits each step; costs nothing without an observer */
+  /** @param steps receives every statechart transition, for tracing */
   constructor(
     host: RequestsHost,
     settings: Pick<RequestsSettings, 'id' | 'incarnation'> & Partial<RequestsSettings>,
@@ -118,12 +120,12 @@ export class Requests {
     this.#steps = steps;
   }
 
-  /** How many requests have no answer yet. */
+  /** The number of requests that are still waiting for a response. */
   get size(): number {
     return this.#open.reduce((sum, { context }) => sum + context.open, 0);
   }
 
-  /** Takes requests that arrived together, and forwards them if there is a leader. */
+  /** Accepts a batch of client requests, and forwards them if a leader is known. */
   submit(requests: readonly Submission[], nowMs: number): void {
     const { maxOpen, maxOpenBytes } = this.#settings;
     const refused = beyondLimits(requests, maxOpen - this.size, maxOpenBytes - this.#largeBytes);
@@ -149,13 +151,13 @@ export class Requests {
     return { type: 'queue.full', text };
   }
 
-  /** Forwards all requests to a new leader. */
+  /** Records a leader change, and forwards all pending requests to the new leader if there is one. */
   changeLeader(leader: string | null, term: number, nowMs: number): void {
     this.#leader = leader;
     this.#term = term;
     if (leader === null) return;
     this.#link.change(nowMs);
-    // If an operator has asked to transfer the leadership to this node, that request has now succeeded.
+    // Any pending request to transfer leadership to the new leader has now succeeded.
     this.#stepAll((context) => {
       const outcomes = transfersTo(leader, context);
       return outcomes.length === 0 ? null : { type: 'outcomes.received', outcomes, servedBy: leader };
@@ -166,8 +168,8 @@ export class Requests {
   }
 
   /**
-   * Learns which incarnation of this node the log has applied last, as of `index`. After a restart, that may be one
-   * which this process does not know. The node then begins a new incarnation, and forwards all open writes again.
+   * Records that `latest` is the incarnation (run) of this node that last had a request applied, as of log index
+   * `index`. If this process does not know that incarnation, it starts a new one and forwards all pending writes again.
    */
   followIncarnation(latest: number | null, index: number, nowMs: number): void {
     const isNew = this.#incarnation.follow(latest, index);
@@ -181,8 +183,8 @@ export class Requests {
   }
 
   /**
-   * Takes the results of operations that this node has applied or served. A leader sends the results of forwarded
-   * requests back to their nodes.
+   * Handles the results of operations executed on this node. Results of the node's own requests go to its clients. If
+   * this node is the leader, it sends the other results to the nodes that forwarded the requests.
    */
   takeResults(results: readonly Result[], nowMs: number): void {
     const { id, maxMessageBytes } = this.#settings;
@@ -197,13 +199,14 @@ export class Requests {
     }
   }
 
-  /** Takes the leader's response to forwarded requests. It may be for an earlier incarnation of this node. */
+  /** Handles the leader's response to forwarded requests. Ignores responses meant for an earlier run of this node. */
   takeResponse({ from, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
     if (this.#incarnation.includes(incarnation)) this.#settle(outcomes, from, nowMs);
   }
 
   /**
-   * Ends requests whose deadline has passed, and forwards lost ones again. @param hint a possible reason for timeouts
+   * Times out requests that are past their deadline, and forwards lost requests again.
+   * @param hint a possible cause, appended to the timeout error message
    */
   checkTimes(nowMs: number, hint = ''): void {
     const { deadlineMs } = this.#settings;
@@ -221,13 +224,13 @@ export class Requests {
     this.#carryOut();
   }
 
-  /** Answers all requests with an error, because this node has stopped. `text` is the reason. */
+  /** Fails all pending requests because this node has stopped. `text` is the error message. */
   fail(text: string): void {
     this.#stepAll(() => ({ type: 'node.failed', text }));
     this.#carryOut();
   }
 
-  /** Forwards the waiting large requests in order, until `LeaderLink` allows no more. */
+  /** Forwards queued large requests in order, until the limit on bytes in flight is reached. */
   #forwardLarge(nowMs: number): void {
     if (this.#largeBytes === 0 || this.#leader === null) return;
     let hasRoom = true;
@@ -263,7 +266,7 @@ export class Requests {
     this.#carryOut();
   }
 
-  /** Creates the chart for requests of one kind. */
+  /** Numbers a batch of requests of the same kind, and creates the statechart that tracks the batch. */
   #start(requests: readonly Submission[]): Snapshot {
     const input = { first: this.#nextNumber, requests };
     this.#nextNumber += requests.length;
@@ -273,7 +276,7 @@ export class Requests {
     return snapshot;
   }
 
-  /** @param eventFor the event for a chart; null for none */
+  /** Sends each pending batch the event that `eventFor` returns for it, if any, and drops the batches that finish. */
   #stepAll(eventFor: (context: RequestContext) => RequestEvent | null): void {
     const open: Snapshot[] = [];
     for (const before of this.#open) {
@@ -297,7 +300,7 @@ export class Requests {
     return snapshot;
   }
 
-  /** Carries out the effects of all charts together. This may lead to further events. */
+  /** Executes the buffered effects of all request statecharts. The host callbacks may re-enter this class. */
   #carryOut(): void {
     const leader = this.#leader;
     const [answers, reads, messages] = [this.#answers, this.#reads, this.#messages()];
@@ -309,15 +312,15 @@ export class Requests {
     if (leader !== null) for (const message of messages) this.#host.send(leader, message);
   }
 
-  /** The messages for the leader. */
+  /** Builds the messages that carry the buffered requests to the leader, and clears the buffer. */
   #messages(): ReturnType<typeof requestMessages> {
     if (this.#forwards.length === 0) return [];
-    // Small requests do not wait behind large ones.
+    // Send small requests first, so that they do not wait behind large ones.
     const isSmall = (context: RequestContext) => largeBytes(context) === 0;
     const [small, large] = [this.#forwards.filter(isSmall), this.#forwards.filter((one) => !isSmall(one))];
     this.#forwards = [];
     const { id, maxMessageBytes, incarnation } = this.#settings;
-    // Every request below this number has its answer, and is never forwarded again.
+    // Compute `floor`: all requests numbered below it are finished and will never be forwarded again.
     const oldest = this.#open[0]?.context;
     const floor =
       oldest === undefined
@@ -329,7 +332,7 @@ export class Requests {
     );
   }
 
-  /** Sets the timer for the next deadline or retry of these requests, unless it fires earlier. */
+  /** Sets the timer for the next deadline or retry of these requests, unless it is already set to fire sooner. */
   #setTimer(snapshots: readonly Snapshot[], nowMs: number): void {
     if (snapshots.length === 0) return;
     const { deadlineMs, retryMs } = this.#settings;

@@ -4,17 +4,21 @@ import type { StateItem } from '../../../machines/raft/types.ts';
 import type { DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { merged, sortedMap } from '../../util/sorted-map.ts';
 
-/** The cache holds values of about this many characters. */
+/** The approximate capacity of the read cache, in characters. Beyond it, the least recently used items are evicted. */
 const CACHE_CHARACTERS = 20 * 1024 * 1024;
 /** The approximate overhead of a cache entry, in addition to its name and its value. */
 const ENTRY_CHARACTERS = 350;
-/** Each write moves this many items from `#settled` to the cache. Moving them all at once would block the node. */
+/**
+ * The number of checkpointed items that each write moves to the cache. Moving them all at once would stall the node.
+ */
 const MOVED_ITEMS = 4;
 
-/** The value is undefined for a deleted item. `isNew`: the item did not exist before this layer. */
+/** A change to one item. `value` is undefined for a deletion. `isNew` is true if this change created the item. */
 type Change = [name: string, value: Json | undefined, isNew: boolean];
 
-/** The changes between two checkpoints. They are kept sorted, because sorting them all at once would block the node. */
+/**
+ * The changes made between two checkpoints. They are sorted on insertion, because one big sort would stall the node.
+ */
 class Layer {
   readonly changes = new Map<string, Change>();
   readonly sorted = sortedMap<Change>();
@@ -38,17 +42,18 @@ class Layer {
 }
 
 /**
- * The items of the replicated state, by their names. They live in the latest checkpoint on the disk. Memory holds the
- * changes since then, and a cache of bounded size. So neither memory nor the time of a start grows with the state.
+ * The key-value storage under the replicated state; each named value is called an item. Items live on disk in the
+ * latest checkpoint. Memory holds only the changes since then and a bounded cache, so memory use and start-up time do
+ * not grow with the size of the state.
  *
- * Reads throw `StorageError` for a damaged record, after they have reported it to `onDamage`.
+ * A read that finds a corrupt record calls `onDamage` and then throws `StorageError`.
  */
 export class StateItems {
   onDamage: (failure: DiskFailure) => void = () => {};
   #checkpoint: SnapshotReader | null = null;
   /** The changes since the checkpoint, newest layer first. The older layers are being written to the disk. */
   #layers: [Layer, ...Layer[]] = [new Layer()];
-  /** The changes that are in the checkpoint now, and have not been moved to the cache yet. */
+  /** Changes that are already in the checkpoint but have not been moved to the cache yet, keyed by item name. */
   #settled = new Map<string, Change>();
   #unmoved = this.#settled.values();
   /** Caches reads of the checkpoint, including those of items that do not exist. */
@@ -81,20 +86,22 @@ export class StateItems {
     return cached.value as T | undefined;
   }
 
-  /** @param value undefined deletes the item */
+  /** Writes an item, or deletes it if `value` is undefined. */
   set(name: string, value: Json | undefined): void {
     this.#put(name, value, false);
   }
 
-  /** Sets an item that does not exist. If it is deleted before the next checkpoint, it never reaches the disk. */
+  /**
+   * Creates an item, which must not exist yet. If it is deleted before the next checkpoint, it never reaches the disk.
+   */
   add(name: string, value: Json): void {
     this.#put(name, value, true);
   }
 
   /**
-   * The items whose names begin with `prefix`, in the order of their code units. The caller must end the iteration before
-   * it changes an item, and within its turn.
-   * @param after skips the names up to and including `prefix + after`
+   * Iterates over the items whose names start with `prefix`, in UTF-16 code unit order. The caller must finish
+   * iterating synchronously, and must not change any item until then.
+   * @param after skips all names up to and including `prefix + after`
    */
   *scan<T = Json>(prefix: string, after: string | null = null): Generator<readonly [name: string, value: T]> {
     try {
@@ -104,14 +111,14 @@ export class StateItems {
     }
   }
 
-  /** The first items of `scan`. */
+  /** Returns the first `limit` items that `scan` would yield. */
   page<T = Json>(prefix: string, after: string | null, limit: number): (readonly [name: string, value: T])[] {
     return take(this.scan<T>(prefix, after), limit);
   }
 
   /**
-   * All items as they are now, for a caller that reads them while the state changes.
-   * @param checkpoint a new reader of the disk's latest checkpoint, which `close` closes
+   * Returns a point-in-time view of all items, which later writes do not affect.
+   * @param checkpoint a newly opened reader for the latest checkpoint; closing the view closes this reader
    */
   freeze(checkpoint: SnapshotReader | null): FrozenItems {
     const copy = new Layer();
@@ -123,11 +130,11 @@ export class StateItems {
     };
   }
 
-  /** The changes since the last call, for a checkpoint. They stay in memory until `settle`. */
+  /** Returns the changes since the last call, to be written to a checkpoint. They stay in memory until `settle`. */
   takeChanges(): readonly StateChange[] {
     const [{ sorted }] = this.#layers;
     this.#layers.unshift(new Layer());
-    // In this order, the disk writes each of its pages once.
+    // Sorted order lets the storage engine write each disk page only once.
     return sorted.valuesArray();
   }
 
@@ -141,7 +148,7 @@ export class StateItems {
     this.#checkpoint = checkpoint;
   }
 
-  /** Replaces all items by those of a checkpoint. */
+  /** Discards all in-memory changes, and replaces the items with those in the checkpoint. */
   reset(checkpoint: SnapshotReader): void {
     this.#layers = [new Layer()];
     this.#settled.clear();
@@ -175,19 +182,22 @@ export class StateItems {
   }
 }
 
-/** The items at one moment. The disk keeps them until `close`. */
+/** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called. */
 export type FrozenItems = {
-  /** @see StateItems.scan */
+  /** Iterates over the items whose names start with `prefix`, like `StateItems.scan`. */
   scan(prefix: string, after?: string | null): Iterable<StateItem>;
   close(): void;
 };
 
-/** Whether a read has met damaged data. Compares names, because each bundle has its own copy of the class. */
+/**
+ * Reports whether the error signals corrupt data on disk. It checks the name instead of using
+ * `instanceof StorageError`, because each bundle has its own copy of that class.
+ */
 export function isDamage(error: unknown): error is Error {
   return error instanceof Error && error.name === 'StorageError';
 }
 
-/** Runs a function that reads items. Returns null if one was damaged; the node has then stopped. */
+/** Calls `read`, and returns null if it hits corrupt data. In that case the node has already been stopped. */
 export function unlessDamaged<R>(read: () => R): R | null {
   try {
     return read();
@@ -197,7 +207,7 @@ export function unlessDamaged<R>(read: () => R): R | null {
   }
 }
 
-/** The first values of a sequence. */
+/** Returns the first `limit` values of an iterable. */
 export function take<T>(values: Iterable<T>, limit: number): T[] {
   const taken: T[] = [];
   if (limit > 0) for (const value of values) if (taken.push(value) >= limit) break;
@@ -216,7 +226,7 @@ function* scanMerged(
     if (item[1] !== undefined) yield item as StateItem;
 }
 
-/** Estimates the length of a value as JSON. It measures small arrays by their parts, without building their text. */
+/** Estimates the length of a value as JSON. Small arrays are summed element by element, to avoid serializing them. */
 function estimateSize(value: Json | undefined, depth = 0): number {
   if (!Array.isArray(value) || value.length > 8 || depth > 3) return lengthOf(value ?? null);
   let size = 0;

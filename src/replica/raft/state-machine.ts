@@ -36,7 +36,10 @@ import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { Origins } from './origins.ts';
 import { StateItems } from './state-items.ts';
 
-/** The prefixes of two kinds of items: the `Origins` record of each node, and the step log of a cluster under test. */
+/**
+ * Key prefixes in the replicated state. `ORIGIN` holds each node's deduplication record (see `Origins`). `STEP_LOG`
+ * holds a log of all actor steps, which is written only in tests.
+ */
 const ORIGIN = 'origin/';
 export const STEP_LOG = 'steps/';
 
@@ -46,49 +49,49 @@ const NO_ACTORS = {
   text: 'the leader runs no durable actors',
 } as const;
 
-/** A change of a key, by its name in the state; `stored` is undefined for a deletion. */
+/** A write to one key. `name` is the key's name in the replicated state; `stored` is undefined for a deletion. */
 export type RegisterChange = {
   readonly name: string;
   readonly index: number;
   readonly stored: StoredRegister | undefined;
 };
 
-/** The part of a node that runs durable actors. `ReplicatedState` only copies their data. */
+/** The callbacks through which `ReplicatedState` talks to the runtime that executes durable actors. */
 export type ActorHooks = {
   /** Called before the first entry of each term is applied. */
   onTerm(term: number): void;
-  /** Called when a change is applied. */
+  /** Called after a committed change to an actor has been applied. */
   onCommit(change: ActorChange, index: number, term: number): void;
-  /** Called when the restore of a backup begins or ends. */
+  /** Called when a restore from a backup begins, starts to abort, or ends. */
   onRestore(): void;
   read(op: ReadActorOperation | StepLogOperation): Outcome;
 };
 
 /**
- * The state machine that the log drives: a register for each key, and the data of durable actors. Registers are virtual:
- * between operations a register is only its data, and its chart is created for each operation. All of it is stored in `items`.
+ * The Raft state machine. It holds a register for each key and the data of durable actors, all stored in `items`. A
+ * register is kept as plain data; its statechart is instantiated only for the duration of an operation.
  */
 export class ReplicatedState {
   readonly items: StateItems;
   readonly tables: ActorTables;
   idempotency: IdempotencyRecords;
   #origins = new Origins();
-  /** The term of the last entry applied; 0 before the first one of this process. */
+  /** The term of the last applied entry; 0 until this process has applied an entry. */
   appliedTerm = 0;
-  /** Null in a node without durable actors. */
+  /** The hooks into the durable-actor runtime; null if this node runs no durable actors. */
   actors: ActorHooks | null = null;
-  /** Called with each change of a key. */
+  /** Called whenever a key is written or deleted. */
   onChange: ((change: RegisterChange) => void) | null = null;
-  /** The kinds of registers, by the types of their operations. */
+  /** Maps each operation type, such as `cas`, to the register implementation that handles it. */
   readonly #types: ReadonlyMap<string, RegisterType>;
   #appliedIndex = 0;
   #restore: RestoreStatus;
   #membership: Membership;
 
   /**
-   * @param steps emits each step; costs nothing without an observer
-   * @param membership the members before the first entry
-   * @param handler applies the calls in the log
+   * @param steps receives every statechart transition, for tracing
+   * @param membership the cluster's membership before the first log entry
+   * @param handler the workload handler that applies `call` entries
    */
   constructor(
     steps?: Subject<ActorStep>,
@@ -128,24 +131,24 @@ export class ReplicatedState {
     return this.#restore;
   }
 
-  /** Whether a restore is under way. The state then holds a part of a backup, which no client may see. */
+  /** True while a backup is being restored. The state is then incomplete and must not be shown to clients. */
   get isRestoring(): boolean {
     return this.#restore.phase !== 'over';
   }
 
-  /** The incarnation of a node whose requests were applied last; null for none. */
+  /** Returns the incarnation (run number) of the node's most recently applied request, or null if there is none. */
   incarnationOf(node: string): number | null {
     return this.#origins.incarnationOf(node);
   }
 
-  /** The members as of the last entry applied. */
+  /** The cluster's membership as of the last applied entry. */
   get membership(): Membership {
     return this.#membership;
   }
 
   /**
-   * Applies committed entries, in the order of their indices.
-   * @returns the outcomes of the operations that were applied for the first time
+   * Applies committed entries in log order.
+   * @returns the results of the operations, excluding duplicates of operations that were applied earlier
    */
   apply(firstIndex: number, entries: readonly Entry[]): readonly Result[] {
     invariant(firstIndex === this.#appliedIndex + 1, 'entries are applied in order, each once', () => ({
@@ -160,10 +163,11 @@ export class ReplicatedState {
       }
       this.#appliedIndex += 1;
       if (op?.type === 'members') this.#membership = op.membership;
-      // Skip steps during a restore. Their owner was closed when the restore began, so no client has seen them.
+      // Skip actor commits during a restore. The actor runtime stopped when the restore began, so no client has seen
+      // their results.
       if (op?.type === 'commit' && !this.isRestoring) this.#commit(op, term);
       if (op === null || op.type === 'commit' || origin === null) continue;
-      // Skip duplicates. A change of members needs no check, because it is sent only once.
+      // Skip duplicate requests. Membership changes are never retried, so they need no check.
       if (op.type !== 'members' && !this.#origins.admit(origin, number)) continue;
       const index = this.#appliedIndex;
       if (op.type === 'members') {
@@ -175,8 +179,8 @@ export class ReplicatedState {
   }
 
   /**
-   * Serves reads that the leader has confirmed at `index`.
-   * @param context answers requests for the members of the cluster
+   * Executes reads after the leader has confirmed its leadership with `index` as the read index.
+   * @param context the Raft state, used to answer membership queries
    */
   read(index: number, reads: readonly QueuedRead[], context: RaftContext): readonly Result[] {
     invariant(
@@ -198,7 +202,7 @@ export class ReplicatedState {
     }));
   }
 
-  /** The current value of a key. The caller checks that this node is recent enough. */
+  /** Returns the local value of a key. The caller must check that this node is sufficiently up to date. */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> {
     if (this.isRestoring) return { type: 'read_ok', value: null };
     const outcome = this.#perform({ type: 'read', key });
@@ -207,8 +211,8 @@ export class ReplicatedState {
   }
 
   /**
-   * The items that have changed since the last call, in no particular order. A checkpoint therefore costs as much as
-   * the changes, not as much as the state.
+   * Returns the items changed since the last call. A checkpoint writes only these, so its cost does not depend on the
+   * total size of the state.
    */
   takeChanges(): readonly StateChange[] {
     for (const [node, value] of this.#origins.takeChanges()) this.items.set(ORIGIN + node, value);
@@ -216,7 +220,7 @@ export class ReplicatedState {
     return this.items.takeChanges();
   }
 
-  /** Replaces the state by a checkpoint, which it keeps open. */
+  /** Replaces the state with a checkpoint. Takes ownership of `reader` and keeps it open for later reads. */
   restore(reader: SnapshotReader): void {
     const { index, membership } = reader.checkpoint;
     invariant(index >= this.#appliedIndex, 'the applied index never decreases', () => ({
@@ -233,14 +237,14 @@ export class ReplicatedState {
       this.#origins.restore(name.slice(ORIGIN.length), value);
   }
 
-  /** The items of all registers, by their names. It reads them all, so it is only for tests. */
+  /** Returns all registers, keyed by name. For tests only, because it loads every register into memory. */
   values(): ReadonlyMap<string, RegisterItem> {
     return new Map(
       [STRING_KEYS, OTHER_KEYS, VALUE].flatMap((prefix) => [...this.items.scan<RegisterItem>(prefix)]),
     );
   }
 
-  /** A register by its name in the state; undefined if it does not exist. */
+  /** Returns the register stored under `name`, or undefined if it does not exist. */
   register(name: string): StoredRegister | undefined {
     const item = this.items.get<RegisterItem>(name);
     return item && decodeRegister(item);
@@ -263,12 +267,15 @@ export class ReplicatedState {
     }
     const apply = () => this.#perform(op);
     if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
-    // Do not change this text: idempotency records on disk hold its hash.
+    // Do not change how the request is serialized here: idempotency records on disk store a hash of this string.
     const request = JSON.stringify({ ...op, once: null, nowMs: null });
     return this.idempotency.apply(decodeIdempotencyKey(op.once), request, index, apply);
   }
 
-  /** Copies the result of a step. No code of the user runs here, so no deploy can change it. */
+  /**
+   * Stores the already computed result of an actor's step. No user code runs here, so the outcome is the same whichever
+   * version of the application is deployed.
+   */
   #commit(op: CommitOperation, term: number): void {
     const change = decodeChange(op);
     const { request, cause } = change;
@@ -287,7 +294,7 @@ export class ReplicatedState {
     return type.perform(op, this.revision);
   }
 
-  /** @param stored undefined deletes it */
+  /** Writes a register, or deletes it if `stored` is undefined, and notifies `onChange`. */
   #set(name: string, stored: StoredRegister | undefined): void {
     const item = stored && encodeRegister(stored);
     if (this.items.get(name) !== undefined) this.items.set(name, item);
