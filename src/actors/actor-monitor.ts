@@ -21,7 +21,7 @@ import type { AttemptOutcome, Monitor } from './ports.ts';
 import { splitName } from './record.ts';
 import { describeError } from './values.ts';
 
-/** What actors have done, for the metrics. */
+/** A single observation of actor activity, used to update the metrics. */
 export type Measurement =
   | { readonly kind: 'step' | 'timer'; readonly type: string; readonly ms: number }
   | {
@@ -32,14 +32,14 @@ export type Measurement =
     }
   | { readonly kind: 'retry'; readonly source: string };
 
-/** Measures what actors do, and traces it. It creates spans only while the process has an OpenTelemetry SDK. */
+/** Collects metrics and traces for actors. Spans are created only if an OpenTelemetry SDK is registered. */
 export class ActorMonitor implements Monitor {
   readonly measurements = new Subject<Measurement>();
-  /** The step that is running. It is a field, so that `interrupted` can end it when the sandbox interrupts the step. */
+  /** The step currently running. It is stored here so that `interrupted` can end its span if the sandbox aborts it. */
   #step: { readonly type: string; readonly beganMs: number; readonly span: Span | undefined } | null = null;
 
   readonly step: Monitor['step'] = (name, cause, run) => {
-    // A new owner loads every unfinished actor, and few of these loads run the machine. So they are not measured.
+    // Do not measure recovery steps. A failover causes one per unfinished actor, and few of them run the machine.
     if (cause.type === 'recover') return run(undefined);
     const [type, id] = splitName(name);
     const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent));
@@ -102,9 +102,9 @@ export class ActorMonitor implements Monitor {
 }
 
 /**
- * Calls `request` within a new span. The operation carries the trace context to the owner, even if this node has no
- * SDK.
- * @param headers the headers of an HTTP request; null for a call to an embedded node
+ * Calls `request` inside a new span. The trace context is forwarded to the node that owns the actor, even if this node
+ * has no OpenTelemetry SDK.
+ * @param headers the HTTP request headers, or null for a direct call to an embedded node
  */
 export function traceRequest(
   op: ActorOperation,
@@ -114,8 +114,8 @@ export function traceRequest(
   const remote = parseTraceparent(headers?.traceparent);
   if (tracer() === undefined)
     return request(remote === undefined ? op : { ...op, traceparent: headers?.traceparent as string });
-  // Use the active span as the parent only if HTTP instrumentation has created it for this request. Any other active
-  // span is left over from the start of the node.
+  // Use the active span as the parent only if HTTP instrumentation created it for this request. Any other active span
+  // is left over from node startup.
   const active = trace.getActiveSpan();
   const own = active?.spanContext();
   const isOwn =
@@ -130,13 +130,16 @@ export function traceRequest(
   });
 }
 
-/** Returns undefined until the process has registered an OpenTelemetry SDK. */
+/** Returns the tracer, or undefined if no OpenTelemetry SDK has been registered. */
 function tracer(): Tracer | undefined {
   const provider = trace.getTracerProvider() as Partial<ProxyTracerProvider>;
   return (provider.getDelegateTracer ?? provider.getTracer)?.call(provider, 'actorum');
 }
 
-/** The parent is always explicit, because the active context may belong to any of the requests that run in one batch. */
+/**
+ * Starts a span under an explicit parent. The active context is ignored, because it may belong to any request in the
+ * batch.
+ */
 function startSpan(
   name: string,
   parent: SpanContext | undefined,
@@ -162,7 +165,7 @@ function buildAttributes(type: string, id: string): Attributes {
   return { 'actorum.actor.type': type, 'actorum.actor.id': id };
 }
 
-/** W3C Trace Context, section 3.2. Later versions may add fields. An invalid value begins a new trace. */
+/** Matches a `traceparent` header (W3C Trace Context, section 3.2). Versions after 00 may have extra fields. */
 const TRACEPARENT =
   /^(?:00(?=.{53}$)|(?!00|ff)[\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:-.{0,200})?$/;
 

@@ -7,25 +7,25 @@ import { isActiveIn } from './migration.ts';
 import type { Deploy } from './ports.ts';
 
 /**
- * The actors of a cluster, as the HTTP interface sees them. The Raft store and PostgreSQL both implement it.
+ * The actor API used by the HTTP server. Both the Raft store and the PostgreSQL store implement it.
  *
- * Each read takes `seen`, an index that the client has seen. The answer is at least as new as that index. With null,
- * the read is linearizable. All methods but `request` and `read` reject with an `HttpError` when the store cannot
- * answer.
+ * Read methods accept `seen`, the highest commit index that the client has observed, and return data at least that
+ * recent. If `seen` is null, the read is linearizable. All methods except `request` and `read` reject with an
+ * `HttpError` if the store is unavailable.
  */
 export type ActorService = {
   readonly types: ActorTypes;
-  /** Whether another node runs a type that this one lacks. */
+  /** Reports whether another node runs this actor type, which the local node does not know. */
   hasElsewhere?(type: string): Promise<boolean>;
-  /** @see OwnerHost.deploy */
+  /** Information about rolling deploys. See `OwnerHost.deploy`. */
   readonly deploy?: Deploy;
-  /** Carries out a change at the owner of the actor. Resolves with its outcome or an error, and never rejects. */
+  /** Executes a write on the process that owns the actor. Never rejects: errors are returned in the result. */
   request(op: ActorOperation, bytes: number): Promise<Answer>;
-  /** Resolves with `look_ok` or an error. A watch of this actor can begin at the index of the answer. */
+  /** Reads an actor. The outcome is `look_ok` or an error. The returned index can be passed to `watch`. */
   read(type: string, id: string, seen: number | null): Promise<Answer>;
   /**
-   * The steps of an actor after an index, oldest first; null if the actor does not exist. `isTruncated` is true if the
-   * history has dropped some of the requested steps.
+   * Returns an actor's steps after the given commit index, oldest first, or null if the actor does not exist.
+   * `isTruncated` is true if some of the requested steps have already been discarded.
    */
   history(
     type: string,
@@ -34,71 +34,76 @@ export type ActorService = {
     seen: number | null,
   ): Promise<(Page<HistoryEntry> & { readonly isTruncated: boolean }) | null>;
   /**
-   * Lists the actors of a type, sorted by the UTF-8 bytes of their ids. With `beforeMs`, the actors that have been in
-   * their state longest come first.
-   * @param page `after` is the `position` of the last actor of the previous page
+   * Lists the actors of a type, sorted by id in UTF-8 byte order. If `filter.beforeMs` is set, they are sorted by time
+   * spent in their current state instead, longest first.
+   * @param page `page.after` is the `position` of the last actor on the previous page
    */
   list(type: string, filter: ActorFilter, page: ListOptions, seen: number | null): Promise<Page<FoundActor>>;
-  /** The number of actors for each state value, status and version. */
+  /** Counts the matching actors, grouped by state value, status and version. */
   counts(
     type: string,
     filter: ActorFilter,
     seen: number | null,
   ): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }>;
   /**
-   * Prepares a stream of the steps of one actor. The stream carries each step as the JSON of an answer to an event.
-   * @param after the index after which it begins; null for now
-   * @throws HttpError 410 when the steps after that index are no longer known
+   * Prepares a stream of one actor's steps. Each step has the same JSON format as the response to sending an event.
+   * @param after the commit index after which the stream starts, or null to stream only future steps
+   * @throws HttpError 410 if the steps after that index have been discarded
    */
   watch(type: string, id: string, after: number | null): Promise<PreparedStream>;
 };
 
-/** The outcome of an operation, and the index at which it was applied or read; null without one. */
+/**
+ * The outcome of an operation. `index` is the commit index at which it was applied or read, or null if there is none.
+ */
 export type Answer = { readonly outcome: ClientOutcome; readonly index: number | null };
 
-/** A page of items, whether more pages follow, and the index at which the items were read. */
+/** One page of results. `index` is the commit index at which the page was read. */
 export type Page<T> = { readonly items: readonly T[]; readonly hasMore: boolean; readonly index: number };
 
-/** A page ends early when its items have more characters than this. */
+/** The size limit of a page, in characters. Once it is exceeded, the remaining items go on the next page. */
 export const PAGE_CHARACTERS = 4 * 1024 * 1024;
 
 export type ListOptions = {
   readonly after: string | null;
   readonly limit: number;
-  /** Each actor comes with its `row`. */
+  /** Whether to include each actor's stored row in the results. */
   readonly withRows: boolean;
 };
 
-/** A stream that begins after `index`. It uses no resources until `open` is called. */
+/** A stream of the changes after `index`. It uses no resources until `open` is called. */
 export type PreparedStream = { readonly index: number; open(sink: ChangeSink): void };
 
-/** Takes the changes of a stream. After a call that returns false, the stream waits for `drain`. */
+/** Receives the changes of a watch stream. If a method returns false, the stream pauses until the `drain` event. */
 export type ChangeSink = {
   change(index: number, data: string): boolean;
-  /** The client has all changes up to this index, and can resume from it. */
+  /** Tells the client that it has received all changes up to `index` and can resume from there. */
   progress(index: number): boolean;
-  /** `drain`: the sink can take more changes. `close`: the client has gone, so the stream must stop. */
+  /** Adds a listener. `drain` fires when the sink can accept more data; `close` fires when the client disconnects. */
   on(event: 'drain' | 'close', listener: () => void): unknown;
   /**
-   * Ends the stream, so that the client resumes it. `end` waits until the client has read everything; `destroy` does
-   * not.
+   * Closes the stream after flushing buffered data, which makes the client reconnect. `destroy` does the same without
+   * flushing.
    */
   end(): unknown;
   destroy(): unknown;
 };
 
-/** Selects actors of a type. All given conditions must hold. */
+/** A filter for listing or counting actors. An actor must match every field that is set. */
 export type ActorFilter = {
-  /** An active state, such as `paid` or `shipping.packed`. */
+  /** Matches actors that are in this state, such as `paid` or `shipping.packed`. */
   readonly state?: string | undefined;
   readonly status?: string | undefined;
-  /** Empty for actors without a version. */
+  /** Matches actors with this machine version. The empty string matches unversioned actors. */
   readonly version?: string | undefined;
-  /** Selects the actors that entered their state value at this time or before, in milliseconds since 1970. */
+  /** Matches actors that entered their current state at or before this time, in Unix milliseconds. */
   readonly beforeMs?: number | undefined;
 };
 
-/** What lists and counts show of a stored actor. `since` is in milliseconds since 1970; null if it is not known. */
+/**
+ * The actor fields returned by list and count queries. `since` is the time at which the actor entered its current
+ * state, in Unix milliseconds, or null if unknown.
+ */
 type Summary = {
   readonly value: Json;
   readonly status: ActorView['status'];
@@ -110,17 +115,20 @@ export type ListedActor = Summary & { readonly id: string; readonly index: numbe
 export type FoundActor = {
   readonly actor: ListedActor;
   readonly position: string;
-  /** Null unless the list was read with `withRows`. */
+  /** The actor's stored row, or null unless `withRows` was requested. */
   readonly row: ActorRow | null;
 };
-/** A group of actors. `since` tells when the actor that has been in this state longest entered it. */
+/**
+ * The number of actors with the same state, status and version. `since` is the earliest time at which one of them
+ * entered that state.
+ */
 export type ActorCount = Summary & { readonly count: number };
 
 export function describeSummary({ value, status, version }: ActorSummary, sinceMs: number): Summary {
   return { value: JSON.parse(value), status, version: version || null, since: sinceMs || null };
 }
 
-/** Whether the actors with this summary match a filter, apart from its `beforeMs`. */
+/** Reports whether an actor summary matches the filter. The filter's `beforeMs` is not checked here. */
 export function matchesFilter({ state, status, version }: ActorFilter, summary: ActorSummary): boolean {
   return (
     summary.status === (status ?? summary.status) &&
@@ -129,7 +137,9 @@ export function matchesFilter({ state, status, version }: ActorFilter, summary: 
   );
 }
 
-/** Takes one page from a sequence: at most `limit` items, and about `PAGE_CHARACTERS` characters. */
+/**
+ * Returns the first page of `all`. The page ends after `limit` items, or once it exceeds `PAGE_CHARACTERS` characters.
+ */
 export function takePage<T>(
   all: Iterable<T>,
   limit: number,

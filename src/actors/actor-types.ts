@@ -25,23 +25,30 @@ import {
  * meta: { migrate: ({ value, context }) => ({ value, context: { ...context, tip: 0 } }) } satisfies DurableMeta
  */
 export type DurableMeta = {
-  /** `explicit`: an event for an unknown id creates no actor. Default: `implicit`. */
+  /** With `explicit`, sending an event to an unknown id fails instead of creating the actor. Default: `implicit`. */
   readonly creation?: 'implicit' | 'explicit';
-  /** The migration from the version before, or one from each earlier version. */
+  /**
+   * A function that migrates from the previous version, or an object that maps each earlier version to its migration.
+   */
   readonly migrate?: Migrate | { readonly [from: string]: Migrate };
-  /** How many steps the history of each actor keeps, from 0 to 100,000. Default: 100, or fewer if they exceed 4 MB. */
+  /**
+   * The number of steps to keep in each actor's history, from 0 to 100,000. Default: 100, or fewer if they exceed 4 MB.
+   */
   readonly history?: number;
   /**
-   * Finished actors are deleted after this time: milliseconds, or a text such as `30 days`. By default they are never
-   * deleted.
+   * How long to keep finished actors before deleting them, in milliseconds or as a string such as `30 days`. Default:
+   * forever.
    */
   readonly retention?: number | string;
   readonly classes?: { readonly [name: string]: StoredClass };
-  /** Options for promises, by their names in `setup({ actors })`, or by the `id` of an `invoke` with inline logic. */
+  /**
+   * Concurrency, timeout and retry options for promise actors. Each key is a name from `setup({ actors })`, or the `id`
+   * of an `invoke` with inline logic.
+   */
   readonly sources?: { readonly [name: string]: SourceOptions };
 };
 
-/** The fields of `meta` that only the server sees. `getMeta()` in a client leaves them out. */
+/** The server-only fields of `meta`. Clients omit them from the result of `getMeta()`. */
 export const CLUSTER_META: readonly string[] = [
   'creation',
   'migrate',
@@ -51,21 +58,21 @@ export const CLUSTER_META: readonly string[] = [
   'sources',
 ] satisfies (keyof DurableMeta)[];
 
-/** A type of durable actors: one of the user's machines, with its checked settings. */
+/** The definition of one kind of durable actor, such as `order`: the user's machine and its validated settings. */
 export type ActorType = {
   readonly name: string;
-  /** The latest version of the machine. Earlier ones only contribute their migrations. */
+  /** The latest version of the machine. Earlier versions are used only for their migrations. */
   readonly machine: AnyStateMachine;
-  /** Empty for a machine without a version. */
+  /** The machine's version, or the empty string if it has none. */
   readonly version: string;
   readonly chain: Chain;
-  /** An event for an unknown id does not create an actor. */
+  /** Whether actors must be created explicitly. If true, an event sent to an unknown id does not create an actor. */
   readonly isExplicit: boolean;
-  /** How many steps each history keeps; null for the default. */
+  /** The number of steps to keep in each actor's history, or null to use the default. */
   readonly historySteps: number | null;
-  /** How long finished actors are kept; null keeps them for ever. */
+  /** How long to keep finished actors, or null to keep them forever. */
   readonly retentionMs: number | null;
-  /** The schemas that validate the events and inputs of clients; null if the machine has none. */
+  /** The schemas for validating client-supplied events and inputs, or null if the machine has none. */
   readonly schemas: Schemas | null;
 };
 
@@ -76,27 +83,29 @@ type Named = {
   readonly file?: string;
 };
 
-/** The limit for `meta.history`. Deleting an actor removes its whole history at once, which blocks the node meanwhile. */
+/**
+ * The largest allowed value of `meta.history`. Deleting an actor blocks the node while its whole history is removed.
+ */
 const MAX_HISTORY = 100_000;
 /** The prefix of `src` for a child whose logic was given inline, and not by a name from `setup({ actors })`. */
 const INLINE = '#';
-/** The module loader sets this field on each exported machine. It lists all machines that the module has created. */
+/** The property that the module loader sets on each exported machine. It lists every machine created by that module. */
 export const MODULE_MACHINES = Symbol.for('actorum.machines');
 
-/** The machines that a node runs. */
+/** The registry of the actor types (user machines) that a node can run. */
 export class ActorTypes {
   readonly codec = new Codec();
   readonly environment: Environment;
-  /** The export `authorize` of the machines' modules, for the HTTP interface. So each deploy brings its own hook. */
+  /** The `authorize` hook exported by the user's modules. The HTTP server calls it to authorize requests. */
   readonly authorize: unknown;
-  /** The modules that export the machines, as far as they are known. */
+  /** The paths of the modules that export the machines, where known. */
   readonly files: readonly string[];
   readonly #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
   /**
-   * @param machines several with the same name are versions of one type
-   * @throws UsageError when two machines have the same name and version, or `meta` has a wrong value
+   * @param machines the machines to register. Machines with the same name are treated as versions of one actor type
+   * @throws UsageError if two machines have the same name and version, or `meta` has an invalid value
    */
   constructor(machines: readonly Named[], environment = REAL_ENVIRONMENT) {
     this.environment = environment;
@@ -130,33 +139,36 @@ export class ActorTypes {
     return this.#types.get(name);
   }
 
-  /** The version and the migrations of a child machine, which may be a type, too. */
+  /** Returns a child machine's version and migrations. If it is also a registered actor type, that type's are used. */
   findVersions(machine: AnyStateMachine): Pick<ActorType, 'version' | 'chain'> {
     for (const type of this.#types.values()) if (type.machine === machine) return type;
     return { version: machine.version ?? '', chain: buildChain([machine]) };
   }
 
   /**
-   * Turns an argument of `system.get`, such as `order/o-17`, into the name of an actor; null if it begins with no known
-   * type.
+   * Converts an argument of `system.get`, such as `order/o-17`, into a canonical actor name. Returns null if it does
+   * not start with a known actor type.
    */
   resolveAddress(text: string): string | null {
     let found: string | null = null;
     for (const type of this.#types.keys()) {
       const fits = text.length > type.length + 1 && text.startsWith(`${type}/`);
       if (fits && type.length > (found?.length ?? -1)) found = type;
-      // The text may be the `self.id` of an actor, in which the type is escaped already.
+      // The text may be an actor's `self.id`, whose type prefix is already escaped.
       else if (!fits && text.startsWith(nameOf(type, '')) && text !== nameOf(type, '')) return text;
     }
     return found === null ? null : nameOf(found, text.slice(found.length + 1));
   }
 
-  /** The logic of a stored child; undefined if the code no longer has it. */
+  /** Looks up a stored child's logic by its `src`. Returns undefined if the current machine no longer defines it. */
   findLogic(parent: AnyStateMachine, src: string): AnyActorLogic | undefined {
     return findInvokedLogic(parent, src) ?? this.#listInlineLogics(parent).get(src);
   }
 
-  /** Finds the source of an invocation in a row. If the code no longer has that source, the result has no options. */
+  /**
+   * Returns the `Source` (logic name and retry options) for a stored invocation. If the current machine no longer
+   * defines that logic, the result has no options set.
+   */
   findSource(actor: string, row: ActorRow, child: ChildRecord): Source {
     const kind = child.invocation?.kind;
     const [type] = splitName(actor);
@@ -181,8 +193,8 @@ export class ActorTypes {
   }
 
   /**
-   * Finds a name for a logic that a machine has spawned inline, by which any process can find it again; undefined if
-   * none exists.
+   * Returns a stable name for a logic that was spawned inline, so that any process can look it up with `findLogic`.
+   * Returns undefined if the logic has no such name.
    */
   findSrc(parent: AnyStateMachine, logic: AnyActorLogic): string | undefined {
     const named = Object.entries(parent.implementations.actors);
@@ -190,8 +202,8 @@ export class ActorTypes {
   }
 
   /**
-   * Names the logics that a machine can spawn inline: types by name, machines by unique id, and `spawnChild` actions by
-   * location.
+   * Returns the logics that a machine can spawn inline, keyed by a generated name. Actor types are identified by type
+   * name, other machines by their id if it is unique, and `spawnChild` logics by their location in the machine.
    */
   #listInlineLogics(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
     const roots = this.all.map(({ machine }) => machine);
@@ -245,7 +257,9 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
   };
 }
 
-/** Rejects a missing initial state at start-up. XState would notice it only when an actor enters the parent state. */
+/**
+ * Checks at startup that every `initial` state exists. XState would notice only when an actor enters the parent state.
+ */
 function checkInitialStates(machine: AnyStateMachine): void {
   for (const { id, type, config, states } of listStates(machine.root)) {
     const initial = typeof config.initial === 'object' ? config.initial.target : config.initial;
@@ -257,7 +271,7 @@ function checkInitialStates(machine: AnyStateMachine): void {
   }
 }
 
-/** The logics of a machine, by the names that `meta.sources` uses. */
+/** Lists a machine's actor logics, each paired with the name that refers to it in `meta.sources`. */
 function listNamedLogics(machine: AnyStateMachine): Parameters<typeof checkSources>[1] {
   const invokes = listStates(machine.root).flatMap(({ invoke }) => invoke);
   return [
@@ -266,12 +280,12 @@ function listNamedLogics(machine: AnyStateMachine): Parameters<typeof checkSourc
   ].map(({ id, src }) => [id, findInvokedLogic(machine, String(src))]);
 }
 
-/** A state and all states within it. */
+/** Returns a state node and all of its descendants. */
 export function listStates(node: AnyStateNode): readonly AnyStateNode[] {
   return [node, ...Object.values(node.states).flatMap(listStates)];
 }
 
-/** A machine, and all machines that its config can invoke or spawn, at any depth. */
+/** Returns a machine and every machine that it can invoke or spawn, directly or indirectly. */
 export function listMachines(root: AnyStateMachine): readonly AnyStateMachine[] {
   const family = new Set([root]);
   for (const machine of family) {
@@ -287,7 +301,7 @@ export function listMachines(root: AnyStateMachine): readonly AnyStateMachine[] 
   return [...family];
 }
 
-/** The types of events that a machine takes in a state, although a guard may refuse some. */
+/** Returns the event types that a machine has transitions for in the given state. Guards are not evaluated. */
 export function listEventTypes(machine: AnyStateMachine, value: Json): readonly string[] {
   const types = (resolveNodes(machine, value) ?? []).flatMap(({ ownEvents }) => ownEvents as string[]);
   return [...new Set(types)].filter((type) => !type.startsWith('xstate.'));

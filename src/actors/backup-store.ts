@@ -1,14 +1,15 @@
 import type { RestoreOperation } from '../../machines/operations.ts';
 import type { Answer } from './actor-service.ts';
 
-/** The records of a backup as JSON, a page at a time. */
+/** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records. */
 export type BackupPages = Iterable<readonly string[]> | AsyncIterable<readonly string[]>;
 
-/** Backups and restores, as the HTTP interface sees them. The Raft store and the PostgreSQL store both implement it. */
+/** The backup and restore API used by the HTTP server. Both the Raft store and the PostgreSQL store implement it. */
 export type BackupStore = {
   /**
-   * Calls `send` with a snapshot that includes every acknowledged change, and holds the snapshot until `send` has ended.
-   * @throws HttpError when the store cannot answer
+   * Calls `send` with a snapshot that includes every acknowledged write. The snapshot stays open until `send`
+   * completes.
+   * @throws HttpError if the store is unavailable
    */
   backup(
     send: (header: { readonly cluster: string; readonly index: number }, pages: BackupPages) => Promise<void>,

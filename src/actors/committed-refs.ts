@@ -2,26 +2,26 @@ import type { AnyEventObject, Observer } from 'xstate';
 import type { LiveActor } from './live-actor.ts';
 import * as xstate from './xstate-internals.ts';
 
-/** A subscriber of the actor or of a child, or a listener for the events that it emits. */
+/** A `subscribe` observer or `on` listener that is registered on an actor or one of its children. */
 type Watcher = {
-  /** The key of the child; undefined for the actor itself. */
+  /** The key of the watched child, or undefined if the top-level actor is watched. */
   readonly key: string | undefined;
   readonly observer: Partial<Observer<unknown> & { emit(event: AnyEventObject): void }>;
 };
 
 /**
- * Keeps the actor refs that running invocations hold up to date with the committed steps. Each step runs in a new copy
- * of the actor. Without this class, `getSnapshot`, `subscribe`, `on` and `system.get` would show the old copy for ever,
- * and XState's `waitFor` and `toPromise` would never resolve.
+ * Keeps the actor refs held by running invocations in sync with committed steps. Each step runs in a fresh copy of the
+ * actor. Without this class, `getSnapshot`, `subscribe`, `on` and `system.get` would see a stale copy forever, and
+ * XState's `waitFor` and `toPromise` would never resolve.
  */
 export class CommittedRefs {
   readonly #watchers = new Set<Watcher>();
-  /** The copy of the actor in which the latest committed step ran; null before the first one. */
+  /** The in-memory actor that ran the latest committed step, or null until `advance` is first called. */
   #latest: LiveActor | null = null;
 
   /**
-   * Makes the refs in a copy of the actor read from the latest committed step.
-   * @param self the child whose work runs in this copy. It keeps its own snapshot
+   * Patches the actor refs in `live` so that they always reflect the latest committed step.
+   * @param self the invoked child that is running in `live`. Its ref is not patched
    */
   connect(live: LiveActor, self?: xstate.Actor): void {
     xstate.redirectSystem(live.root, () => (this.#latest ?? live).root);
@@ -53,8 +53,8 @@ export class CommittedRefs {
   }
 
   /**
-   * Takes a committed step, and tells the watchers what has happened in it.
-   * @param onError takes what a watcher throws
+   * Records `live` as the latest committed step, and replays its notifications to the subscribers and listeners.
+   * @param onError called with any error that a subscriber or listener throws
    */
   advance(live: LiveActor, onError: (error: unknown) => void): void {
     this.#latest = live;

@@ -1,30 +1,29 @@
 /**
- * An entry of a store's index of timers: an actor, the time of its next timer, and the position of the entry in the
- * index.
+ * An entry in the store's timer index: an actor's name, the due time of its next timer, and the entry's index position.
  */
 export type IndexedTimer<P> = { readonly name: string; readonly dueMs: number; readonly position: P };
 
 /**
- * Reads the index of timers for one ownership. It reports a due actor only once, until that actor's row is written
- * again.
+ * A cursor over the store's timer index that finds actors with due timers. Once reported, an actor is not reported
+ * again until its row is rewritten.
  */
 export class DueTimers<P> {
-  /** The cursor in the index. Each timer up to it has been reported, or is in `#passed`. */
+  /** The cursor's position in the index. Every timer up to this position has been reported or is in `#passed`. */
   position: P | null = null;
   /** The due time of the timer at `position`. */
   #positionMs = -1;
-  /** Timers that were committed behind the cursor, so that the scan would miss them: the due time for each actor. */
+  /** Maps actor names to due times, for timers that were inserted behind the cursor and that the scan would miss. */
   readonly #passed = new Map<string, number>();
 
-  /** Records when an actor's next timer is due, after a commit; null if it has no timer. */
+  /** Records the due time of an actor's next timer after a commit. `dueMs` is null if the actor has no timers. */
   follow(name: string, dueMs: number | null): void {
     if (dueMs !== null && dueMs <= this.#positionMs) this.#passed.set(name, dueMs);
     else this.#passed.delete(name);
   }
 
   /**
-   * @param index the entries after `position`, in order
-   * @see ActorStore.dueTimers
+   * Returns up to `limit` actors with due timers, and advances the cursor. See `ActorStore.dueTimers`.
+   * @param index the index entries after `position`, in order
    */
   take(
     nowMs: number,

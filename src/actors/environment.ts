@@ -6,55 +6,61 @@ import { implicitInput, type Schemas } from './schemas.ts';
 import type { Work } from './xstate-internals.ts';
 
 /**
- * The port through which durable actors meet time, chance and the outside world. `REAL_ENVIRONMENT` serves production.
- * `actorum sim`, `test` and `check` use the simulated one of `src/testing/scenario/environment.ts`.
+ * Abstracts time, randomness and external effects for durable actors. Production uses `REAL_ENVIRONMENT`.
+ * `actorum sim`, `test` and `check` use the simulated environment in `src/testing/scenario/environment.ts`.
  */
 export type Environment = {
-  /** Whether the action functions of the user's machines run. */
+  /** Whether to execute user-defined actions. */
   readonly runsActions: boolean;
-  /** Whether `meta.creation: 'explicit'` applies. If not, an event creates an actor of any type. */
+  /**
+   * Whether to enforce `meta.creation: 'explicit'`. If false, sending an event to an unknown id always creates the
+   * actor.
+   */
   readonly enforcesExplicitCreation: boolean;
-  /** Whether `meta.retention` applies. If not, finished actors stay. */
+  /** Whether to enforce `meta.retention`. If false, finished actors are never deleted. */
   readonly enforcesRetention: boolean;
-  /** Whether each committed change includes its cause, for the checker: see `step-log.ts`. */
+  /** Whether each committed write records what triggered it, for use by the history checker. See `step-log.ts`. */
   readonly recordsCauses: boolean;
-  /** An upper limit for the option `retries` of each source. */
+  /** A global cap on the `retries` option in `meta.sources`. */
   readonly maxRetries: number;
-  /** Returns the version and the migrations with which an actor type runs. */
+  /** Returns the version and migrations to use for an actor type. Simulations override them to imitate a deploy. */
   deploy(given: Versions): Versions;
-  /** Returns how long a delay, a timeout or a back-off really takes, in milliseconds. */
+  /** Converts a configured delay, timeout or back-off into the actual time to wait, in milliseconds. */
   scaleDelay(ms: number): number;
-  /** Returns the input for an actor that is created without one. @param name the actor, as `type/id` */
+  /**
+   * Returns the input for an actor that is created without one.
+   * @param name the actor's name, as `type/id`
+   */
   defaultInput(name: string, schemas: Schemas | null): unknown;
-  /** Whether a client's event of this type is refused before the machine sees it. */
+  /** Reports whether client events of this type should be rejected before they reach the machine. */
   refusesEvent(type: string): boolean;
   /**
-   * Runs the user's code for one step.
-   * @param nowMs the time of the step, for an environment that replaces the clock
-   * @param seed returns a text that identifies the step, for an environment that replaces random numbers
+   * Runs the user code of one step.
+   * @param nowMs the time of the step, for environments that fake the clock
+   * @param seed returns a string that identifies the step, for environments that seed random numbers
    */
   runStep<T>(nowMs: number, seed: () => string, run: () => T): T;
-  /** Called when an attempt of an invocation is committed and about to start. */
+  /** Called just before an invocation starts or restarts, once the attempt has been committed. */
   onAttempt(name: string, key: string): void;
-  /** Starts the work of that attempt. */
+  /** Starts one attempt of an invocation, and returns a handle to it. */
   startWork(attempt: AttemptStart): Work;
 };
 
 export type Versions = { readonly version: string; readonly chain: Chain };
 
-/** How an invocation ends. */
+/** The result of an invocation: its output or its error. */
 export type InvocationResult = { readonly output: unknown } | { readonly error: unknown };
 
-/** An attempt of an invocation that is about to start. */
+/** The arguments that `Environment.startWork` needs to start an invocation. */
 export type AttemptStart = {
   readonly child: ChildRecord;
   /** The machine of the top-level actor. */
   readonly machine: AnyStateMachine;
   readonly nowMs: number;
   readonly timers: Timers;
-  /** Starts the logic that the user wrote. That logic ends the attempt itself. */
+  /** Starts the user's real actor logic, which reports its own result. */
   startLogic(): Work;
-  /** Ends the attempt with a result, without the user's logic. */
+  /** Completes the attempt with the given result. Simulations call this instead of running the user's logic. */
   settle(result: InvocationResult): void;
 };
 

@@ -1,15 +1,15 @@
 import { ERROR, isDefinite } from '../../machines/operations.ts';
 
-/** A failed request: the status of the answer, and its body `{code, text, applied}`. */
+/** An error that is sent to the client as an HTTP response with the body `{code, text, applied}`. */
 export class HttpError extends Error {
   override readonly name = 'HttpError';
   readonly status: number;
-  /** One of the codes of docs/protocol.md. */
+  /** The protocol error code. The codes are listed in docs/protocol.md. */
   readonly code: number;
   /** `false`: the request was not applied, and never will be. `unknown`: it may have been applied, or may still be. */
   readonly applied: false | 'unknown';
   readonly headers: { readonly [name: string]: string };
-  /** Further fields of the body. */
+  /** Additional fields to include in the response body. */
   readonly details: object;
 
   constructor(
@@ -27,20 +27,20 @@ export class HttpError extends Error {
     this.details = details;
   }
 
-  /** The body of the answer. */
+  /** The JSON body of the HTTP response. */
   get body() {
     return { code: this.code, text: this.message, applied: this.applied, ...this.details } as const;
   }
 }
 
-/** The client should wait for this many seconds before it repeats a request that was not applied. */
+/** The response header that tells the client to wait one second before retrying. */
 const RETRY = { 'retry-after': '1' } as const;
 
 export function malformed(text: string): HttpError {
   return new HttpError(400, ERROR.malformedRequest, text);
 }
 
-/** The request belongs to another kind of store. */
+/** Returns the error for a request that this kind of store does not support. */
 export function notSupported(text: string): HttpError {
   return new HttpError(400, ERROR.notSupported, text);
 }
@@ -49,13 +49,13 @@ export function preconditionFailed(text: string): HttpError {
   return new HttpError(412, ERROR.preconditionFailed, text);
 }
 
-/** A stream cannot resume at this index. */
+/** Returns the error for a watch stream that cannot resume, because the changes after `index` have been discarded. */
 export function changesGone(index: number): HttpError {
   const text = `the changes after index ${index} are no longer known; read the present state, then watch from its Actorum-Index`;
   return new HttpError(410, ERROR.abort, text);
 }
 
-/** The node cannot carry out the request at the moment. It was not applied. */
+/** Returns the error for a request that the node temporarily cannot serve. The request was not applied. */
 export function unavailable(text: string, status: 429 | 503 = 503): HttpError {
   return new HttpError(status, ERROR.temporarilyUnavailable, text, RETRY);
 }
@@ -68,7 +68,7 @@ const STATUS: { readonly [code: number]: number } = {
   [ERROR.preconditionFailed]: 412,
 };
 
-/** The error for an operation that the cluster has refused, or whose outcome is unknown. */
+/** Converts a failed operation (rejected, or with an unknown outcome) into an `HttpError`. */
 export function operationFailed({
   code,
   text,

@@ -5,16 +5,22 @@ import { listInvocations, splitName } from './record.ts';
 import type { Cause, Edit, StepResult } from './step.ts';
 import { REJECTED, RESOLVED } from './xstate-internals.ts';
 
-/** The history of an actor: its latest steps, each committed together with the step. docs/http.md describes an item. */
+/**
+ * This file builds the entries of an actor's history. Each entry is committed atomically with the step that it
+ * describes. The entry format is documented in docs/http.md.
+ */
 
-/** By default a history keeps this many steps, or fewer if they would exceed this many characters. */
+/** The default history size per actor: 100 steps, or fewer if they would exceed the character limit. */
 const DEFAULT_LIMIT = { steps: 100, characters: 4_000_000 } as const;
-/** For a longer event, the history keeps only the type. No event from an HTTP request is this long. */
+/**
+ * The maximum length of an event in the history, in characters. For longer events, only the type is recorded. Events
+ * sent over HTTP are always shorter than this.
+ */
 const MAX_EVENT_LENGTH = 1100 * 1024;
 
 /**
- * Builds the entry that a step adds to the history. This may run the user's code, such as a `toJSON`.
- * @param before the row on which the step ran
+ * Builds the history entry for a step. This may run user code, such as a `toJSON` method.
+ * @param before the actor's row before the step
  */
 export function buildHistoryStep(
   types: ActorTypes,
@@ -32,7 +38,7 @@ export function buildHistoryStep(
   return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
 }
 
-/** An item of a history as JSON. */
+/** Serializes a history entry as JSON. */
 export function formatHistoryItem(index: number, { cause, view, emitted }: StoredStep): string {
   return `{"index":${index},${cause === '' ? '' : `${cause},`}${view.slice(1, -1)},"emitted":${emitted}}`;
 }
@@ -53,12 +59,15 @@ function formatEvent(
     const text = richText(shown);
     if (text.length <= MAX_EVENT_LENGTH) return text;
   } catch {
-    // The event has a value that JSON cannot show.
+    // The event cannot be serialized as JSON. Fall through and record only its type.
   }
   return JSON.stringify({ type: typeof shown.type === 'string' ? shown.type : '', truncated: true });
 }
 
-/** The event as a user of XState would see it. Undefined for a step without an event. */
+/**
+ * Returns the step's event in the form that XState users know, such as `xstate.done.actor.*`, or undefined if it has
+ * none.
+ */
 function describeEvent(
   { codec }: ActorTypes,
   cause: Cause | Edit,

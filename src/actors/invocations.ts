@@ -27,7 +27,7 @@ type InvocationsHost = OwnerHost & {
   submit(name: string, cause: Cause | Edit): void;
 };
 
-/** An actor with open invocations, as last committed. */
+/** An actor that has unfinished invocations as of its latest commit. */
 type InvokingActor = {
   readonly name: string;
   readonly open: Map<string, OpenInvocation>;
@@ -37,30 +37,33 @@ type OpenInvocation = {
   readonly actor: InvokingActor;
   readonly child: ChildRecord;
   readonly source: Source;
-  /** The latest record of this invocation. The store may not have it yet. */
+  /** The invocation's latest progress record, which may not be committed yet. */
   invocation: Invocation;
   /**
-   * - `waiting`: for a slot, for probation, or for the end of its back-off.
-   * - `starting`: it holds a slot, and starts when its attempt is committed.
-   * - `running`: it holds a slot.
-   * - `ended`: its result is on the way to the machine, or it was stopped.
+   * The invocation's lifecycle phase:
+   * - `waiting`: it is waiting for a concurrency slot, for its retry back-off, or to be restarted after crashes.
+   * - `starting`: it has a slot, and will start once the attempt is committed.
+   * - `running`: it has a slot and is running.
+   * - `ended`: it has produced a result or was stopped.
    */
   phase: 'waiting' | 'starting' | 'running' | 'ended';
   attempt: Attempt | null;
-  /** Events for a callback that has not started yet. */
+  /** Events sent to a callback actor before it started. They are delivered once it starts. */
   readonly early: AnyEventObject[];
-  /** Its share of `PROBATION.capacity` while it is on probation; otherwise 0. */
+  /**
+   * How much of `PROBATION.capacity` this invocation is using. Nonzero only while it is suspected of causing crashes.
+   */
   weight: number;
 };
-/** One start of an invocation. */
+/** A single run of an invocation. Each retry or restart is a new attempt. */
 type Attempt = {
   work?: xstate.Work;
-  /** Set when the attempt has a result. */
+  /** How the attempt ended. Undefined until it has a result. */
   outcome?: AttemptOutcome;
   error?: unknown;
   readonly monitored: MonitoredAttempt | undefined;
 };
-/** A call of the user's code. */
+/** A queued call into user code, to be run in the sandbox. */
 type Task = {
   readonly open: OpenInvocation;
   readonly attempt: Attempt | null;
@@ -69,56 +72,65 @@ type Task = {
   stalls?: number;
 };
 
-/** An actor is suspended when this many processes in a row have crashed soon after they started one of its invocations. */
+/**
+ * An actor is suspended after this many consecutive process crashes that closely follow the start of one of its
+ * invocations.
+ */
 export const MAX_CRASHES = 5;
-/** If the process still runs this long after it has started an invocation, the invocation's count of crashes is reset. */
+/** An invocation's crash count is reset once the process has stayed alive for this long after starting it. */
 const SURVIVED_MS = 10_000;
 /**
- * A crash does not show which invocation has caused it. So an invocation that has been through two crashes is a
- * suspect, and starts on probation: it holds a share of `capacity` for `ms`. That share is `weights[crashes]`, so 256
- * suspects start together, then 16, then one. Only the invocation that kills its process reaches `MAX_CRASHES`.
+ * Settings for isolating an invocation that crashes the process. A crash does not reveal which invocation caused it, so
+ * any invocation that was running during two crashes becomes a suspect and is restarted "on probation": it uses
+ * `weights[crashes]` units of `capacity` for `ms` milliseconds. Suspects therefore restart in groups of 256, then 16,
+ * then alone, and only the real culprit reaches `MAX_CRASHES`.
  */
 const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as const;
 /**
- * The pace of recovery. In each tick, a new owner loads this many unfinished actors, and restarts this many
- * invocations.
+ * Rate limits for recovery after a failover. Every `tickMs`, the new owner loads up to `actors` unfinished actors and
+ * restarts up to `starts` invocations.
  */
 const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
 const MAX_ERROR_LENGTH = 500;
 
 /**
- * Runs the work of promises, callbacks and observables. The work starts after the commit of the step that has invoked
- * it, and again under each new owner until its end is committed. So it runs at least once, always under the same key.
+ * Runs invoked promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
+ * restarted after every failover until its result is committed. It therefore runs at least once, always with the same
+ * idempotency key.
  *
- * Each attempt is committed before it starts. A step records the first attempt itself, so that the usual invocation
- * needs no commit of its own. If no slot is free for that attempt, a later commit uncounts it.
+ * Every attempt is committed before it starts. The invoking step records the first attempt, so the common case needs no
+ * extra commit. If no concurrency slot is free for that attempt, a later commit decrements the attempt count again.
  */
 export class Invocations {
   readonly #host: InvocationsHost;
   readonly #actors = new Map<string, InvokingActor>();
   readonly #slots: Slots<OpenInvocation>;
-  /** The invocations that wait for probation, those with the fewest crashes first. */
+  /**
+   * Invocations suspected of crashing the process that are waiting to restart, ordered by crash count, lowest first.
+   */
   readonly #suspects = new DueQueue<OpenInvocation>();
-  /** The changed records that are not submitted yet, by actor and key. One edit saves all those of an actor. */
+  /** Updated invocation records that still need to be saved, keyed by actor name and then by invocation key. */
   readonly #unsaved = new Map<string, Map<string, Invocation>>();
   /**
-   * Bookkeeping for attempts that have ended. It runs in the next `work`, because the sandbox can interrupt the user's
-   * code.
+   * Cleanup callbacks for finished attempts. They are deferred to the next `work` call so that they run outside the
+   * sandbox, where they cannot be interrupted.
    */
   readonly #endings: (() => void)[] = [];
   #tasks: Task[] = [];
-  /** The unfinished actors of earlier owners that are not loaded yet. The last one in the list is loaded next. */
+  /**
+   * The names of the actors that still need to be recovered after a failover. They are loaded from the end of the list.
+   */
   #unread: string[] = [];
   /**
-   * How many unfinished actors are being loaded. They delay the requests of clients, so the next tick loads that many
-   * fewer.
+   * The number of actors currently being loaded for recovery. The next tick loads that many fewer, so that recovery
+   * does not starve client requests.
    */
   #reading = 0;
-  /** How many more invocations of earlier owners may start in this tick. */
+  /** The number of invocations that recovery may still restart in the current tick. */
   #budget: number = RESUMING.starts;
   /**
-   * Restarted invocations whose attempt is not committed yet. The next tick starts that many fewer, so a slow store
-   * slows recovery.
+   * Invocations being restarted by recovery whose new attempt is not yet committed. The next tick restarts that many
+   * fewer, so recovery slows down when the store is slow.
    */
   readonly #resuming = new Set<OpenInvocation>();
   #weight = 0;
@@ -138,7 +150,7 @@ export class Invocations {
     return this.#unsaved.size > 0;
   }
 
-  /** @see Backlog.sources */
+  /** The number of running and waiting invocations, keyed by the name of the invoked logic. */
   get counts(): Backlog['sources'] {
     const counts = new Map(this.#slots.sources.map(({ name }) => [name, { running: 0, waiting: 0 }]));
     for (const { open } of this.#actors.values()) {
@@ -152,8 +164,8 @@ export class Invocations {
   }
 
   /**
-   * Takes the actors that earlier owners have left unfinished. They are loaded gradually, so that requests need not
-   * wait.
+   * Schedules the recovery of actors that previous owners left unfinished. They are loaded gradually, so that client
+   * requests are not delayed.
    */
   recover(names: readonly string[]): void {
     if (names.length === 0) return;
@@ -161,15 +173,15 @@ export class Invocations {
     this.#tick();
   }
 
-  /** Called when the step has run that recovers one of the actors from `recover`. */
+  /** Called when one of the actors passed to `recover` has been loaded and its recovery step has run. */
   onRecovered(): void {
     this.#reading -= 1;
   }
 
   /**
-   * Compares a committed row with the running invocations. Queues calls that stop the ended ones, and start the new
-   * ones.
-   * @param result the result of the step that has written the row
+   * Reconciles an actor's running invocations with its committed row: stops those that are no longer in the row, and
+   * starts the new ones.
+   * @param result the result of the step that wrote the row
    */
   follow(name: string, row: ActorRow | null, { forCallbacks: events = [], live }: StepResult): void {
     if (row?.needsRecovery !== true && !this.#actors.has(name)) return;
@@ -180,8 +192,8 @@ export class Invocations {
     if (actor === null) return;
     const known = new Set(actor.open.keys());
     if (live !== undefined) this.#notifySubscribers(actor, live);
-    // The order matters. Deliver events before stopping, because an exit action may send a last one. Stop before
-    // starting, because a new invocation may need a resource that its predecessor holds.
+    // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
+    // starting, because a new invocation may need a resource that the old one holds.
     for (const [key, event] of events) if (known.has(key)) this.#forwardEvent(actor.open.get(key), event);
     for (const open of actor.open.values()) if (!wanted.has(open.child.key)) this.#stop(open);
     this.#dispatch();
@@ -197,7 +209,10 @@ export class Invocations {
     this.#dispatch();
   }
 
-  /** Runs the queued calls of the user's code under the deadline of a step. @returns false if a call has missed it */
+  /**
+   * Runs the queued calls into user code, with the same deadline as a step.
+   * @returns false if a call missed the deadline
+   */
   work(): boolean {
     if (!this.hasWork) return true;
     for (const ending of this.#endings.splice(0)) ending();
@@ -229,8 +244,8 @@ export class Invocations {
   }
 
   /**
-   * Prepares a planned shutdown: starts no more invocations, and records that the running ones have not crashed this
-   * process.
+   * Prepares for a graceful shutdown. Stops starting invocations, and resets the crash counts of the running ones,
+   * since they did not cause the shutdown.
    */
   release(): void {
     this.#isStopping = true;
@@ -239,7 +254,7 @@ export class Invocations {
     this.#flush();
   }
 
-  /** Like `release`, but only for the actors that move to another owner. */
+  /** Resets the crash counts of running invocations whose actors are being handed over to another process. */
   drain(): void {
     for (const one of this.#listMoving()) {
       if (one.phase !== 'waiting') this.#markSurvived(one);
@@ -247,7 +262,7 @@ export class Invocations {
     this.#flush();
   }
 
-  /** Queues calls that stop the invocations of the actors that move to another owner. */
+  /** Schedules the cancellation of all invocations whose actors are being handed over to another process. */
   drop(): void {
     for (const one of this.#listMoving()) {
       this.#stop(one);
@@ -262,7 +277,7 @@ export class Invocations {
     );
   }
 
-  /** Queues calls that stop all invocations, and starts no more. */
+  /** Schedules the cancellation of all invocations, and prevents new ones from starting. */
   close(): void {
     this.#isStopping = true;
     this.#host.timers.clear('invocations');
@@ -292,7 +307,7 @@ export class Invocations {
       if (!this.#isStopping && holds(actor.name) && this.#slots.take(source)) return this.#start(open, row);
       this.#save(open, { attempts: attempts - 1, isWaiting: true });
     } else if (retryMs !== undefined) {
-      // Wait at most one full back-off, because the clock of the earlier owner may have been ahead.
+      // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours.
       return this.#backOff(open, Math.min(retryMs - wallMs(), computeBackoffMs(source, failures)));
     } else if (countCrashes(invocation) >= MAX_CRASHES) {
       const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners have ended soon after they started it, so it may kill its process`;
@@ -301,7 +316,7 @@ export class Invocations {
     this.#slots.enqueue(open, sinceMs);
   }
 
-  /** Gives free slots to waiting invocations, and submits their attempts. */
+  /** Assigns free concurrency slots to waiting invocations, and records a new attempt for each. */
   #dispatch(): void {
     const { epochOf, holds, wake } = this.#host;
     const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
@@ -347,8 +362,8 @@ export class Invocations {
     this.#isTicking = false;
     if (this.#isStopping) return;
     for (const name of this.#takeUnread()) this.#host.submit(name, { type: 'recover' });
-    // Suspects queue behind all other invocations. So crashes that have another cause do not hit the same suspects each
-    // time.
+    // Invocations suspected of causing crashes go to the back of the queue. That way, unrelated crashes are not blamed
+    // on the same invocations every time.
     for (let room = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
       const next = this.#suspects.first;
       if (next === undefined) break;
@@ -400,7 +415,7 @@ export class Invocations {
     this.#unsaved.clear();
   }
 
-  /** Starts an attempt that is committed and has a slot. */
+  /** Starts an invocation. The attempt must already be committed and hold a concurrency slot. */
   #start(open: OpenInvocation, row: ActorRow): void {
     const { timers, types, wallMs, monitor } = this.#host;
     const { actor, child, source, invocation } = open;
@@ -419,8 +434,8 @@ export class Invocations {
     if (invocation.crashes === undefined) return;
     const timer = `probation ${child.key}`;
     const survive = () => this.#markSurvived(open);
-    // The last attempt runs alone until it has survived. Otherwise a crash caused by the next suspect would suspend
-    // this actor.
+    // One more crash would suspend this actor, so start no other suspected invocation until this one has proved
+    // harmless. Otherwise it could be blamed for another invocation's crash.
     if (invocation.crashes === MAX_CRASHES - 1) return timers.set(timer, SURVIVED_MS, survive);
     timers.set(timer, PROBATION.ms, () => {
       this.#endProbation(open);
@@ -428,7 +443,9 @@ export class Invocations {
     });
   }
 
-  /** Starts the work of an invocation in its own copy of the actor. Each event that the work sends causes a later step. */
+  /**
+   * Starts an invocation's user code in a private in-memory copy of the actor. Each event it sends triggers a new step.
+   */
   #startWork(open: OpenInvocation, attempt: Attempt, row: ActorRow, nowMs: number): void {
     const { actor, child, source } = open;
     const { types, timers } = this.#host;
@@ -437,7 +454,7 @@ export class Invocations {
       const isOwn = source.isPromise && from === child.key && to[1] === child.key;
       if (isOwn && event.type === xstate.RESOLVED) this.#settle(open, attempt, { output: event.data });
       else if (isOwn && event.type === xstate.REJECTED) this.#settle(open, attempt, { error: event.data });
-      // A callback may send events for days, so each of its events begins a new trace.
+      // A callback actor may run for days, so each event that it sends starts a new trace.
       else
         context.sendLater(
           name,
@@ -452,7 +469,7 @@ export class Invocations {
     try {
       load(live, row);
     } catch (error) {
-      // A retry cannot help. The step that gets the error reports that the code cannot read the actor.
+      // The actor cannot be loaded, so retrying is pointless. The step that receives this error will log the problem.
       return this.#settle(open, attempt, { error }, 'unreadable');
     }
     live.phase = 'ended';
@@ -473,7 +490,7 @@ export class Invocations {
     });
   }
 
-  /** Ends an attempt. The machine gets the result, unless it is an error that will be retried. */
+  /** Records an attempt's result and sends it to the machine, unless it is an error that will be retried. */
   #settle(
     open: OpenInvocation,
     attempt: Attempt,
@@ -510,7 +527,7 @@ export class Invocations {
     this.#defer(open, attempt, () => this.#tasks.push({ open, attempt: null, run }));
   }
 
-  /** Runs a function later, outside the sandbox, unless the attempt has ended by then. */
+  /** Schedules `run` to be called outside the sandbox. The call is skipped if the attempt has ended by then. */
   #defer(open: OpenInvocation, attempt: Attempt, run: () => void): void {
     const { sandbox, wake } = this.#host;
     this.#endings.push(() => (open.attempt === attempt ? run() : undefined));
@@ -519,7 +536,7 @@ export class Invocations {
 
   #retry(open: OpenInvocation, error: string): void {
     const failures = (open.invocation.failures ?? 0) + 1;
-    // Add jitter, so that invocations which have failed together do not retry together.
+    // Add jitter so that invocations that failed together do not all retry at once.
     const share = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
     const ms = Math.ceil(
       this.#host.types.environment.scaleDelay(share * computeBackoffMs(open.source, failures)),
@@ -542,7 +559,7 @@ export class Invocations {
     });
   }
 
-  /** Tells the subscribers about a committed step. They are the user's code, so they run under the deadline, too. */
+  /** Notifies an actor's subscribers of a committed step. Subscribers are user code, so they run in the sandbox. */
   #notifySubscribers({ name, open: all, refs }: InvokingActor, live: LiveActor): void {
     const [open] = all.values();
     const onError = (error: unknown) =>
@@ -562,7 +579,10 @@ export class Invocations {
     else this.#queueCall(open, () => attempt.work?.receive(event));
   }
 
-  /** Queues a call of the user's code. If it throws, the invocation fails with that error, as in XState. */
+  /**
+   * Queues a call into an invocation's user code. If the call throws, the invocation fails with that error, as in
+   * XState.
+   */
   #queueCall(open: OpenInvocation, call: () => void): void {
     const attempt = open.attempt as Attempt;
     const run = () => {
@@ -575,7 +595,9 @@ export class Invocations {
     this.#tasks.push({ open, attempt, run });
   }
 
-  /** Frees the slot, and queues a call that stops the attempt. If a promise still runs, that call aborts its signal. */
+  /**
+   * Releases the invocation's concurrency slot, and queues a call to stop it. A pending promise has its signal aborted.
+   */
   #end(open: OpenInvocation): void {
     const { actor, child, source, phase, attempt } = open;
     Object.assign(open, { phase: 'ended', attempt: null });
@@ -609,8 +631,8 @@ function isSameAttempt(a: Invocation, b: Invocation): boolean {
 }
 
 /**
- * The number of crashes in a row soon after this invocation's start. An attempt that an earlier owner left running adds
- * one.
+ * Returns the number of consecutive process crashes attributed to an invocation. If the previous owner left the
+ * invocation running, that counts as one more crash.
  */
 function countCrashes({ crashes = 0, isWaiting }: Invocation): number {
   return isWaiting ? crashes : crashes + 1;
@@ -620,7 +642,7 @@ function probationWeight(invocation: Invocation): number {
   return PROBATION.weights[countCrashes(invocation)] ?? 0;
 }
 
-/** The event that ends a child with this result. */
+/** Builds the XState event that resolves or rejects an invoked child with the given result. */
 export function endOfInvocation(result: InvocationResult): AnyEventObject {
   return 'output' in result
     ? { type: xstate.RESOLVED, data: result.output }

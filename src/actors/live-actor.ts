@@ -5,23 +5,25 @@ import { plainText, type Refs, refusing } from './values.ts';
 import type { Actor } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
 
-/** A top-level actor by its name, or one of its children by the name and its key. */
+/** The address of an actor: `[name]` for a top-level actor, or `[name, key]` for one of its children. */
 export type Address = readonly [name: string, child?: string];
 
-/** What a step gets from its owner. */
+/** The clock, identifiers and callbacks that the runtime provides to a step. */
 export type StepContext = {
-  /** The wall clock of the owner, in milliseconds since 1970. */
+  /** The wall-clock time of the step, in Unix milliseconds. */
   readonly nowMs: number;
   readonly epoch: string;
-  /** Identifies the step. Keys of timers, children and messages are made from it. It is empty in `actorum check`. */
+  /**
+   * A unique id for this step, used to derive the keys of its timers, children and messages. Empty in `actorum check`.
+   */
   readonly token: string;
-  /** The span of the step. Its invocations and its events for other actors continue that trace. */
+  /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
   readonly traceparent?: string;
-  /** Takes the output of XState's `log` action. */
+  /** Receives the output of XState's `log` action. */
   log(name: string, text: string): void;
   /**
-   * Takes an event that the user's code sends after the step: from an invocation, or from an asynchronous action.
-   * @param from the key of the invocation; null for other senders
+   * Receives an event that user code sends after the step has ended, from an invocation or an asynchronous action.
+   * @param from the key of the sending invocation, or null if the sender is not an invocation
    */
   sendLater(
     name: string,
@@ -36,49 +38,57 @@ export type LiveTimer = { -readonly [Field in keyof TimerRecord]: TimerRecord[Fi
   readonly event: AnyEventObject;
 };
 
-/** A child, with the logic that the user wrote. */
+/** A child actor's original, unwrapped logic, and its progress record if it is an invocation. */
 export type LiveChild = { logic: AnyActorLogic; invocation?: Invocation | undefined };
 
-/** More microsteps than this in one step are an endless loop. */
+/**
+ * The maximum number of microsteps per step. A step that exceeds it is assumed to be in an infinite loop, and fails.
+ */
 const MAX_MICROSTEPS = 100_000;
 const ADDRESS = Symbol('address');
 
 /**
- * A real XState actor with its children, which lives for one step. It sets no timer, starts no invocation, and sends
- * nothing to other top-level actors. It collects all these as data for the commit. `persistence.ts` loads and saves it.
+ * An in-memory XState actor and its children, created to run a single step. Instead of setting timers, starting
+ * invocations or messaging other top-level actors, it records these effects so that they can be committed first.
+ * `persistence.ts` loads and saves it.
  */
 export class LiveActor implements xstate.SystemHost, Refs {
   readonly types: ActorTypes;
   readonly type: ActorType;
   readonly name: string;
   readonly root: Actor;
-  /** All children at any depth, in the order of their creation. */
+  /** All descendants of the root actor, in creation order. */
   readonly children = new Map<Actor, LiveChild>();
   timers: LiveTimer[] = [];
-  /** How many children without an id the actor has spawned. */
+  /** The number of children spawned without an explicit id. Used to generate their ids. */
   spawned = 0;
   readonly emitted: AnyEventObject[] = [];
-  /** Events for other top-level actors, and for callbacks by their keys. */
+  /** The events that this step has sent to other top-level actors. */
   readonly outgoing: (readonly [to: Address, event: AnyEventObject])[] = [];
   readonly forCallbacks: (readonly [key: string, event: AnyEventObject])[] = [];
-  /** What the actor and its children have told their subscribers and listeners, in order. */
+  /**
+   * The notifications that the actor and its children produced for subscribers and listeners during this step, in
+   * order.
+   */
   readonly notifications: (readonly [
     Actor,
     kind: 'next' | 'error' | 'complete' | 'emit',
     value?: unknown,
   ])[] = [];
   /**
-   * Decides what happens to a sent event. `loading` and `discarded` drop it, `stepping` delivers it, and `ended` passes
-   * it to the owner, as the cause of a later step.
+   * Determines what happens when an event is sent:
+   * - `loading`, `discarded`: the event is dropped.
+   * - `stepping`: the event is delivered as part of the current step.
+   * - `ended`: the event is queued to trigger a later step.
    */
   phase: 'loading' | 'stepping' | 'ended' | 'discarded' = 'stepping';
   readonly #context: StepContext;
   #remote: Map<string, object> | null = null;
-  /** The root has taken a transition. */
+  /** Whether the root actor took a transition for the event being delivered. */
   #hasMoved = false;
   #microsteps = 0;
   #keys = 0;
-  /** The latest name that `system.get` did not find, if it looks like the name of a top-level actor. */
+  /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
   #unknown: string | null = null;
   #fault: Error | null = null;
 
@@ -92,7 +102,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (!types.environment.runsActions) xstate.skipOwnActions(this.root);
   }
 
-  /** Enters the first state. @throws what the machine throws */
+  /** Starts the machine in its initial state. Rethrows any error from the machine. */
   create(input: unknown): void {
     xstate.initialize(this.root, this.type.machine, input);
     this.root.start();
@@ -100,9 +110,9 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /**
-   * Gives an event to the actor or to a child, or puts it into the outbox.
-   * @returns false if the event is for the actor itself, and no transition takes it
-   * @throws what the machine throws
+   * Delivers an event to this actor or one of its children, or records it as an outgoing message to another actor.
+   * Rethrows any error from the machine.
+   * @returns false if the event was for the root actor and triggered no transition
    */
   deliver(to: Address, event: AnyEventObject): boolean {
     this.#hasMoved = false;
@@ -111,37 +121,37 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return this.#hasMoved || to[0] !== this.name || to[1] !== undefined;
   }
 
-  /** Removes a timer, and sends its event. @throws what the machine throws */
+  /** Removes a timer and delivers its event. Rethrows any error from the machine. */
   fire(timer: LiveTimer): true {
     this.timers = this.timers.filter((one) => one !== timer);
-    // When a timer fires, XState can no longer cancel the other timers with the same id. Do the same here.
+    // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
     for (const one of this.timers)
       if (one.id !== undefined && one.id === timer.id && one.from === timer.from) one.isShadowed = true;
     this.deliver((timer.to as Address) ?? this.#addressOfKey(timer.from), timer.event);
     return true;
   }
 
-  /** The child with this key, or the root for none; undefined if it does not exist. */
+  /** Returns the child with the given key, or undefined if there is none. Returns the root if `key` is undefined. */
   findActor(key: string | undefined): Actor | undefined {
     if (key === undefined) return this.root;
     for (const child of this.children.keys()) if (child.sessionId === key) return child;
     return undefined;
   }
 
-  /** The key of a child; undefined for the root. */
+  /** Returns a child's key, or undefined for the root actor. */
   keyOf(actor: Actor | undefined): string | undefined {
     return actor === this.root ? undefined : actor?.sessionId;
   }
 
-  /** The nearest machine above a child. */
+  /** Returns the machine of the child's nearest ancestor that is a state machine. */
   machineAbove(child: Actor): AnyStateMachine {
     const parent = xstate.parentOf(child) as Actor;
     return xstate.machineOf(parent.logic) ?? this.machineAbove(parent);
   }
 
   /**
-   * Registers a child with its logic. If the logic is an invocation, the child gets a version of it that starts no
-   * work.
+   * Registers a child. If it is a promise, callback or observable, its logic is wrapped so that the asynchronous work
+   * does not start during the step.
    */
   adopt(child: Actor, logic: AnyActorLogic, stored?: Invocation): void {
     const kind = xstate.detectInvocationKind(logic);
@@ -176,8 +186,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /**
-   * Fails the step if it sends to an actor of an unknown type. XState would silently deliver that event to the sender
-   * itself.
+   * Fails the step if `sendTo` targets an unknown actor type. Otherwise XState would silently deliver the event back to
+   * the sender.
    */
   onSendTo(actor: Actor, to: unknown): void {
     if (to !== actor || this.#unknown === null) return;
@@ -195,11 +205,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
   relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void {
     if (this.phase === 'loading' || this.phase === 'discarded') return;
     const to = this.addressOf(target);
-    // The target is no durable actor: the user's module has created it with `createActor`. Deliver the event directly.
+    // The target is not a durable actor, but one that user code created with `createActor`. Deliver directly.
     if (to === undefined) return xstate.post(target, event);
     if (this.phase === 'stepping') return this.#route(to, event);
     const from = source !== undefined && this.children.get(source)?.invocation ? source.sessionId : null;
-    // Copy the event. XState would handle it at once, so the sender may reuse the object for its next event.
+    // Copy the event, since we process it later. XState is synchronous, so the sender may expect to reuse the object.
     this.#context.sendLater(this.name, from, to, event?.constructor === Object ? { ...event } : event);
   }
 
@@ -246,7 +256,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return host instanceof LiveActor ? (host.#addressOfKey(host.keyOf(value as Actor)) as never) : undefined;
   }
 
-  /** The ref for an address. A ref to another top-level actor can only send events. */
+  /** Returns an actor ref for an address. A ref to another top-level actor supports `send`, but not `getSnapshot`. */
   refOf(address: readonly string[]): object {
     const [name = '', key] = address;
     const own = name === this.name ? this.findActor(key) : undefined;
@@ -268,7 +278,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return ref;
   }
 
-  /** Records what an actor notifies and emits. The error observer also keeps XState from rethrowing errors from a timer. */
+  /**
+   * Subscribes to an actor to record its notifications and emitted events. Having an error observer also stops XState
+   * from rethrowing errors asynchronously.
+   */
   #observe(actor: Actor): void {
     const note = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
       if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
@@ -295,8 +308,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /**
-   * Creates a key for a timer or a child. With the empty token of `actorum check` it takes the lowest free number, so
-   * that equal states have equal rows.
+   * Generates a unique key for a timer or child. In `actorum check`, where the step token is empty, it uses the lowest
+   * unused number so that identical states produce identical rows.
    */
   #createKey(prefix: string, isUsed: (key: string) => boolean): string {
     const { token } = this.#context;

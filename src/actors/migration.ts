@@ -3,13 +3,15 @@ import type { Json } from '../../machines/json.ts';
 import { UsageError } from '../util/usage.ts';
 import type { ChildRecord, TimerRecord } from './record.ts';
 
-/** Adapts an actor that an earlier version of the code has stored to the present version. */
+/** This file migrates actors stored by an earlier machine version to the current version. */
 
 type Migrated = { readonly value: unknown; readonly context: unknown };
-/** Turns a snapshot of one version into one of the next. */
+/** Converts a snapshot from one machine version to the next. */
 export type Migrate = (old: { value: StateValue; context: MachineContext; version: string }) => Migrated;
 
-/** The migrations of a type, oldest first. `from` is null where the code does not say which version came before. */
+/**
+ * An actor type's migrations, oldest first. If `from` is null, the migration applies to the version just before `to`.
+ */
 export type Chain = readonly {
   readonly from: string | null;
   readonly to: string;
@@ -19,11 +21,11 @@ export type Chain = readonly {
 const UNCHANGED: Migrate = (old) => old;
 
 /**
- * The chain of the versions of one machine. `meta.migrate` is a function for the version before, or an object with a
- * function for each earlier version.
+ * Builds the list of migrations for a machine. Each version's `meta.migrate` is either a function that migrates from
+ * the previous version, or an object with one function per earlier version.
  *
- * @param versions oldest first
- * @throws UsageError when `meta.migrate` is neither, is misspelled, or skips a version
+ * @param versions all versions of the machine, oldest first
+ * @throws UsageError if `meta.migrate` has the wrong shape, is misspelled, or skips a version
  */
 export function buildChain(versions: readonly AnyStateMachine[]): Chain {
   return versions.flatMap(({ id, version = '', config }, position): Chain => {
@@ -33,7 +35,7 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
     const { migrate = UNCHANGED } = (config.meta ?? {}) as { readonly migrate?: Migrate | object };
     if (typeof migrate === 'function') {
       const before = position === 0 ? null : (versions[position - 1]?.version ?? '');
-      // If both versions are whole numbers, leave `from` open. A version that is missing between them is then detected.
+      // If both versions are integers, leave `from` null so that `runMigrations` detects a gap between them.
       const isCounted = /^\d+$/.test(version) && /^\d+$/.test(before ?? '');
       return [{ from: isCounted ? null : before, to: version, migrate: migrate as Migrate }];
     }
@@ -48,7 +50,7 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
     }
     return steps.map(([from, one], at) => {
       const to = steps[at + 1]?.[0] ?? version;
-      // Small whole numbers must follow each other without a gap. Larger ones may be dates.
+      // Versions of up to three digits must be consecutive. Longer numbers may be dates, so gaps are allowed.
       if (/^\d{0,3}$/.test(from) && /^\d{1,3}$/.test(to) && !followsDirectly(to, from)) {
         const missing = Number(to) - 1;
         const advice = `add it; if the data did not change, write ${missing}: (old) => old`;
@@ -60,8 +62,8 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
 }
 
 /**
- * Runs all migrations from the stored version to the present one, in order.
- * @throws Error when the stored version is later or a migration is missing, and what a migration throws
+ * Runs all migrations from the stored version to the current version, in order. Errors from a migration propagate.
+ * @throws Error if the stored version is newer than the current one, or a migration is missing
  */
 export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, present: string): Migrated {
   if (isLater(stored, present))
@@ -96,7 +98,10 @@ function splitVersion(version: string): readonly string[] {
   return version.replace(/^v(?=\d)/i, '').split(/[^\da-z]+/i);
 }
 
-/** Whether a version is later than another one: `10` is later than `9`, and any version later than none. */
+/**
+ * Reports whether version `one` is newer than `other`. Numbers compare numerically, so `10` is newer than `9`. The
+ * empty version is the oldest.
+ */
 export function isLater(one: string, other: string): boolean {
   const [a, b] = [splitVersion(one), splitVersion(other)];
   for (let i = 0; i < Math.max(a.length, b.length); i += 1) {
@@ -109,8 +114,8 @@ export function isLater(one: string, other: string): boolean {
 }
 
 /**
- * Whether `next` is the direct successor of `version`: 2 after 1, or 1.3.0 after 1.2.7. A missing version counts as 0
- * or 1.
+ * Reports whether `next` is the direct successor of `version`, such as 2 after 1, or 1.3.0 after 1.2.7. An empty
+ * `version` is treated as 0 or 1.
  */
 function followsDirectly(next: string, version: string): boolean {
   if (version === '') return next !== '' && !isLater(next, '2.0.0');
@@ -122,12 +127,13 @@ function followsDirectly(next: string, version: string): boolean {
 const AFTER = 'xstate.after.';
 
 /**
- * XState names the timer of an `after` by its delay and its state. If a deploy has changed one of them, the timer moves
- * to the `after` that has replaced the old one, and keeps its due time.
+ * Matches stored `after` timers to the current machine. XState derives a timer's id from its delay and state, so the id
+ * changes when a deploy changes either. Such a timer is reassigned to the replacement `after` transition, and keeps its
+ * due time.
  *
- * @param nodes the active states under the present code
- * @param entered those of them that were not active in the stored state
- * @returns the new id of each such timer; null if no `after` has replaced its old one
+ * @param nodes the active states in the current machine
+ * @param entered the subset of `nodes` that was not active in the stored state
+ * @returns a map from old timer id to new id, or to null if the transition has no replacement
  */
 export function rebindTimers(
   nodes: readonly AnyStateNode[],
@@ -153,12 +159,13 @@ export function rebindTimers(
 type Invoke = AnyStateNode['invoke'][number];
 
 /**
- * Matches each invoked child with an `invoke` of the present code: by its id, or else by its `src`. The child keeps its
- * key, because the called service uses that as an idempotency key.
+ * Matches each stored invoked child to an `invoke` in the current machine, by id or else by `src`. The child keeps its
+ * key, because external services use it as an idempotency key.
  *
- * @param mayEnd whether a migration has changed the state, which ends the children of the states that it has left
- * @returns null for a child that ends
- * @throws Error for a running child that has lost its `invoke`
+ * @param mayEnd whether a migration changed the state. If so, unmatched children are stopped instead of causing an
+ * error
+ * @returns a map from each child to its `invoke`, or to null if the child should stop
+ * @throws Error if a running child has no matching `invoke`
  */
 export function rebindInvokes(
   nodes: readonly AnyStateNode[],
@@ -167,8 +174,7 @@ export function rebindInvokes(
 ): ReadonlyMap<ChildRecord, Invoke | null> {
   const invokes = nodes.flatMap(({ invoke }) => invoke);
   const isInline = (src: unknown) => String(src).startsWith('xstate.invoke.');
-  // XState gives an invoke without an id a numbered one. A deploy may have reordered such invokes, so compare their
-  // `src`, too.
+  // XState generates position-based ids for invokes that have none. A deploy may reorder them, so also compare `src`.
   const fits = (invoke: Invoke, { id, src }: ChildRecord) =>
     invoke.id === id && (invoke.src === src || !/^\d+\./.test(id) || isInline(src) || isInline(invoke.src));
   let free = invokes.filter((invoke) => !children.some((child) => fits(invoke, child)));
@@ -177,8 +183,8 @@ export function rebindInvokes(
       const found =
         invokes.find((invoke) => fits(invoke, child)) ?? free.find(({ src }) => src === child.src);
       free = free.filter((one) => one !== found);
-      // An inline invoke may be the same call in a renamed state. Refuse to guess, or that call could run again under a
-      // new key.
+      // An unmatched inline invoke may be the same call in a renamed state. Throw instead of guessing, or the call
+      // could run again with a new idempotency key.
       const isAmbiguous = isInline(child.src) && free.some(({ src }) => isInline(src));
       if (found !== undefined || child.hasEnded || (mayEnd && !isAmbiguous)) return [child, found ?? null];
       throw new Error(`it waits for "${child.id}", and its state has no invoke with that id`);
@@ -186,7 +192,7 @@ export function rebindInvokes(
   );
 }
 
-/** Whether a state is active in a state value. */
+/** Reports whether the state at `path` is active in the given state value. */
 export function isActiveIn(value: Json | undefined, path: readonly string[]): boolean {
   const [first, ...rest] = path;
   if (first === undefined) return true;

@@ -1,44 +1,44 @@
 import type { OutboxMessage } from '../../machines/durable/changes.ts';
 import { formatName } from './step.ts';
 
-/** A step that sends a message fails if this many messages already wait for the receiver. */
+/** The maximum number of queued messages per receiver. A step that sends to a full mailbox fails. */
 const MAX_WAITING = 100_000;
-/** The most messages that are delivered to one receiver as a group. */
+/** The maximum number of messages delivered to one receiver in a batch. The rest wait for the next batch. */
 const MAX_GROUP = 256;
 
 type Mailbox = {
   waiting: OutboxMessage[];
-  /** The number of messages in the present group whose steps have not run yet. */
+  /** The number of messages in the current batch that the receiver has not processed yet. */
   open: number;
-  /** The messages of the present group that the receiver could not take. */
+  /** The messages in the current batch that were deferred because the receiver could not process them. */
   held: OutboxMessage[];
   isBlocked: boolean;
-  /** `resumeAll` was called before the group had ended. Retry the held messages at its end, and do not block. */
+  /** Set if `resumeAll` was called mid-batch. Deferred messages are then retried as soon as the batch ends. */
   isRetryDue?: boolean;
 };
 
 /**
- * The committed events between top-level actors, by their receivers (the transactional outbox pattern). A message enters the
- * store with the step of its sender, and leaves it with the step of its receiver. So it arrives once. Each receiver gets
- * its messages in the order of their commits; if it cannot take one, all later ones wait.
+ * Queues committed messages between top-level actors, per receiver (the transactional outbox pattern). A message is
+ * stored atomically with the sender's step and deleted atomically with the receiver's step, so it is processed exactly
+ * once. Each receiver gets its messages in commit order. If it cannot process one, all later messages wait.
  */
 export class Outbox {
   readonly #mailboxes = new Map<string, Mailbox>();
   readonly #deliver: (message: OutboxMessage) => void;
   readonly #isFullElsewhere: (name: string) => boolean;
 
-  /** @param deliver queues a step of the receiver. The steps of one group must follow each other directly */
+  /** @param deliver queues a step that delivers the message. The steps for one batch must run consecutively */
   constructor(deliver: (message: OutboxMessage) => void, isFullElsewhere: (name: string) => boolean) {
     this.#deliver = deliver;
     this.#isFullElsewhere = isFullElsewhere;
   }
 
-  /** The receivers whose mailboxes are full. */
+  /** The names of the actors whose mailboxes are full. */
   get full(): readonly string[] {
     return [...this.#mailboxes.keys()].filter((name) => this.#isFull(name));
   }
 
-  /** The number of messages that no receiver has taken yet. */
+  /** The total number of messages that have not been processed yet. */
   get size(): number {
     let size = 0;
     for (const { waiting, open, held } of this.#mailboxes.values())
@@ -46,7 +46,7 @@ export class Outbox {
     return size;
   }
 
-  /** Takes messages that are committed. */
+  /** Adds committed messages to their receivers' mailboxes, and starts delivering them. */
   add(messages: readonly OutboxMessage[]): void {
     for (const message of messages) {
       const mailbox = this.#mailboxes.get(message.to) ?? { waiting: [], open: 0, held: [], isBlocked: false };
@@ -56,20 +56,21 @@ export class Outbox {
     for (const { to } of messages) this.#advance(to);
   }
 
-  /** Returns the error text if the mailbox of one of these messages is full; otherwise null. */
+  /** Returns an error message if any of these messages is addressed to a full mailbox, and null otherwise. */
   checkCapacity(messages: readonly OutboxMessage[]): string | null {
     const full = messages.find(({ to }) => this.#isFull(to) || this.#isFullElsewhere(to));
     return full === undefined ? null : `${MAX_WAITING} events already wait for ${formatName(full.to)}`;
   }
 
-  /** Whether the receiver could not take an earlier message of the group that is under way. */
+  /** Reports whether a message to this actor was deferred in the current batch, so that later ones must wait too. */
   isHolding(name: string): boolean {
     return (this.#mailboxes.get(name)?.held.length ?? 0) > 0;
   }
 
   /**
-   * Records that the step for a message has run. @returns the messages to delete from the store: this one, unless it is
-   * held
+   * Records the outcome of delivering a message.
+   * @param isHeld whether the receiver could not process the message, which then stays queued for a retry
+   * @returns the messages to delete from the store: this message, or none if it stays queued
    */
   settle(message: OutboxMessage, isHeld: boolean): readonly OutboxMessage[] {
     const mailbox = this.#mailboxes.get(message.to) as Mailbox;
@@ -88,7 +89,7 @@ export class Outbox {
     return isHeld ? [] : [message];
   }
 
-  /** Retries the held messages of an actor. Call it when the actor has changed. */
+  /** Retries the messages that an actor could not process earlier. Call this when the actor's state has changed. */
   resume(name: string): void {
     const mailbox = this.#mailboxes.get(name);
     if (mailbox === undefined) return;
@@ -96,7 +97,7 @@ export class Outbox {
     this.#advance(name);
   }
 
-  /** Retries the held messages of all actors. */
+  /** Retries delivery for every actor whose mailbox is blocked by a message that it could not process. */
   resumeAll(): void {
     for (const [name, mailbox] of this.#mailboxes) {
       mailbox.isRetryDue = mailbox.held.length > 0;
@@ -104,7 +105,10 @@ export class Outbox {
     }
   }
 
-  /** Removes the held messages of an actor that is being deleted. @returns the messages to delete from the store */
+  /**
+   * Discards the mailbox of an actor that is being deleted, if the mailbox is blocked by an undeliverable message.
+   * @returns the messages to delete from the store
+   */
   drop(name: string): readonly OutboxMessage[] {
     const mailbox = this.#mailboxes.get(name);
     if (mailbox?.isBlocked !== true) return [];
@@ -112,7 +116,7 @@ export class Outbox {
     return mailbox.waiting;
   }
 
-  /** Forgets the messages of each receiver for which `isKept` returns false. They stay in the store. */
+  /** Evicts from memory the mailboxes for which `isKept` returns false. Their messages remain in the store. */
   retain(isKept: (name: string) => boolean): void {
     for (const name of this.#mailboxes.keys()) if (!isKept(name)) this.#mailboxes.delete(name);
   }

@@ -3,12 +3,12 @@ import type { OwnerHost } from './ports.ts';
 import type { ActorStore } from './store.ts';
 
 const TIMER = 'actor expiry';
-/** One sweep deletes at most this many actors of each type. */
+/** The maximum number of expired actors of each type to delete per sweep. The rest wait for the next sweep. */
 const MAX_ACTORS = 200;
-/** The pause between two sweeps: short after a sweep that has reached `MAX_ACTORS`, and long otherwise. */
+/** The delay between sweeps: `busy` if the last sweep hit the `MAX_ACTORS` limit, and `idle` otherwise. */
 const PAUSE_MS = { busy: 20, idle: 1000 } as const;
 
-/** Deletes the finished actors whose `meta.retention` has passed. */
+/** Periodically deletes finished actors whose retention period (`meta.retention`) has expired. */
 export class ExpirySweeper {
   readonly #store: ActorStore;
   readonly #host: OwnerHost;

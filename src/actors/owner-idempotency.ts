@@ -6,35 +6,35 @@ import { TransientMap } from '../util/transient-map.ts';
 import { DELETED_VIEW, nameOf } from './record.ts';
 import type { Loaded } from './store.ts';
 
-/** Takes the answer to a request, and the index at which the request was applied. */
+/** A callback that receives a request's outcome and the commit index at which the request was applied. */
 export type Reply = (outcome: Outcome, index: number) => void;
 
-/** A client's request, from its arrival at the owner until its answer. */
+/** A client request that is being processed. */
 export type Request = {
-  /** Null for a request that is never retried. */
+  /** The key used to detect retries, or null if the request will never be retried. */
   readonly idempotencyKey: IdempotencyKey | null;
-  /** @see StoredResult.hash */
+  /** A hash of the request's contents, used to detect an idempotency key that is reused for a different request. */
   readonly hash: number;
-  /** The request applies only if the actor's latest step has this index. */
+  /** An optional precondition: the request is applied only if the actor's latest step has this commit index. */
   readonly ifIndex: number | undefined;
   readonly reply: Reply;
-  /** Set when the actor is loaded, if the store shows that this request is a retry. */
+  /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */
   storedResult: Loaded['storedResult'];
 };
 
 type DeduplicatorHost = {
   submit(name: string, op: ActorOperation, request: Request): void;
-  /** Whether the owner may still queue a job for this actor. */
+  /** Reports whether this process may still queue jobs for the actor. */
   canSubmit(name: string): boolean;
 };
 
 /**
- * Lets only one request with a given idempotency key run at a time. The store knows a key only after the commit, so a
- * duplicate that arrives earlier waits here. It then runs as a retry, and gets the stored result.
+ * Ensures that only one request per idempotency key is in flight. The store learns of a key only at commit time, so a
+ * duplicate that arrives earlier waits here. It then runs as a retry and receives the stored result.
  */
 export class Deduplicator {
   readonly #host: DeduplicatorHost;
-  /** For each key whose request is under way, the callbacks that resume its duplicates. */
+  /** Maps the idempotency key of each in-flight request to the callbacks that resume its waiting duplicates. */
   readonly #duplicates = new TransientMap<string, ((index: number) => void)[]>();
 
   constructor(host: DeduplicatorHost) {
@@ -51,7 +51,7 @@ export class Deduplicator {
     if (duplicates !== undefined) {
       duplicates.push((index) => {
         if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply);
-        // This request reuses the key for another actor, and that actor has moved to another owner meanwhile.
+        // The key was reused for a different actor, which has since moved to another process.
         else reply(buildReusedKeyError(idempotencyKey), index);
       });
       return;
@@ -73,9 +73,9 @@ export class Deduplicator {
 }
 
 /**
- * Answers a retry from its stored result.
- * @param row the present state of the actor
- * @param index the index of the empty commit that the owner has made for the retry
+ * Replies to a retried request with the stored result of the original.
+ * @param row the actor's current row
+ * @param index the commit index of the empty write made for this retry
  */
 export function answerRetry(request: Request, row: ActorRow | null, index: number): void {
   const { storedResult, idempotencyKey, reply } = request;
@@ -87,12 +87,12 @@ export function answerRetry(request: Request, row: ActorRow | null, index: numbe
     return reply(buildReusedKeyError(idempotencyKey as IdempotencyKey), index);
   const { outcome } = storedResult;
   if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, storedResult.index);
-  // The view was too large for the idempotency record, and the history no longer has it. So the answer combines the
-  // original index and emitted events with the present view.
+  // The original actor state was too large for the idempotency record and is no longer in the history. Reply with the
+  // current state instead, together with the original index and emitted events.
   reply({ ...outcome, view: row?.view ?? DELETED_VIEW, isPresent: true }, storedResult.index);
 }
 
-/** The part of a request that distinguishes it from others of the same type for the same actor. */
+/** Returns the operation's payload, which is included in the request hash. */
 function getPayload(op: ActorOperation): string | undefined {
   switch (op.type) {
     case 'send':

@@ -6,41 +6,46 @@ import { parseDetails } from './record.ts';
 import { type Cause, type Edit, formatName, type StepResult } from './step.ts';
 import type { ActorStore } from './store.ts';
 
-/** A step or an edit that the owner has to run. */
+/** A unit of work for one actor: either a step of its machine, or an internal update (an `Edit`). */
 export type Job = {
   readonly actor: LoadedActor;
   readonly cause: Cause | Edit;
-  /** Left out unless a client waits for the result. */
+  /** The client request that is waiting for this job's result, if any. */
   readonly request?: Request | undefined;
-  /** Set after the job has passed its deadline. Its next run fails with this reason, without running the user's code. */
+  /** The error message, set when the job exceeds its deadline. The next run fails with it without calling user code. */
   fault?: string;
-  /** How many of its runs passed the deadline while the process got almost no CPU time. */
+  /** The number of times this job missed its deadline while the process was getting almost no CPU time. */
   stalls?: number;
 };
 
-/** An actor that has unfinished jobs. The owner keeps no other actor in memory. */
+/** The in-memory state of an actor. An actor is kept in memory only while it has unfinished jobs. */
 export type LoadedActor = {
   readonly name: string;
-  /** Its latest row, committed or not. Null if it does not exist; undefined until the store has loaded it. */
+  /**
+   * The actor's latest row, which may be uncommitted. Null if the actor does not exist; undefined while it is loading.
+   */
   row: ActorRow | null | undefined;
-  /** The index of its latest step; null until that step is committed. */
+  /** The commit index of the actor's latest step, or null while that step is uncommitted. */
   index: number | null;
-  /** The result of its latest step. It identifies the commit that sets `index`. */
+  /** The result of the actor's latest step. When this result is committed, `index` is updated. */
   latest: StepResult | null;
-  /** The number of its jobs that are loading, queued, or waiting for their commit. */
+  /** The number of this actor's jobs that are loading, queued, or waiting to be committed. */
   jobs: number;
-  /** The number of its queued jobs that fire a timer. */
+  /** The number of queued jobs that will fire one of this actor's timers. */
   dueJobs: number;
-  /** The number of its rows that are not committed yet. */
+  /** The number of uncommitted writes to this actor's row. */
   writes: number;
 };
 
-/** The most steps that run between two turns of the event loop. */
+/** The maximum number of steps to run before yielding to the event loop. */
 export const MAX_BATCH = 1000;
-/** An actor is suspended when this many jobs wait for it: its invocations send events faster than it takes them. */
+/**
+ * The maximum number of unfinished jobs per actor. Beyond this, the actor is suspended, because its invocations are
+ * sending events faster than it can process them.
+ */
 const MAX_JOBS = 100_000;
 
-/** The jobs of an owner in their order of arrival. A job enters the queue when the store has loaded its actor. */
+/** A FIFO queue of the jobs for all actors in this process. A job is enqueued once its actor has been loaded. */
 export class JobQueue {
   readonly #store: ActorStore;
   readonly #host: OwnerHost;
@@ -62,12 +67,12 @@ export class JobQueue {
     return this.#actors.size === 0;
   }
 
-  /** Whether all jobs have finished for the actors that the owner no longer holds. */
+  /** Whether all jobs have finished for the actors being handed over to another process. */
   get isDrained(): boolean {
     return [...this.#actors.keys()].every((name) => this.holds(name));
   }
 
-  /** Whether the owner may begin new work for this actor. */
+  /** Reports whether this process owns the actor and may start new work for it. */
   holds(name: string): boolean {
     return this.#store.share?.holds(name) ?? true;
   }
@@ -79,7 +84,7 @@ export class JobQueue {
 
   /** Loads the actor, and then queues a job for it. */
   submit(name: string, cause: Cause | Edit, request?: Request): void {
-    // The actor is moving to another owner, which finds its timers, messages and invocations in the store.
+    // Drop the job if the actor is moving to another process. The new owner will find this work in the store.
     if (request === undefined && cause.type !== 'attempt' && !this.holds(name)) return;
     const actor = this.#actors.get(name) ?? {
       name,
@@ -111,17 +116,17 @@ export class JobQueue {
     });
   }
 
-  /** The next batch of at most `limit` jobs. They stay in the queue until `remove`. */
+  /** Returns up to `limit` jobs from the front of the queue, without removing them. */
   peek(limit: number): readonly Job[] {
     return this.#jobs.slice(0, Math.min(limit, MAX_BATCH));
   }
 
-  /** Removes the first `count` jobs, which have run. */
+  /** Removes the first `count` jobs from the queue. Call this after running them. */
   remove(count: number): void {
     this.#jobs = this.#jobs.slice(count);
   }
 
-  /** Ends a job that is committed or had nothing to commit. After the last job of an actor, this unloads the actor. */
+  /** Marks a job as finished. If it was the actor's last job, the actor is evicted from memory. */
   finish({ actor }: Job): void {
     actor.jobs -= 1;
     if (actor.jobs > 0) return;
@@ -129,7 +134,7 @@ export class JobQueue {
     this.#store.share?.forget(actor.name);
   }
 
-  /** Queues a job for each overdue timer. So after an outage, an actor's timers fire before any newer event. */
+  /** Queues a job for each of the actor's overdue timers, so that after an outage they fire before any newer event. */
   #queueDueTimers(actor: LoadedActor, untilMs: number): void {
     const { row } = actor;
     if (actor.dueJobs > 0 || row == null || row.dueMs === null || row.dueMs > untilMs) return;

@@ -3,15 +3,15 @@ import type { OwnerHost } from './ports.ts';
 import type { ActorStore } from './store.ts';
 
 const TIMER = 'actor timers';
-/** The longest wait between two polls while a timer is set, in case the wall clock is corrected meanwhile. */
+/** The maximum interval between polls while a timer is pending. It limits the delay if the wall clock jumps. */
 const MAX_WAIT_MS = 500;
 
-/** Asks the store for actors with due timers, and queues a job for each. One timer of the process serves all actors. */
+/** Polls the store for actors with due timers, and queues a job for each. A single process timer serves all actors. */
 export class TimerPoller {
   readonly #store: ActorStore;
   readonly #host: OwnerHost;
   readonly #queue: JobQueue;
-  /** The time for which the next poll is planned; infinite if none is. */
+  /** The wall-clock time of the next scheduled poll, or Infinity if none is scheduled. */
   #plannedMs = Number.POSITIVE_INFINITY;
 
   constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
@@ -20,7 +20,7 @@ export class TimerPoller {
     this.#queue = queue;
   }
 
-  /** Plans a poll for this time of the wall clock, unless an earlier one is planned. */
+  /** Schedules a poll at the wall-clock time `dueMs`, unless an earlier poll is already scheduled. */
   pollAt(dueMs: number): void {
     if (dueMs >= this.#plannedMs) return;
     const { timers, wallMs } = this.#host;
@@ -34,7 +34,7 @@ export class TimerPoller {
 
   #poll(): void {
     const nowMs = this.#host.wallMs();
-    // After a long outage a million timers may be due at once, so take only as many as fill one batch.
+    // After a long outage, a million timers may be due at once. Fetch only enough to fill one batch.
     const limit = Math.max(0, MAX_BATCH - this.#queue.length);
     this.#plannedMs = Number.POSITIVE_INFINITY;
     this.#store.dueTimers(nowMs, limit, (names, nextMs) => {

@@ -25,34 +25,35 @@ import { applyEdit, type Cause, type Edit, formatName, type StepResult, step } f
 import { encodeCause } from './step-log.ts';
 import type { ActorStore } from './store.ts';
 
-/** A job that has run, and is not committed yet. */
+/** A job that has been executed, but whose result is not yet committed. */
 type CompletedJob = {
   readonly job: Job;
-  /** The cause of the job, except that `due` has become `timer`, and `expire` has become `remove`. */
+  /** What triggered the job. Same as `job.cause`, but with `due` resolved to `timer` and `expire` to `remove`. */
   readonly cause: Cause | Edit;
   readonly context: StepContext;
-  /** The row on which the job ran. */
+  /** The actor's row before the job ran. */
   readonly before: ActorRow | null;
   readonly result: StepResult;
   readonly history: ActorChange['step'];
 };
-/** A change that the store has not confirmed yet. */
+/** A write that has been sent to the store and is not yet committed. */
 type Pending = { readonly done: CompletedJob; readonly change: ActorChange; readonly bytes: number };
 type ActorState = Pick<LoadedActor, 'row' | 'index'>;
 
-/** The owner runs no more steps while this many changes, or bytes of changes, wait for their commit. */
+/** Backpressure limits: no new steps run while the uncommitted writes reach either this count or this total size. */
 const MAX_PENDING = 10_000;
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
-/** After the user's code has blocked the process until its deadline, no other step runs for this long. */
+/** How long to pause all steps after user code exceeds its deadline, so that the node can catch up on other work. */
 const REST_MS = 50;
 const REST_TIMER = 'actor rest';
 
 /**
- * Runs the steps of all durable actors during one ownership, and commits their results. Each step runs once, without
- * waiting for the commit of the step before it, so a busy actor does not wait for a round trip per event.
+ * Runs durable actors and commits their results for one epoch (a Raft leader's term, or a PostgreSQL worker's session).
+ * Steps are pipelined: a step does not wait for the previous one to commit, so a busy actor does not pay one round trip
+ * per event.
  *
- * Answers, refusals, invocations and messages all wait for the commit of their step. When the ownership ends, this
- * object is closed, and its uncommitted state is discarded. The files `owner-*.ts` supply the jobs.
+ * A step's side effects (responses, invocations and messages) are released only after it commits. When the epoch ends,
+ * the owner is closed and its uncommitted state is discarded. The `owner-*.ts` files produce the jobs that it runs.
  */
 export class Owner {
   readonly #store: ActorStore;
@@ -63,17 +64,20 @@ export class Owner {
   readonly #expiry: ExpirySweeper;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
-  /** The actors for which the log already says that this code cannot read them. */
+  /** The names of actors already logged as unreadable, so that each is logged only once. */
   readonly #unreadable = new Set<string>();
   #pending = 0;
   #pendingBytes = 0;
-  /** The number of step contexts so far. It makes their tokens unique. */
+  /** A counter that gives each `StepContext` a unique token. */
   #steps = 0;
-  /** Events and log lines from the user's code. `work` handles them outside the sandbox, where nothing interrupts it. */
+  /**
+   * Events sent asynchronously by user code. They are buffered so that `work` can queue them outside the sandbox, where
+   * it cannot be interrupted.
+   */
   readonly #laterEvents: { readonly name: string; readonly cause: Cause }[] = [];
   readonly #notices: Notice[] = [];
   #isWorking = false;
-  /** True for `REST_MS` after a missed deadline, so that the node can catch up on its other work. */
+  /** True for `REST_MS` after user code misses a deadline. No steps run in that time, so that the node can catch up. */
   #isResting = false;
   #isClosed = false;
 
@@ -107,17 +111,17 @@ export class Owner {
     this.#expiry.start();
   }
 
-  /** Whether all work so far is committed. */
+  /** Whether every submitted job has finished and been committed. */
   get isIdle(): boolean {
     return this.#queue.isIdle;
   }
 
-  /** The number of steps that wait for `work`. */
+  /** The number of jobs that are queued and ready to run. */
   get queued(): number {
     return this.#queue.length;
   }
 
-  /** The actors whose mailboxes are full. A step that sends to one of them fails. */
+  /** The names of the actors whose mailboxes are full. A step fails if it sends a message to one of them. */
   get fullMailboxes(): readonly string[] {
     return this.#outbox.full;
   }
@@ -126,7 +130,7 @@ export class Owner {
     return { sources: this.#invocations.counts, outbox: this.#outbox.size };
   }
 
-  /** Logs that this code cannot read an actor. Each actor is logged only once. */
+  /** Logs that this process cannot load an actor's stored state. Each actor is logged only once. */
   reportUnreadable(actor: string, text: string): void {
     if (this.#unreadable.has(actor)) return;
     this.#unreadable.add(actor);
@@ -134,17 +138,17 @@ export class Owner {
   }
 
   /**
-   * Carries out a request. Each retry with the same idempotency key gets the first answer, and changes nothing.
-   * @param idempotencyKey null for a request that is never retried
-   * @param reply called after the commit; never called if the ownership ends first
+   * Executes a client request. A retry with the same idempotency key returns the original response and has no effect.
+   * @param idempotencyKey null if the request will never be retried
+   * @param reply called after the commit. It is never called if this owner is closed first
    */
   request(op: ActorOperation, idempotencyKey: IdempotencyKey | null, reply: Reply): void {
     this.#deduplicator.admit(op, idempotencyKey, reply);
   }
 
   /**
-   * Starts and stops invocations, runs the next batch of steps, and passes their results to the store.
-   * @param limit the most steps of this batch
+   * Starts and stops invocations, runs the next batch of steps, and sends their results to the store.
+   * @param limit the maximum number of steps to run
    */
   work(limit = MAX_BATCH): void {
     if (this.#isResting) return;
@@ -159,38 +163,43 @@ export class Owner {
     if (this.#laterEvents.length > 0 || this.#invocations.hasWork || this.#canRunBatch()) this.#host.wake();
   }
 
-  /** Prepares a planned shutdown. It records that the running invocations have not crashed this process. */
+  /** Prepares for a graceful shutdown. Resets the crash counts of running invocations, since they did not cause it. */
   release(): void {
     this.#invocations.release();
   }
 
-  /** Like `release`, but only for the actors that move to another owner. Wait for `isDrained`, and then call `drop`. */
+  /**
+   * Prepares to hand actors over to another process: like `release`, but only for the actors being moved. The caller
+   * should wait for `isDrained` and then call `drop`.
+   */
   drain(): void {
     this.#invocations.drain();
   }
 
-  /** Whether all work is committed for the actors that move to another owner. */
+  /** Whether all work has been committed for the actors being handed over to another process. */
   get isDrained(): boolean {
     return !this.#invocations.hasUnsaved && this.#queue.isDrained;
   }
 
-  /** Stops the invocations of the actors that move to another owner, and leaves their messages to that owner. */
+  /** Completes a handover: stops the moved actors' invocations, and leaves their pending messages to the new owner. */
   drop(): void {
     this.#invocations.drop();
     this.#outbox.retain((name) => this.#queue.holds(name));
   }
 
-  /** Tries to deliver all held messages again. Call it when the code of the other processes has changed. */
+  /** Retries every message whose delivery was deferred. Call this when other processes have deployed different code. */
   retryMessages(): void {
     this.#outbox.resumeAll();
   }
 
-  /** Asks the store for due timers soon. */
+  /** Schedules an immediate poll of the store for due timers. */
   pollTimers(): void {
     this.#timers.pollAt(this.#host.wallMs());
   }
 
-  /** Ends the ownership. To stop its invocations, call `work` on the result until `hasWork` is false. */
+  /**
+   * Shuts this owner down. To stop its invocations, the caller must call `work` on the result until `hasWork` is false.
+   */
   close(): Pick<Invocations, 'work' | 'hasWork'> {
     this.#isClosed = true;
     this.#timers.stop();
@@ -200,7 +209,7 @@ export class Owner {
     return this.#invocations;
   }
 
-  /** Creates the context for one run of the user's code. */
+  /** Creates the `StepContext` for one call into user code. */
   #createContext(name: string): StepContext {
     this.#steps += 1;
     const epoch = this.#store.epochOf(name);
@@ -213,7 +222,10 @@ export class Owner {
   readonly #log: StepContext['log'] = (name, text) =>
     this.#notifyLater({ kind: 'actor log', text: `${formatName(name)}: ${text}` });
 
-  /** The user's code calls this, and the sandbox may interrupt that code anywhere. So this only records the event. */
+  /**
+   * Buffers an event sent asynchronously by user code. It does nothing more, because it is called from user code, which
+   * the sandbox may interrupt at any point.
+   */
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
     if (this.#isClosed) return;
     this.#laterEvents.push({ name, cause: { type: 'invocation', from, to, event, traceparent } });
@@ -233,8 +245,8 @@ export class Owner {
   }
 
   /**
-   * Runs steps under one deadline. The sandbox can interrupt the loop anywhere, so the loop changes only local variables,
-   * and a step counts only once its result is in `completed`.
+   * Runs a batch of jobs in the sandbox. The sandbox can interrupt the loop at any point, so the loop modifies only
+   * local variables, and a job takes effect only once its result has been added to `completed`.
    */
   #runBatch(limit: number): readonly CompletedJob[] {
     const { sandbox } = this.#host;
@@ -260,7 +272,10 @@ export class Owner {
     return completed;
   }
 
-  /** The interrupted job stays in the queue. It runs again after a stall, and otherwise fails in the next batch. */
+  /**
+   * Handles a job that missed its deadline. The job stays queued. If the process merely stalled, the job is retried (up
+   * to `MAX_STALLS` times); otherwise it is marked to fail in the next batch.
+   */
   #onInterrupted(job: Job | undefined, hasStalled: boolean): void {
     const { monitor, sandbox } = this.#host;
     monitor?.interrupted();
@@ -271,7 +286,11 @@ export class Owner {
       job.fault = `it has not returned within its deadline of ${sandbox.deadlineMs} ms; move long work into a promise`;
   }
 
-  /** @param isHolding the actor could not take an earlier message of this batch */
+  /**
+   * Runs one job against the given actor state.
+   * @param isHolding whether an earlier message to this actor was deferred in this batch, so that later ones must wait
+   * too
+   */
   #runJob(job: Job, { row = null, index }: ActorState, isHolding: boolean): CompletedJob {
     const { types, sandbox, monitor } = this.#host;
     const { actor, request, fault = null } = job;
@@ -309,7 +328,7 @@ export class Owner {
     const run = (traceparent?: string) => {
       const own = traceparent === undefined ? context : { ...context, traceparent };
       const result = sandbox.as(name, () => step(types, name, row, given, own, fault));
-      // If a receiver's mailbox is full, the step is repeated with that fault, which makes it fail.
+      // If the step sends to a full mailbox, discard its result and rerun it with that error, so that it fails.
       const full = this.#outbox.checkCapacity(result.sent ?? []);
       return full === null ? result : step(types, name, row, given, own, full);
     };
@@ -318,8 +337,8 @@ export class Owner {
   }
 
   /**
-   * During a rolling deploy, another process may soon own the actor, and take an event that this code ignores.
-   * So such an event is not dropped: a message stays in the outbox, and a client is told to retry.
+   * Avoids losing an event during a rolling deploy, when the local machine ignores it but another process's version
+   * handles it. A message from an actor stays in the outbox, and a client is told to retry.
    */
   #deferDuringDeploy(name: string, cause: Cause, result: StepResult): StepResult {
     const { deploy } = this.#host;
@@ -335,7 +354,7 @@ export class Owner {
     return isAwaited ? { event, refusal: buildUnknownEventError(type, event.type) } : result;
   }
 
-  /** Applies the results of a batch to the loaded actors, and passes the changes to the store. */
+  /** Applies a batch's results to the in-memory actors, and sends the resulting writes to the store. */
   #commit(batch: readonly CompletedJob[]): void {
     const pending: Pending[] = [];
     for (const done of batch) {
@@ -359,7 +378,8 @@ export class Owner {
       const change = this.#buildChange(done);
       if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
       else {
-        // Restart the invocations of a recovered actor. If it has an uncommitted row, the commit of that row does so.
+        // Restart the invocations of a recovered actor. If it has an uncommitted write, `#onCommitted` restarts them
+        // instead.
         if (cause.type === 'recover' && result.failure === undefined && actor.writes === 0)
           this.#invocations.follow(actor.name, actor.row ?? null, {});
         this.#finish(done);
@@ -375,7 +395,10 @@ export class Owner {
     );
   }
 
-  /** Builds the change that a job must commit, and settles its messages in the outbox. Null if there is nothing to commit. */
+  /**
+   * Builds the write for a completed job, and updates the outbox accordingly. Returns null if there is nothing to
+   * write.
+   */
   #buildChange({
     job: { actor, request },
     cause,
@@ -390,7 +413,7 @@ export class Owner {
       name,
       timeMs: context.nowMs,
     };
-    // A retry writes nothing. Its empty commit proves that this owner still owns the actor.
+    // A retried request changes nothing. Commit an empty write anyway, to confirm that we still own the actor.
     if (request !== undefined && request.storedResult !== null) return change;
     if (row !== undefined) change.row = row;
     if (emitted !== undefined) change.emitted = emitted;
@@ -402,7 +425,7 @@ export class Owner {
     else if (emitted !== undefined) this.#outbox.resume(name);
     if (taken.length > 0) change.taken = taken.map(({ id }) => id);
     if (request === undefined && row === undefined && taken.length === 0) return null;
-    // A temporary refusal gets no idempotency record, because the retry of that request must run again.
+    // Do not store a temporary error under the idempotency key, because a retry must execute the request again.
     if (request?.idempotencyKey != null && refusal?.code !== ERROR.temporarilyUnavailable) {
       const { idempotencyKey, hash } = request;
       const outcome = outcomeWithoutStep(cause, result);
@@ -412,7 +435,10 @@ export class Owner {
     return change;
   }
 
-  /** Releases the effects of a change that is now durable: invocations, timers, messages and the answer. */
+  /**
+   * Runs the side effects of a committed write: starts invocations and timers, sends messages, and replies to the
+   * client.
+   */
   #onCommitted({ done, change, bytes }: Pending, index: number): void {
     const { job, cause, before, result } = done;
     const { actor, request } = job;
@@ -435,9 +461,9 @@ export class Owner {
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
   }
 
-  /** Logs the failure of a job, if it has one, and ends the job. */
+  /** Marks a job as finished, and logs its error if it failed. */
   #finish({ job, cause, result: { failure, row } }: CompletedJob): void {
-    // An operator who replaces the state with an invalid one gets the error. That mistake must not raise an alert.
+    // An invalid `replace` request is an operator error. The operator gets the response, so do not raise an alert.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;
     if (failure !== undefined && !failure.isUnreadable && !isMistake) {
       const frames = innerFrames(failure.stack, 3);
@@ -451,7 +477,7 @@ export class Owner {
     this.#queue.finish(job);
   }
 
-  /** Describes a committed step for traces and the live view. */
+  /** Converts a committed step into the format used by traces and the live inspector. */
   #describeStep({ job, cause, result }: CompletedJob, row: ActorRow, emitted: string): ActorStep {
     const { name } = job.actor;
     const [type] = splitName(name);
@@ -468,7 +494,7 @@ export class Owner {
   }
 }
 
-/** The answer to a request that was refused or has deleted its actor; undefined for any other request. */
+/** Returns the response to a rejected request or a successful delete, and undefined for any other request. */
 function outcomeWithoutStep(cause: Cause | Edit, { refusal }: StepResult): Outcome | undefined {
   return refusal ?? (cause.type === 'remove' ? { type: 'delete_ok' } : undefined);
 }

@@ -19,18 +19,27 @@ import type { Actor, Snapshot } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
 
 /**
- * Saves a live actor as a row, and loads it from one. XState's persisted snapshot does not suffice: it has no timers, loses
- * refs other than those of direct children, and drops a child whose logic is missing.
+ * This file converts between in-memory actors and stored rows. XState's persisted snapshots are not sufficient: they
+ * omit timers, lose all refs except those to direct children, and drop children whose logic is missing.
  */
 
-/** The most characters of a row. It must fit into one message between nodes, even after JSON escaping. */
+/**
+ * The maximum size of an actor's row, in characters. Saving a larger actor fails, because a row must fit in one message
+ * between nodes, even after JSON escaping.
+ */
 export const MAX_ROW_LENGTH = 4_000_000;
-/** The most timers and children of one actor. Each step copies all of them, so more would keep the owner busy. */
+/**
+ * The maximum combined number of timers and children per actor. Saving an actor with more fails. The limit keeps steps
+ * fast, since every step copies all of them.
+ */
 const MAX_PARTS = 10_000;
 
 type Fields = { [name: string]: unknown };
 
-/** @throws Unstorable when a value cannot be stored, or the actor is too large */
+/**
+ * Serializes an in-memory actor to a row.
+ * @throws Unstorable if a value cannot be serialized or the actor is too large
+ */
 export function save(live: LiveActor): ActorRow {
   const { root, types, type } = live;
   const snapshot = xstate.snapshotOf(root);
@@ -57,7 +66,7 @@ export function save(live: LiveActor): ActorRow {
     throw new Unstorable(
       `it has more than ${MAX_PARTS} timers and children at once; split it into several actors`,
     );
-  // A child that has ended stays as long as a value refers to it.
+  // Keep a terminated child for as long as any stored value holds a ref to it.
   const refs: Refs = {
     refOf: () => undefined,
     addressOf(one) {
@@ -103,7 +112,7 @@ function childrenOf(actor: Actor): { [slot: string]: Actor | undefined } {
   return (xstate.snapshotOf(actor).children ?? {}) as never;
 }
 
-/** Describes a path within `Data` for an error message. */
+/** Turns a property path within `Data` into a readable description for error messages. */
 function describePath(path: string, children: readonly Actor[], timers: readonly LiveTimer[]): string {
   const [, list, position, rest = ''] = /^\.(children|events)\[(\d+)\]\.?(.*)$/s.exec(path) ?? [];
   if (list === undefined) return path.slice(1);
@@ -111,7 +120,7 @@ function describePath(path: string, children: readonly Actor[], timers: readonly
   return `${rest} of its delayed event ${timers[Number(position)]?.event.type}`;
 }
 
-/** The fields of a child's snapshot that hold values of the user. */
+/** Returns the fields of a child's snapshot that contain application data, such as its context and output. */
 function saveChildData(live: LiveActor, child: Actor, runs: boolean): Fields {
   const snapshot = xstate.snapshotOf(child);
   const { logic, invocation } = live.children.get(child) ?? {};
@@ -122,8 +131,8 @@ function saveChildData(live: LiveActor, child: Actor, runs: boolean): Fields {
     Object.entries(all ?? {}).filter(([, field]) => field !== undefined),
   );
   const lost: Fields = { ...(snapshot.$lost as Fields | undefined) };
-  // The parent has received these values in an event, and most machines never read them from the child again. So a
-  // value that cannot be stored is dropped, and only a later read of it fails.
+  // The parent already received these values in an event, and rarely reads them from the child again. So if one cannot
+  // be serialized, drop it instead of failing the step. Reading it later throws an error.
   for (const name of [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])]) {
     if (data[name] === undefined) continue;
     delete lost[name];
@@ -171,24 +180,24 @@ function buildChildRecord(live: LiveActor, child: Actor, runs: (actor: Actor) =>
   } as ChildRecord;
 }
 
-/** The state with which an operator replaces that of an actor. A field that is left out stays as it is. */
+/** The new state that an operator supplies to overwrite an actor's state. Omitted fields keep their current values. */
 export type Replacement = { readonly value?: unknown; readonly context?: unknown };
 
 /**
- * Loads a row into a new live actor, and adapts it to the present code. A suspended actor gets the state that it had
- * before the failure.
- * @param replacement replaces the stored state. States that it leaves lose their timers and invocations, and states
- * that it enters start theirs. No action runs
- * @returns whether a migration has run
- * @throws Error when the code cannot read the row; the message says why
+ * Loads a row into a new in-memory actor, migrating it to the current machine version. A suspended actor is restored to
+ * the state it had before it failed.
+ * @param replacement overrides the stored state. Timers and invocations are stopped for exited states and started for
+ * entered states, but no actions run
+ * @returns whether a migration ran
+ * @throws Error if the row is incompatible with the current machine
  */
 export function load(live: LiveActor, row: ActorRow, replacement?: Replacement): boolean {
   live.phase = 'loading';
   const { value, context, status } = parseView(row);
   const details = parseDetails(row);
   const { children = [], timers = [] } = details;
-  // Stored values can contain actor refs, and migrations need those values. So create blank actors first, then decode
-  // the values, and give the actors their state last.
+  // Stored values can contain actor refs, and migrations need those values. So first create placeholder actors, then
+  // decode the values, and finally restore each actor's state.
   const actors = new Map<string | undefined, Actor>().set(undefined, live.root);
   for (const { key, id, parent } of children) {
     const child = xstate.createChild(actors.get(parent) as Actor);
@@ -225,11 +234,11 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
   return loader.hasMigrated;
 }
 
-/** Gives the actors of a row their logic and their snapshots, parents first. */
+/** Restores the logic and snapshot of a stored actor and each of its children, parents first. */
 class Loader {
   hasMigrated = false;
   readonly ended = new Set<Actor>();
-  /** States that are active only since a migration or a change of the code. */
+  /** States that became active through a migration or a code change, rather than through a transition. */
   readonly entered: (readonly [Actor, AnyStateNode])[] = [];
   readonly #live: LiveActor;
   readonly #records: readonly ChildRecord[];
@@ -241,8 +250,8 @@ class Loader {
   }
 
   /**
-   * Restores the root or a child machine. @param wasDone the stored actor was done, so no state has its timers or
-   * invocations yet
+   * Restores the root machine or a child machine.
+   * @param wasDone whether the stored actor had finished. If so, all its active states are treated as newly entered
    */
   machine(
     actor: Actor,
@@ -288,8 +297,8 @@ class Loader {
     const invoked = this.#records.filter(({ parent, isInvoked }) => isInvoked && parent === key);
     if (invoked.length === 0) return;
     const invokes = nodes.flatMap(({ invoke }) => invoke);
-    // After an operator has replaced the state, the new state may invoke a different service under the same id. That
-    // call must not inherit the old child's idempotency key.
+    // When an operator replaces the state, the new state may invoke a different service under the same id. That
+    // invocation must not inherit the old child's idempotency key.
     const isKept = ({ id, src }: ChildRecord, invoke: AnyStateNode['invoke'][number]) =>
       invoke.id === id && (invoke.src === src || !entered.some((node) => node.invoke.includes(invoke)));
     const pairs = isMoved
@@ -320,7 +329,7 @@ class Loader {
       else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
     } catch (error) {
       if (!hasEnded) throw new Error(`its child "${record.id}" does not fit: ${(error as Error).message}`);
-      // The child has ended and runs no code, so it needs no logic. Keep only its data.
+      // The child has terminated, so it does not need its logic. Keep only its data.
       const remains = { getPersistedSnapshot: (snapshot: unknown) => snapshot } as AnyActorLogic;
       live.children.set(actor, { logic: remains });
       xstate.setLogic(actor, remains, { ...data, value: record.value } as never);
@@ -334,8 +343,8 @@ class Loader {
   }
 
   /**
-   * Whether a change of the code has ended this actor, and so its children. If it had failed by itself, they go on, as
-   * in XState.
+   * Reports whether this actor was stopped during loading (by a code change, for example), in which case its children
+   * must stop too. The children of an actor that failed on its own keep running, as in XState.
    */
   #isCutOff(actor: Actor): boolean {
     return (
@@ -366,8 +375,9 @@ class Loader {
 }
 
 /**
- * Checks a state value of an operator. XState accepts many wrong ones, such as two siblings or a history state.
- * @returns it with parallel regions in the order of the machine. XState 5.33 takes their priority from the order of the keys
+ * Validates a state value supplied by an operator. XState itself accepts many invalid values, such as two active
+ * sibling states or a history state.
+ * @returns the value with its parallel regions in definition order, because XState 5.33 prioritizes them by key order
  */
 function checkValue(node: AnyStateNode, value: unknown): unknown {
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -402,9 +412,9 @@ function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
 }
 
 /**
- * Restores the history states of a machine.
- * @param mayForget a migration has run. Migrations cannot edit history states, so entries for removed states are
- * dropped
+ * Restores the values of a machine's history states.
+ * @param mayForget whether to drop entries that refer to removed states instead of throwing. Set after a migration or a
+ * state replacement, since neither can edit history states
  */
 function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayForget: boolean): object {
   if (history === undefined) return {};
@@ -420,7 +430,7 @@ function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayFo
   return Object.fromEntries(entries);
 }
 
-/** Starts the timers and invocations of a state that became active without a transition, unless they exist already. */
+/** Starts any missing timers and invocations for a state that became active without a transition, as in a migration. */
 function enter(live: LiveActor, actor: Actor, node: AnyStateNode): void {
   const { machine } = node;
   const args = { context: xstate.snapshotOf(actor).context, event: { type: 'xstate.init' }, self: actor };

@@ -9,37 +9,37 @@ import type { Invocation } from './record.ts';
 import type { Source } from './sources.ts';
 import type { Cause, StepResult } from './step.ts';
 
-/** What an owner needs from its process. */
+/** The dependencies of an `Owner`, the object that runs durable actors in this process. */
 export type OwnerHost = {
   readonly types: ActorTypes;
   readonly sandbox: Sandbox;
   readonly timers: Timers;
-  /** The most promises that run at once; `MAX_PROMISES` by default. */
+  /** The maximum number of invoked promises that run concurrently; the rest wait. Defaults to `MAX_PROMISES`. */
   readonly maxPromises?: number | undefined;
   readonly monitor?: Monitor;
-  /** Left out if no other process runs actors at the same time. */
+  /** Information about rolling deploys. Omitted if only one process runs actors at a time. */
   readonly deploy?: Deploy;
-  /** Milliseconds since 1970. This clock sets and fires all timers of the actors. */
+  /** Returns the wall-clock time in Unix milliseconds. All actor timers use this clock. */
   wallMs(): number;
-  /** Schedules a call of the owner's `work`. That call must not be nested in any other call of the owner. */
+  /** Schedules a call to `Owner.work`. The call must happen later, never from inside another `Owner` method. */
   wake(): void;
   notify(notice: Notice): void;
-  /** Returns the function that passes committed steps to the live view; null while nothing observes them. */
+  /** Returns the callback that reports committed steps to the live inspector, or null if no observer is attached. */
   observer(): ((step: ActorStep) => void) | null;
 };
 
 /**
- * Tells how the code of other processes differs during a rolling deploy. Such a process may own an actor next, so a
- * request that this code refuses may succeed later.
+ * Reports how other processes' code differs from ours during a rolling deploy. An actor may move to one of those
+ * processes, so a request that this process rejects may succeed later.
  */
 export type Deploy = {
-  /** Whether another process has another version or other states for the type of this actor. */
+  /** Reports whether another process runs a different version of this actor's machine, or one with different states. */
   awaitsCode(name: string): boolean;
-  /** Whether another process has a transition for this event that this process lacks. */
+  /** Reports whether another process's machine has a transition for this event that the local machine lacks. */
   awaitsEvent(type: string, event: string, receiver: Receiver): boolean;
   /**
-   * Like `awaitsEvent`, but for a message from another actor.
-   * @param notify gets a notice if the message is held, or is dropped after a deploy
+   * Like `awaitsEvent`, but for a message from another actor. Returns true if the message should stay in the outbox.
+   * @param notify called with a log entry if the message is deferred, or is dropped after a deploy
    */
   holdsMessage(
     message: OutboxMessage,
@@ -50,69 +50,82 @@ export type Deploy = {
 };
 
 /**
- * The receiver of an event: an actor with a known state value, an actor in any state (`machine`), or a child in these
- * states.
+ * Describes the recipient of an event. It is one of:
+ * - `{ value }`: a top-level actor in the given state;
+ * - `'machine'`: a top-level actor in any state;
+ * - `{ childStates }`: a child actor with the given active states.
  */
 export type Receiver =
   | { readonly value: Json }
   | 'machine'
   | { readonly childStates: readonly AnyStateNode[] };
 
-/** Observes what an owner does, for metrics and traces. A `traceparent` names a span, as in W3C Trace Context. */
+/** Hooks for collecting metrics and traces from actors. A `traceparent` identifies a span (W3C Trace Context). */
 export type Monitor = {
-  /** Runs a step. @param run gets the span of the step, if there is one */
+  /**
+   * Wraps one step of an actor in order to measure and trace it.
+   * @param run executes the step. It receives the step's trace context, if tracing is enabled
+   */
   step(name: string, cause: Cause, run: (traceparent: string | undefined) => StepResult): StepResult;
-  /** The sandbox has interrupted a batch of steps. */
+  /** Called when the sandbox interrupts a batch of steps at its deadline. */
   interrupted(): void;
-  /** A timer fires, `lagMs` after it was due. */
+  /** Called when a timer fires. `lagMs` is how late it is. */
   timer(name: string, lagMs: number): void;
-  /** An attempt of an invocation starts. */
+  /** Called each time an invocation is started or retried. */
   attempt(name: string, key: string, source: Source, invocation: Invocation): MonitoredAttempt;
-  /** An attempt has failed, and will be repeated. */
+  /** Called when an invocation has failed and will be retried. */
   retry(source: string): void;
 };
 
 export type MonitoredAttempt = {
   readonly traceparent: string | undefined;
-  /** Calls the user's code in the context of the attempt's span. */
+  /** Runs user code with this attempt's span as the active span. */
   run(call: () => void): void;
   end(outcome: AttemptOutcome, error: unknown): void;
 };
 
-/** How an attempt has ended. `stopped`: the actor has left the invoking state, or the ownership has ended. */
+/**
+ * The outcome of one attempt to run an invocation. `stopped` means that it was cancelled, because the actor left the
+ * invoking state or this process no longer owns the actor.
+ */
 export type AttemptOutcome = 'resolved' | 'rejected' | 'timeout' | 'stopped';
 
-/** The work that waits at an owner, for the metrics. */
+/** Counts of outstanding work, exported as metrics. */
 export type Backlog = {
-  /** The number of open invocations for each source. A source stays listed after its last invocation has ended. */
+  /**
+   * The number of running and waiting invocations, keyed by the name of the invoked logic, such as `order/charge`.
+   * Entries remain in the map when their counts drop to zero.
+   */
   readonly sources: ReadonlyMap<string, { readonly running: number; readonly waiting: number }>;
-  /** The events between actors that their receivers have not taken yet. */
+  /** The number of actor-to-actor messages that have not been processed yet. */
   readonly outbox: number;
 };
 
 /**
- * Runs the user's code, so that its bugs do not stop the node. `src/actors/user-code.ts` implements it for real
- * processes.
+ * Runs user code in a way that keeps its bugs from crashing or hanging the node. The production implementation is in
+ * `src/actors/user-code.ts`.
  */
 export type Sandbox = {
-  /** How long one step may take, in milliseconds. */
+  /** The time limit for a single step, in milliseconds. A step that exceeds it is interrupted. */
   readonly deadlineMs: number;
   /**
-   * Runs a batch of steps, and interrupts it when one of them passes the deadline. No `catch` or `finally` runs then.
-   * @param batch must not begin another step unless `hasTime` returns true
-   * @param mayExit whether `process.exit` works. Invocations may exit, because their crashes are counted. In a step,
-   * the call throws
-   * @returns `stalled` if the deadline has passed, but the process has hardly run meanwhile
+   * Runs a batch of steps, and interrupts it if a step exceeds the deadline.
+   * Warning: an interruption skips all `catch` and `finally` blocks.
+   * @param batch runs the steps. It must check `hasTime` before starting each further step
+   * @param mayExit whether user code may call `process.exit`. If false, that call throws. Invocations are allowed to
+   * exit because the crashes they cause are counted
+   * @returns `overdue` if the deadline was exceeded, or `stalled` if it was exceeded while the process used little CPU
    */
   run(batch: (hasTime: () => boolean) => void, mayExit?: boolean): 'in time' | 'overdue' | 'stalled';
   /**
-   * Calls a function on behalf of an actor. Uncaught errors from its asynchronous work are logged for that actor.
-   * @param actor null for the node's own code
+   * Calls a function on behalf of an actor, so that uncaught asynchronous errors are attributed to that actor in the
+   * log.
+   * @param actor the actor's name, or null when calling the node's own code
    */
   as<T>(actor: string | null, call: () => T): T;
 };
 
-/** A sandbox without a deadline, for the simulator. There, steps take no time. */
+/** A sandbox that enforces no deadline. It is used by the simulator, where steps take no time. */
 export const NO_SANDBOX: Sandbox = {
   deadlineMs: Number.POSITIVE_INFINITY,
   run(batch) {
@@ -123,7 +136,7 @@ export const NO_SANDBOX: Sandbox = {
 };
 
 /**
- * How often a call runs again after it has `stalled`. A busy machine can stall a correct call several times in a row. A
- * call that blocks without using the CPU looks the same, so there is a limit.
+ * The maximum number of retries for a call that stalled (missed its deadline while using little CPU). After that, the
+ * call fails. An overloaded host can stall correct code repeatedly, but code that blocks forever looks the same.
  */
 export const MAX_STALLS = 4;

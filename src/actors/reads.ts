@@ -4,22 +4,27 @@ import type { OwnerHost } from './ports.ts';
 import { explainActor, parseDetails } from './record.ts';
 import { formatName, type Shown, show, showAsStored, showUnreadable } from './step.ts';
 
-/** Builds the answer to a read of an actor from its committed row. */
+/** This file builds the responses to actor reads from committed rows. */
 
 export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
 
-/** Turns a failure into an error that the client can retry, because a worker with other code may soon own the actor. */
+/**
+ * Builds a retryable error for use during a rolling deploy, when a worker with different code may soon own the actor.
+ */
 export function buildDeployError(fault: string): Extract<Outcome, { type: 'error' }> {
   const text = `${fault}. Another worker has other code, so repeat the request until the deploy has ended`;
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
-/** The answer for an event that only the machine of another process takes. */
+/** Builds the retryable error for an event that only another process's version of the machine can handle. */
 export function buildUnknownEventError(type: string, event: string): Extract<Outcome, { type: 'error' }> {
   return buildDeployError(`this version of the machine ${type} does not take ${event}`);
 }
 
-/** Shows an actor as the present code reads it. Migrations run under the deadline of a step, and store nothing. */
+/**
+ * Reads an actor, migrating it in memory to the current machine version. Migrations run in the sandbox, with the same
+ * deadline as a step.
+ */
 export function showActor(
   { types, sandbox, wallMs }: Pick<OwnerHost, 'types' | 'sandbox' | 'wallMs'>,
   name: string,

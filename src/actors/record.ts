@@ -6,106 +6,110 @@ import { plainText, type Types, withTypes } from '../client/values.ts';
 import { decodePlain } from './values.ts';
 
 /**
- * The format of a stored actor. A change that earlier builds cannot read needs a new `FORMAT` in
- * `src/storage/superblock.ts`, and a fixture in `test/storage/formats/`.
+ * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
+ * `FORMAT` in `src/storage/superblock.ts` and a fixture in `test/storage/formats/`.
  */
 
-/** The kinds of children that do work outside of steps. */
+/** The kinds of child actors that run asynchronously, outside their parent's steps. */
 export type InvocationKind = 'promise' | 'observable' | 'callback' | 'custom';
 
-/** What is stored for the actor and for each child machine, besides state value and context. */
+/** The fields that are stored for every machine (root or child), in addition to its state value and context. */
 export type MachineRecord = {
-  /** The `version` of the machine; left out without one. */
+  /** The machine's `version`. Omitted if the machine has none. */
   readonly version?: string;
-  /** The ids of the states to which each history state returns. */
+  /** Maps the id of each history state to the ids of the states that it restores. */
   readonly history?: { readonly [id: string]: readonly string[] };
 };
 
-/** An invoked or spawned actor, at any depth. Parents come before their children. */
+/** The stored form of an invoked or spawned child actor, at any depth. Parents are listed before their children. */
 export type ChildRecord = MachineRecord & {
-  /** Its `sessionId`, and the idempotency key of its work. No other child of any actor ever has the same. */
+  /** The child's globally unique key. It serves as its XState `sessionId` and as the idempotency key of its work. */
   readonly key: string;
   readonly id: string;
-  /** The key of its parent; left out for the actor itself. */
+  /** The parent's key. Omitted if the parent is the top-level actor. */
   readonly parent?: string;
-  /** Its name in the `children` of its parent; left out if the parent no longer lists it. */
+  /** The property name of this child in its parent's `snapshot.children`. Omitted if the parent no longer lists it. */
   readonly slot?: string;
-  /** The name of its logic: see `ActorTypes.findLogic`. */
+  /** The name used to look up the child's actor logic. See `ActorTypes.findLogic`. */
   readonly src: string;
   readonly systemId?: string;
-  /** The child was started by the `invoke` of a state, and not spawned. */
+  /** Set if the child was started by a state's `invoke` rather than spawned. */
   readonly isInvoked?: true;
-  /** The child sends each of its snapshots to its parent. */
+  /** Set if the child reports every new snapshot to its parent (XState's `syncSnapshot`). */
   readonly isSynced?: true;
-  /** The child has ended, and takes no events. */
+  /** Set if the child has terminated and no longer accepts events. */
   readonly hasEnded?: true;
-  /** The state value of a machine. */
+  /** The child's state value. Present only if the child is a state machine. */
   readonly value?: Json;
   readonly invocation?: Invocation;
 };
 
-/** The progress of an open invocation: a promise, callback or observable that runs outside of steps. */
+/** The stored progress of an unfinished invocation, that is, an invoked promise, callback or observable. */
 export type Invocation = {
   readonly kind: InvocationKind;
-  /** When the step ran that invoked it, in milliseconds since 1970. */
+  /** The time at which the invocation was created, in Unix milliseconds. */
   readonly sinceMs: number;
-  /** The epoch of the owner that invoked it, or that started its latest attempt. */
+  /** The epoch (leader term or lease) in which the invocation was created or last started. */
   readonly epoch: string;
-  /** How often it was started, by any owner. */
+  /** The total number of times the invocation has been started, across all processes. */
   readonly attempts: number;
-  /** No attempt is under way: it waits for its first slot, or for a retry. */
+  /** Set while the invocation is not running because it is waiting for a concurrency slot or for a retry. */
   readonly isWaiting?: true | undefined;
-  /** How many attempts were rejected or have timed out, and were retried. */
+  /** The number of attempts that failed or timed out and were retried. */
   readonly failures?: number | undefined;
   /** The error message of the latest failed attempt. */
   readonly error?: string | undefined;
-  /** When its back-off ends, in milliseconds since 1970. */
+  /** The time at which the next retry is due, in Unix milliseconds. */
   readonly retryMs?: number | undefined;
-  /** How many owners in a row have crashed soon after they started it. The latest attempt is not counted yet. */
+  /** The number of consecutive attempts whose process crashed soon after the start, not counting the latest attempt. */
   readonly crashes?: number | undefined;
-  /** The span of the step that invoked it. */
+  /** The W3C trace context of the step that created the invocation. */
   readonly traceparent?: string | undefined;
 };
 
-/** A delayed event. The event itself is part of `data`. */
+/** The stored form of a timer (a delayed event). The event payload is stored separately, in `Details.data`. */
 export type TimerRecord = {
-  /** Unique among the timers of its actor. */
+  /** Identifies the timer. Unique within one actor. */
   readonly key: string;
-  /** The id by which its sender can cancel it. */
+  /** The id that the machine passes to `cancel` to cancel this timer. */
   readonly id?: string;
-  /** In milliseconds since 1970. */
+  /** The time at which the timer fires, in Unix milliseconds. */
   readonly dueMs: number;
-  /** The key of the child that has set it; left out for the actor itself. */
+  /** The key of the child that set the timer. Omitted if the top-level actor set it. */
   readonly from?: string;
-  /** The address of the receiver; left out for the sender itself. */
+  /** The address of the actor that receives the event. Omitted if the sender scheduled the event for itself. */
   readonly to?: readonly string[];
-  /** A later timer has the same id. As in XState, both fire, but only the later one can be cancelled. */
+  /**
+   * Set if a newer timer has reused this timer's id. As in XState, both fire, but only the newer one can be cancelled.
+   */
   readonly isShadowed?: true;
 };
 
-/** The `details` of an `ActorRow`. Empty fields are left out, because there may be millions of actors. */
+/**
+ * The parsed form of `ActorRow.details`. Empty fields are omitted to save space, as there may be millions of actors.
+ */
 export type Details = MachineRecord & {
   readonly children?: readonly ChildRecord[];
-  /** In the order in which they fire. */
+  /** The pending timers, sorted by due time. */
   readonly timers?: readonly TimerRecord[];
-  /** How many children without an id the actor has spawned. */
+  /** The number of children spawned without an explicit id. Used to generate their ids. */
   readonly spawned?: number;
-  /** Why the actor is suspended. */
+  /** The reason for the suspension, if the actor was suspended after an error. */
   readonly suspended?: string;
-  /** The stack of the error that has suspended it. */
+  /** The stack trace of the error that caused the suspension. */
   readonly stack?: string;
   readonly isPaused?: true;
-  /** The encoded `Data`. It leaves out the context if that is plain JSON, because the view has it then. */
+  /** The encoded `Data`. A context that is plain JSON is omitted here, because `ActorRow.view` already contains it. */
   readonly data?: string;
 };
 
-/** The user's values. They are encoded together, so an object that occurs twice stays one object. */
+/** The application data of an actor. It is encoded as a whole so that shared references survive a round trip. */
 export type Data = {
   context?: unknown;
   output?: unknown;
-  /** The snapshot of each child, without the fields that are in its `ChildRecord`. */
+  /** The snapshot of each child, minus the fields that are stored in its `ChildRecord`. */
   children?: { [field: string]: unknown }[];
-  /** The event of each timer. */
+  /** The event that each timer will send, in the same order as `Details.timers`. */
   events?: unknown[];
 };
 
@@ -117,7 +121,10 @@ export function parseDetails(row: ActorRow): Details {
   return row.details === '' ? {} : (JSON.parse(row.details) as Details);
 }
 
-/** Builds a row, and derives the fields that stores index. @param view the view as JSON */
+/**
+ * Builds an actor's row, including the indexed fields `dueMs` and `needsRecovery`.
+ * @param view the actor's client-visible state, as JSON
+ */
 export function buildRow(view: string, details: Details): ActorRow {
   const text = JSON.stringify(details);
   if (text === '{}') return { view, details: '', dueMs: null, needsRecovery: false };
@@ -128,22 +135,27 @@ export function buildRow(view: string, details: Details): ActorRow {
   return { view, details: text, dueMs, needsRecovery: isSuspended || isInvoking };
 }
 
-/** The JSON text of a view. It begins with value and status, so that lists need not parse the context. */
+/**
+ * Serializes an actor's client-visible state as JSON. The state value and status come first so that list queries can
+ * read them without parsing the context.
+ */
 export function viewText(value: unknown, status: string, context: string, output = 'null'): string {
   return `{"value":${JSON.stringify(value)},"status":"${status}","context":${context},"output":${output}}`;
 }
 
-/** What a stream shows of an actor that was deleted. */
+/** The state that watch streams report for a deleted actor. */
 export const DELETED_VIEW = viewText(null, 'stopped', 'null');
 
-/** The body of an answer: the index, the fields of a view, and one more field with its value as JSON. */
+/**
+ * Builds a JSON response body from `index`, the fields of `view`, and one extra field. `value` must already be JSON.
+ */
 export function answerText(index: number, view: string, field: string, value: string): string {
-  // Streams buffer many of these texts. In V8, `join` makes one flat string, while `+` makes a tree that takes more
-  // memory.
+  // Use `join` to save memory, since streams buffer many of these strings. In V8, `join` returns a flat string, whereas
+  // `+` builds a larger rope.
   return ['{"index":', index, ',', view.slice(1, -1), ',"', field, '":', value, '}'].join('');
 }
 
-/** The view with the status `error`, and the reason as its output. */
+/** Returns a copy of `view` with its status set to `error` and its output set to `reason`. */
 export function failedView(view: string, reason: string): string {
   return withStatus(view, 'error', reason);
 }
@@ -154,14 +166,15 @@ function withStatus(view: string, status: string, output: string | null): string
   return withTypes(viewText(value, status, JSON.stringify(context), JSON.stringify(output)), types);
 }
 
-/** The row with the status `paused`. */
+/** Returns a copy of the row with its status set to `paused`. */
 export function pausedRow(row: ActorRow): ActorRow {
   return buildRow(withStatus(row.view, 'paused', null), { ...parseDetails(row), isPaused: true });
 }
 
 /**
- * What an operator needs to see why an actor is in its state, as JSON fields: see docs/http.md.
- * @param sinceMs when the actor entered its state value; 0 if that is not known
+ * Returns diagnostic information about an actor (timers, invocations, children and error) as JSON fields without the
+ * enclosing braces. See docs/http.md.
+ * @param sinceMs the time at which the actor entered its current state, or 0 if unknown
  */
 export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): string {
   const {
@@ -172,7 +185,7 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): str
     stack = null,
     data = '',
   } = parseDetails(row);
-  // Read the timers' events only from plain JSON, because decoding other data can run the user's code.
+  // Read the timer events only if the data is plain JSON. Decoding any other format could run user code.
   const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
   const contexts = children.some(({ value }) => value !== undefined) ? decodeChildContexts(data) : [];
   const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
@@ -201,16 +214,19 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): str
   }).slice(1, -1);
 }
 
-/** A read shows the contexts of an actor's children up to this total of values and characters. */
+/**
+ * The maximum combined size of the child contexts in a read response, counted as values plus string characters.
+ * Contexts beyond this limit are omitted.
+ */
 const MAX_SHOWN = 100_000;
 
-/** The contexts of the children as plain JSON, as many as fit into `MAX_SHOWN`. */
+/** Decodes the children's contexts as plain JSON, stopping once their total size exceeds `MAX_SHOWN`. */
 function decodeChildContexts(data: string): readonly Json[] {
   const contexts: Json[] = [];
   let size = 0;
   for (const { context = null } of (decodePlain(data) as Data | undefined)?.children ?? []) {
-    // Measure the context before converting it. JSON repeats a shared object wherever it occurs, so it can be far
-    // longer than the stored text.
+    // Measure the context before converting it. JSON duplicates shared objects, so the result can be far larger than
+    // the stored text.
     const values: unknown[] = [context];
     for (const value of values) {
       const isList = value instanceof Map || value instanceof Set;
@@ -236,7 +252,7 @@ export function restingStateOf(row: ActorRow | null): Resting {
   return row === null ? 'absent' : RESTING[headOf(row.view).status];
 }
 
-/** The children whose work should run. A suspended or paused actor has none. */
+/** Returns the actor's invocations that should be running. A suspended or paused actor has none. */
 export function listInvocations(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
   if (row === null || !row.needsRecovery) return [];
   const { children = [], suspended } = parseDetails(row);
@@ -245,7 +261,7 @@ export function listInvocations(row: ActorRow | null): readonly (ChildRecord & {
     : [];
 }
 
-/** The name of an actor: `order/o-17`. A slash in the type is escaped; the id may have slashes. */
+/** Builds an actor's full name, such as `order/o-17`. Slashes are escaped in `type`, but left as they are in `id`. */
 export function nameOf(type: string, id: string): string {
   return `${type.includes('/') || type.includes('%') ? type.replace(/[%/]/g, encodeURIComponent) : type}/${id}`;
 }

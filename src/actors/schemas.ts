@@ -3,8 +3,8 @@ import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { UsageError } from '../util/usage.ts';
 
 /**
- * The `schemas` of a machine's `setup`: any Standard Schema, such as those of zod and valibot. Nodes check what clients send
- * with them. XState 5 ignores the field, and XState 6 has it in this form. See docs/access.md.
+ * The `schemas` field of a machine's `setup`, used to validate client input. It accepts any Standard Schema, such as a
+ * zod or valibot schema. XState 5 ignores this field; XState 6 uses the same format. See docs/access.md.
  *
  * @example
  * setup({ schemas: { events: { PAY: z.object({ amount: z.number().positive() }), SHIP: z.object({}) } } satisfies Schemas })
@@ -12,15 +12,15 @@ import { UsageError } from '../util/usage.ts';
 export type Schemas = {
   readonly input?: StandardSchemaV1;
   /**
-   * One schema for all events, or one for each type that clients may send. A schema for one type need not mention the
-   * field `type`.
+   * Either a single schema for all events, or one schema per event type that clients may send. A per-type schema does
+   * not need to declare the `type` field.
    */
   readonly events?: StandardSchemaV1 | { readonly [type: string]: StandardSchemaV1 };
 };
 
 export type Issue = { readonly path: readonly (string | number)[]; readonly message: string };
 
-/** The value that the machine gets, or what is wrong with the given one. */
+/** The result of validation: either the parsed value to pass to the machine, or a list of issues. */
 export type Validated =
   | { readonly value: unknown; readonly issues?: undefined }
   | { readonly issues: readonly Issue[] };
@@ -30,9 +30,9 @@ export function isSchema(value: unknown): value is StandardSchemaV1 {
 }
 
 /**
- * Reads the schemas of a machine; null if it has no Standard Schema. That includes machines from Stately's editor,
- * which writes JSON Schemas into the same field.
- * @throws UsageError when only some are Standard Schemas, so that a part would go unchecked
+ * Returns a machine's schemas, or null if none of them is a Standard Schema. For example, Stately's editor writes JSON
+ * Schemas to the same field, and these are ignored.
+ * @throws UsageError if only some are Standard Schemas, since the others would silently go unchecked
  */
 export function readSchemas(name: string, machine: AnyStateMachine): Schemas | null {
   const { input, events } = (machine.schemas ?? {}) as Schemas;
@@ -54,7 +54,7 @@ export async function validate(schema: StandardSchemaV1, value: unknown): Promis
   try {
     result = await schema['~standard'].validate(value);
   } catch (error) {
-    // Show only the error's name. Its message may contain secrets, and the client is not authorized yet.
+    // Report only the error's name. The message may contain secrets, and the client has not been authorized yet.
     const name = error instanceof Error ? error.name : 'an error';
     return { issues: [{ path: [], message: `its schema throws ${name} for this value` }] };
   }
@@ -67,8 +67,8 @@ export async function validate(schema: StandardSchemaV1, value: unknown): Promis
 }
 
 /**
- * The input of an actor that an event creates: `{ id }`, as its schema returns it. An async schema is skipped, because
- * a step cannot wait.
+ * Returns the input for an actor that is created implicitly by its first event. The input is `{ id }`, parsed by the
+ * input schema if that succeeds. Async schemas are skipped, because steps are synchronous.
  */
 export function implicitInput(schemas: Schemas | null | undefined, id: string): unknown {
   const result = schemas?.input?.['~standard'].validate({ id });
@@ -88,7 +88,7 @@ export async function validateEvent(
     const message = `it is ${JSON.stringify(type.slice(0, 100))}; clients may send ${Object.keys(events).join(', ')}`;
     return { issues: [{ path: ['type'], message }] };
   }
-  // Try without the field `type` first, because a strict schema would refuse it. Try again if the schema requires it.
+  // Validate without `type` first, because a strict schema would reject that field. Retry with it if it is required.
   let result = await validate(schema, fields);
   if (result.issues?.some(({ path }) => path[0] === 'type')) result = await validate(schema, event);
   if (result.issues !== undefined) return result;

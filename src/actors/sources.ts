@@ -5,38 +5,53 @@ import { inWords, UsageError } from '../util/usage.ts';
 import { detectInvocationKind } from './xstate-internals.ts';
 
 /**
- * An entry of `meta.sources`: how a cluster runs the promises of one logic. Stock XState ignores it.
+ * An entry of `meta.sources`: the concurrency, timeout and retry options for one promise actor (a "source"). Plain
+ * XState ignores these options.
  *
  * @example
  * meta: { sources: { charge: { concurrency: 20, timeoutMs: 10_000, retries: 5 } } } satisfies DurableMeta
  */
 export type SourceOptions = {
-  /** The most promises of this source that run at once. Default: half of the slots that other sources leave. */
+  /**
+   * The maximum number of concurrent calls to this promise actor; further calls wait. Default: half of the capacity
+   * that other promise actors are not using.
+   */
   readonly concurrency?: number;
-  /** An attempt that takes longer has its `signal` aborted, and fails with a `TimeoutError`. Default: no limit. */
+  /**
+   * The time limit per attempt. On timeout, the attempt's `signal` is aborted and it fails with a `TimeoutError`.
+   * Default: no limit.
+   */
   readonly timeoutMs?: number;
-  /** How often a failed attempt is repeated before the machine gets the error. `Infinity` is allowed. Default: 0. */
+  /** The maximum number of retries before the error is passed to the machine. `Infinity` is allowed. Default: 0. */
   readonly retries?: number;
-  /** Whether an error is worth another attempt. Default: every error. */
+  /** Decides whether an error should be retried. Default: all errors are retried. */
   retryIf?(error: unknown): boolean;
-  /** The longest delay before the first retry. It doubles with each failure. Default: 1000. */
+  /**
+   * The delay before the first retry. It doubles after each failure, and jitter shortens it by up to half. Default:
+   * 1000.
+   */
   readonly backoffMs?: number;
-  /** The longest delay before any retry. Default: 60,000, or `backoffMs` if that is longer. */
+  /** The upper limit on the delay between retries. Default: 60,000, or `backoffMs` if that is larger. */
   readonly maxBackoffMs?: number;
 };
 
-/** A logic that a machine invokes or spawns. One object stands for all its invocations, in all actors. */
+/**
+ * An actor logic that a machine invokes or spawns, with its options. All invocations of that logic share one `Source`.
+ */
 export type Source = SourceOptions & {
-  /** `machine/logic`, such as `order/charge`. */
+  /** The source's name in the form `machine/logic`, such as `order/charge`. */
   readonly name: string;
-  /** Only promises take slots. Callbacks and observables may last as long as their state. */
+  /**
+   * Whether the logic is a promise. Concurrency limits apply only to promises, since callbacks and observables can run
+   * indefinitely.
+   */
   readonly isPromise: boolean;
 };
 
-/** The most promises that an owner runs at once, unless its node has another limit. */
+/** The default limit on the number of invoked promises that a node runs concurrently. Further promises wait. */
 export const MAX_PROMISES = 1024;
 
-/** The longest delay of a timer. Node would fire a longer one at once. */
+/** The maximum delay that `setTimeout` supports. Node.js fires a timer with a longer delay immediately. */
 const LONGEST_MS = 2 ** 31 - 1;
 const isWhole = (value: unknown, min: number) => Number.isInteger(value) && (value as number) >= min;
 const DURATION = [
@@ -54,8 +69,9 @@ const OPTIONS: { readonly [Name in keyof SourceOptions]-?: readonly [(value: unk
   };
 
 /**
- * @param logics what the machine can invoke, by the names that `meta.sources` may use
- * @throws UsageError when `meta.sources` names no promise, or has an unknown option or a wrong value
+ * Validates a machine's `meta.sources`.
+ * @param logics the actor logics that the machine can invoke, each with the name used for it in `meta.sources`
+ * @throws UsageError if an entry does not refer to a promise actor, or has an unknown option or an invalid value
  */
 export function checkSources(
   { id, config }: AnyStateMachine,
@@ -92,7 +108,7 @@ export function checkSources(
   }
 }
 
-/** The longest delay before the next retry, given the number of failed attempts: exponential back-off. */
+/** Returns the exponential back-off delay, before jitter, after the given number of failed attempts. */
 export function computeBackoffMs(
   { backoffMs = 1000, maxBackoffMs }: SourceOptions,
   failures: number,
@@ -100,23 +116,24 @@ export function computeBackoffMs(
   return Math.min(maxBackoffMs ?? Math.max(60_000, backoffMs), backoffMs * 2 ** (failures - 1));
 }
 
-/** The invocations of one source that run, and those that wait. */
+/** The running count and the wait queue for the invocations of one actor logic. */
 type Lane<T> = {
   readonly source: Source;
   running: number;
   readonly waiting: Set<T>;
-  /** The waiting items, oldest first. Items that were removed from `waiting` stay here until they are skipped. */
+  /** The waiting items, oldest first. Deletion is lazy: an item that is no longer in `waiting` is skipped later. */
   readonly order: DueQueue<T>;
 };
 
 /**
- * Shares the slots of an owner between sources (the bulkhead pattern). A source without its own `concurrency` gets a slot
- * only while it holds fewer than are free. So it takes at most half of what the others leave, however slow its service
- * is (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998, with α = 1).
+ * Divides a fixed number of concurrency slots among sources, i.e. invoked actor logics (the bulkhead pattern). A source
+ * with no explicit `concurrency` gets a slot only while it holds fewer slots than remain free. However slow it is, it
+ * can therefore use at most half of the slots that other sources leave. See Choudhury and Hahne, "Dynamic queue length
+ * thresholds for shared-memory packet switches", 1998 (with α = 1).
  */
 export class Slots<T extends { readonly source: Source }> {
   readonly #lanes = new Map<Source, Lane<T>>();
-  /** The lanes with waiting items. The one that was served last comes last. */
+  /** The lanes that have waiting items, in round-robin order: the most recently served lane is last. */
   readonly #turns = new Set<Lane<T>>();
   #free: number;
 
@@ -124,12 +141,14 @@ export class Slots<T extends { readonly source: Source }> {
     this.#free = total;
   }
 
-  /** All sources that have asked for a slot. */
+  /** Every source that has ever requested a slot. */
   get sources(): readonly Source[] {
     return [...this.#lanes.keys()];
   }
 
-  /** Takes a slot, if the source has room and none of its promises waits. */
+  /**
+   * Tries to acquire a slot immediately. Returns false if the source is at its limit or already has promises waiting.
+   */
   take(source: Source): boolean {
     const lane = this.#getLane(source);
     if (source.isPromise && (lane.waiting.size > 0 || !this.#hasRoom(lane))) return false;
@@ -141,7 +160,10 @@ export class Slots<T extends { readonly source: Source }> {
     this.#count(this.#getLane(source), -1);
   }
 
-  /** Adds an item that waits for a slot. @param sinceMs the item of a source with the earliest time gets the next slot */
+  /**
+   * Adds an item to its source's wait queue.
+   * @param sinceMs the time at which the item started waiting. Each queue is served oldest first
+   */
   enqueue(item: T, sinceMs: number): void {
     const lane = this.#getLane(item.source);
     lane.waiting.add(item);
@@ -149,7 +171,7 @@ export class Slots<T extends { readonly source: Source }> {
     this.#turns.add(lane);
   }
 
-  /** Removes an item for good, if it waits. */
+  /** Removes an item from its wait queue, if present. The item must not be enqueued again. */
   remove(item: T): void {
     const lane = this.#getLane(item.source);
     if (!lane.waiting.delete(item)) return;
@@ -158,9 +180,9 @@ export class Slots<T extends { readonly source: Source }> {
   }
 
   /**
-   * Takes a slot for the next waiting item; undefined if none can start. Sources take turns. Among sources of promises,
-   * the one that holds the fewest slots goes first.
-   * @param isReady whether the first item of a source may start now
+   * Acquires a slot for the next waiting item and returns that item, or undefined if none can start. Sources are served
+   * round-robin, except that among promise sources, the one holding the fewest slots goes first.
+   * @param isReady reports whether the item at the head of a queue may start now
    */
   next(isReady: (item: T) => boolean): T | undefined {
     let best: Lane<T> | undefined;

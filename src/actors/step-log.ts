@@ -6,34 +6,35 @@ import type { Cause, Edit, StepResult } from './step.ts';
 import { plainText } from './values.ts';
 
 /**
- * In `actorum sim` and `actorum test`, the cluster keeps every change with its cause in a step log. Clients cannot see
- * when timers fire and invocations end. The step log gives the checker the order of all steps, so it need not search.
+ * In `actorum sim` and `actorum test`, the cluster records every actor write and its trigger in a step log. Clients
+ * cannot observe when timers fire or invocations finish, so without this log the checker would have to search for the
+ * order of the steps.
  */
 
-/** A committed change, with its `RecordedCause` as JSON. */
+/** One committed write in the step log. `change.cause` is a JSON-encoded `RecordedCause`. */
 export type StepLogEntry = {
   readonly index: number;
   readonly change: ActorChange & { readonly cause: string };
 };
 
-/** The answer to a `StepLogOperation`. */
+/** The response to a `StepLogOperation`: one page of the step log. */
 export type StepLogPage = {
-  /** The entries, for `decodeStepLogEntry`. */
+  /** The encoded entries. Decode them with `decodeStepLogEntry`. */
   readonly entries: readonly string[];
-  /** The page has all entries up to this index. */
+  /** The commit index up to which this page is complete. */
   readonly through: number;
-  /** The wall clock of the node that took the request. */
+  /** The wall-clock time on the node that served the request. */
   readonly nowMs: number;
 };
 
-/** The `cause` of a change, parsed. */
+/** Describes what triggered a step. This is the parsed form of `ActorChange.cause`. */
 export type RecordedCause = {
   readonly type: (Cause | Edit)['type'];
-  /** The key of the timer or the invocation, or the id of the message. */
+  /** Identifies the timer, invocation or message that triggered the step. */
   readonly key?: string | null;
-  /** The event that the machine got. */
+  /** The event that was delivered to the machine. */
   readonly event?: JsonEvent;
-  /** The hash of the row on which the step ran. */
+  /** The hash of the actor's row before the step. */
   readonly before: number;
   readonly failure?: string;
 };
@@ -43,7 +44,10 @@ export function decodeStepLogEntry(text: string): StepLogEntry {
   return { index, change: decodeChange(op) as StepLogEntry['change'] };
 }
 
-/** Encodes a `RecordedCause` as JSON. @param before the row on which the step ran */
+/**
+ * Encodes a step's trigger as a JSON `RecordedCause`.
+ * @param before the actor's row before the step
+ */
 export function encodeCause(
   cause: Cause | Edit,
   before: ActorRow | null,

@@ -32,22 +32,26 @@ import { describeError, Unstorable } from './values.ts';
 import { activeNodes, isRunning, REJECTED, RESOLVED, resolveNodes, snapshotOf } from './xstate-internals.ts';
 
 /**
- * One step of a durable actor: a stored row and a cause give a new row. The owner, `actorum check` and the checker of
- * histories share this function. It keeps nothing between calls, so no step can depend on an actor that stayed in memory.
+ * This file executes one step of a durable actor: given the stored row and a trigger, it computes the new row. It is
+ * shared by the runtime, `actorum check` and the history checker. It keeps no state between calls, so a step depends
+ * only on what is stored.
  */
 
-/** Why an actor takes a step. Each event or input that is a string here was encoded by `values.ts`. */
+/**
+ * The trigger of a step, such as a client request, a timer or a message. String events and inputs are encoded by
+ * `values.ts`.
+ */
 export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'create'; readonly input?: string | undefined }
   | { readonly type: 'send'; readonly event: string }
   | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' | 'recover' }
-  /** `state` is an encoded `Replacement`. */
+  /** Overwrites the actor's state at an operator's request. `state` is an encoded `Replacement`. */
   | { readonly type: 'replace'; readonly state: string }
-  /** Fires the timer with this key, or else the next one, although it is not due. */
+  /** Fires a timer early. `timer` is its key, and defaults to the timer that is due next. */
   | { readonly type: 'fire'; readonly timer?: string | undefined }
   | { readonly type: 'message'; readonly message: OutboxMessage }
   | { readonly type: 'timer'; readonly key: string }
-  /** @see StepContext.sendLater */
+  /** An event sent asynchronously by an invocation or an action. See `StepContext.sendLater`. */
   | {
       readonly type: 'invocation';
       readonly from: string | null;
@@ -56,45 +60,50 @@ export type Cause = { readonly traceparent?: string | undefined } & (
     }
 );
 
-/** Jobs that the owner handles itself, without running the user's code. */
+/** Internal jobs that the runtime handles itself, without running user code. */
 export type Edit =
-  /** If the actor's first timer is due at `untilMs`, the owner turns this into the cause `timer`. */
+  /** Checks for a due timer. If the actor's earliest timer is due by `untilMs`, this job becomes a `timer` step. */
   | { readonly type: 'due'; readonly untilMs: number }
-  /** If the actor has had no step after `index`, the owner turns this into the cause `remove`. */
+  /** Deletes an expired actor. If the actor has had no step since `index`, this job becomes a `remove` step. */
   | { readonly type: 'expire'; readonly index: number }
-  /** Records the attempts of invocations, by their keys. */
+  /** Saves the updated attempt counters of invocations. The map is keyed by invocation key. */
   | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
   | { readonly type: 'suspend'; readonly reason: string };
 
-/** The result of a step. It is empty if the cause is out of date, such as the result of an invocation that was stopped. */
+/**
+ * The result of a step. It is empty if the trigger was stale, such as the result of an already cancelled invocation.
+ */
 export type StepResult = {
-  /** Null deletes the actor. Left out if it stays as it is. */
+  /** The actor's new row. Null means that the actor is deleted; omitted means that it is unchanged. */
   row?: ActorRow | null;
-  /** The emitted events as a JSON list; present with each row. */
+  /** The events emitted by the step, as a JSON array. Present whenever a step produces a new row. */
   emitted?: string;
   sent?: readonly OutboxMessage[];
-  /** The error for the client. */
+  /** The error to return to the client, if the request was rejected. */
   refusal?: Extract<Outcome, { type: 'error' }>;
-  /** The actor cannot take the message now, so the message stays in the outbox. */
+  /** Set if the actor cannot process the incoming message yet. The message stays in the outbox for a later retry. */
   isHeld?: true;
-  /** What has gone wrong, for the log. */
+  /** Details of the error, for logging, if the step failed. */
   failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
-  /** Events for running callbacks, by their keys. */
+  /** Events to forward to running callback actors, each paired with the callback's key. */
   forCallbacks?: LiveActor['forCallbacks'];
   /**
-   * The copy of the actor in which the step ran. It is kept only if the actor had open invocations, which may observe
-   * it.
+   * The in-memory XState actor that ran the step. It is kept only if there are running invocations, which may subscribe
+   * to it.
    */
   live?: LiveActor | undefined;
-  /** The event that the machine got. */
+  /** The event that was delivered to the machine. */
   event?: AnyEventObject | undefined;
-  /** The state value in which the actor has ignored `event`. */
+  /** The actor's state value, set only if the actor ignored `event`. */
   ignoredIn?: Json;
   /** The active states of the child that received `event`, if the event was for a child. */
   childStates?: readonly AnyStateNode[] | undefined;
 };
 
-/** The result of running the user's machine. `ended` is the event that reports it to the chart `durable-actor`. */
+/**
+ * The result of running the user's machine. `ended` is the event that reports the outcome to the `durable-actor`
+ * lifecycle statechart.
+ */
 type MachineRun = Pick<
   StepResult,
   'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'ignoredIn' | 'childStates'
@@ -111,9 +120,10 @@ const RESTING = new Map(
 );
 
 /**
- * @param name the actor, as `type/id`
- * @param row null for an actor that does not exist
- * @param fault fails the step with this reason, without running the user's code
+ * Executes one step of an actor, and returns the result without storing it.
+ * @param name the actor's name, as `type/id`
+ * @param row the actor's stored row, or null if it does not exist
+ * @param fault if set, the step fails with this message without running user code
  */
 export function step(
   types: ActorTypes,
@@ -125,7 +135,7 @@ export function step(
 ): StepResult {
   const type = types.get(splitName(name)[0]);
   if (type === undefined) return refuseUnknownType(name, cause);
-  // The message is for a child of a deleted actor. Drop it, or it would create the actor again.
+  // Drop a message addressed to a child of a deleted actor. Delivering it would recreate the actor.
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
   const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
@@ -170,7 +180,7 @@ function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: M
   result.live = live;
 }
 
-/** Keeps the state of the actor, and sets its status to `error`. */
+/** Suspends an actor: sets its status to `error` and records the reason, but keeps its state. */
 function suspend(row: ActorRow, reason: string, stack?: string): Pick<StepResult, 'row' | 'emitted'> {
   const details = {
     ...parseDetails(row),
@@ -180,7 +190,7 @@ function suspend(row: ActorRow, reason: string, stack?: string): Pick<StepResult
   return { row: buildRow(failedView(row.view, reason), details), emitted: '[]' };
 }
 
-/** The name of an actor as errors and logs show it: `order o-17`. */
+/** Formats an actor's name for errors and logs. For example, `order/o-17` becomes `order o-17`. */
 export function formatName(name: string): string {
   return splitName(name).join(' ');
 }
@@ -196,11 +206,14 @@ const IGNORED = { type: 'step.ignored' } as const;
 const MAX_REASON_LENGTH = 2000;
 const MAX_STACK_LENGTH = 8000;
 /**
- * The longest id to which an actor can send. The HTTP interface could neither read nor delete an actor with a longer
- * one.
+ * The maximum length of a recipient's actor id, in bytes. Sending to a longer id fails the step, because the HTTP API
+ * could neither read nor delete such an actor.
  */
 const MAX_ID_BYTES = 1024;
-/** A step must fit into one message between nodes, together with the event in its history. */
+/**
+ * The maximum encoded size of a step's result; a larger step fails. The result and its history entry must fit in one
+ * message between nodes.
+ */
 const MAX_STEP_BYTES = 12_100_000;
 
 function runMachine(
@@ -223,8 +236,8 @@ function runMachine(
     if (fault !== null) throw new Error(fault);
     let row = stored;
     if (row === null) {
-      // Save the new actor, and load it again for its first event. Otherwise that event could mutate the initial
-      // context object, which all actors of the machine share.
+      // Save the new actor and reload it before delivering its first event. Otherwise the event could mutate the
+      // initial context object, which is shared by all actors of this machine.
       const first = begin({ ...context, token: context.token && `${context.token}c` });
       first.create(resolveInput(first, cause));
       row = save(first);
@@ -235,8 +248,8 @@ function runMachine(
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
       isReading = replacement === undefined;
       const hasMigrated = load(live, row, replacement);
-      // A message that cannot be decoded is held, and does not fail the actor: its sender may run code that has a new
-      // class.
+      // If a message cannot be decoded, defer it instead of failing the actor. The sender may be running newer code
+      // with a class that we do not know yet.
       isReading = cause.type === 'message';
       const delivery = prepareDelivery(live, cause);
       isReading = false;
@@ -292,7 +305,10 @@ function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
   return types.environment.defaultInput(name, type.schemas);
 }
 
-/** Finds the event for a cause; null if there is none. `run` delivers it, and returns whether the step must be saved. */
+/**
+ * Returns the event that `cause` should deliver, or null if there is none. The returned `run` function delivers the
+ * event and reports whether the actor needs to be saved.
+ */
 function prepareDelivery(
   live: LiveActor,
   cause: Cause,
@@ -300,7 +316,7 @@ function prepareDelivery(
   const { codec, environment } = live.types;
   if (cause.type === 'timer') {
     const timer = live.timers.find(({ key }) => key === cause.key);
-    // A deploy may have removed the `after` of the timer. The actor is then saved without it.
+    // The timer is missing if a deploy removed its `after` transition. In that case, just save the actor without it.
     if (timer === undefined) return { event: { type: 'xstate.after' }, run: () => true };
     return { event: timer.event, run: () => live.fire(timer) };
   }
@@ -326,8 +342,8 @@ function prepareDelivery(
 }
 
 /**
- * Restarts the invocations of a suspended or paused actor, under their old keys.
- * @param starts how many attempts to add: 0 if the actor stays paused
+ * Restarts the invocations of a suspended or paused actor, keeping their idempotency keys.
+ * @param starts the amount to add to each attempt counter: 0 if the actor stays paused, otherwise 1
  */
 function restartInvocations(
   live: LiveActor,
@@ -359,7 +375,7 @@ function buildMessages(
   return instances
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
     .map(([live, [to, child], event], position) => {
-      // Fail the sender now. Otherwise the receiver would fail on this event at each retry.
+      // Reject an invalid event in the sender. Otherwise the receiver would fail on it at every retry.
       if (!hasType(event)) throw new Unstorable(`its event for ${to} has no type`);
       if (new TextEncoder().encode(splitName(to)[1]).length > MAX_ID_BYTES)
         throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
@@ -374,7 +390,7 @@ function buildMessages(
     });
 }
 
-/** Whether a value is an event. The user's code can send any value. */
+/** Reports whether a value is a valid event. The check is needed because user code can send anything. */
 function hasType(event: unknown): event is AnyEventObject {
   return typeof (event as Partial<AnyEventObject> | null | undefined)?.type === 'string';
 }
@@ -385,7 +401,7 @@ function describeCause(row: ActorRow | null, cause: Cause): string {
     const { type } = cause.event;
     const promise = listInvocations(row).find(({ key }) => key === cause.from);
     if (promise === undefined || (type !== RESOLVED && type !== REJECTED)) return type;
-    // XState numbers an `invoke` without an id, as in `0.order.charging`.
+    // Prefer the logic's name to an id that XState generated, such as `0.order.charging`.
     const name = /^\d+\./.test(promise.id) && !promise.src.startsWith('xstate.') ? promise.src : promise.id;
     return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${name}`;
   }
@@ -434,15 +450,18 @@ function buildRefusal(
   return refused(`${title} ${row === null ? 'does not exist, and would start as' : 'is'} ${where}: ${why}`);
 }
 
-/** An actor as a read shows it, and the types of events that it takes. */
+/** The result of reading an actor: its row, and the event types that it can currently handle (`takes`). */
 export type Shown = {
   readonly row: ActorRow;
   readonly takes: readonly string[];
-  /** Why this code cannot read the actor; left out if it can. */
+  /** The reason why this process cannot load the actor. Omitted if it loaded successfully. */
   readonly fault?: string;
 };
 
-/** Shows an actor without running the user's code; null if the row has another version, or an unknown state. */
+/**
+ * Reads an actor without running user code. Returns null if its type or state is unknown, or if it was stored by a
+ * different machine version.
+ */
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
   const type = types.get(splitName(name)[0]);
   const { value, status } = headOf(row.view);
@@ -451,7 +470,10 @@ export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Sh
   return { row, takes: status === 'active' ? listEventTypes(type.machine, value) : [] };
 }
 
-/** Shows an actor after its migrations. If the code cannot read it, it has the status `error` and the reason. Nothing is stored. */
+/**
+ * Reads an actor, applying migrations in memory only. If the actor cannot be loaded, the result has the status `error`
+ * and includes the reason.
+ */
 export function show(types: ActorTypes, name: string, row: ActorRow, context: StepContext): Shown {
   const type = types.get(splitName(name)[0]);
   if (type === undefined) return { row, takes: [] };
@@ -469,12 +491,12 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   }
 }
 
-/** Shows an actor that the code cannot read. */
+/** Builds the read result for an actor that cannot be loaded: the status is `error`, and the output is `reason`. */
 export function showUnreadable(row: ActorRow, reason: string): Shown {
   return { row: { ...row, view: failedView(row.view, reason) }, takes: [], fault: reason };
 }
 
-/** Applies an `Edit` to a row. A suspended or paused actor stays as it is. */
+/** Applies an internal update to an actor's row. Does nothing if the actor is suspended or paused. */
 export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
   const details = parseDetails(row);
   if (details.suspended !== undefined || details.isPaused) return {};
@@ -491,14 +513,16 @@ export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'ex
   return { row: buildRow(row.view, { ...details, children: counted }) };
 }
 
-/** @throws Unstorable if the step is too large for a message between nodes */
+/**
+ * Checks that a step's result fits in one message between nodes.
+ * @throws Unstorable if it is too large
+ */
 function checkSize(row: ActorRow, { emitted = '', sent = [] }: MachineRun): void {
   let length = emitted.length;
   for (const { from, to, event } of sent) length += 200 + from.length + to.length + event.length;
   if (length > MAX_ROW_LENGTH)
     throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
-  // Skip the exact count for small steps. A character of these texts takes at most three bytes, even when it is
-  // escaped.
+  // Skip the exact byte count for small steps. Each character takes at most three bytes, even after escaping.
   if (3 * (length + row.view.length + row.details.length) <= MAX_STEP_BYTES) return;
   if (bytesOfJson([encodeRow(row), emitted, sent]) > MAX_STEP_BYTES)
     throw new Unstorable('its state and the events that it sends and emits have more than 12 MB together');

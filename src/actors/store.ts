@@ -3,51 +3,60 @@ import type { IdempotencyKey } from '../../machines/operations.ts';
 import type { StoredResult } from '../protocol/idempotency.ts';
 
 /**
- * Where an owner keeps its actors. One object serves one ownership: a term of a Raft leader, or a session of a worker
- * on PostgreSQL. Its reads include everything that earlier owners have committed. It stops calling back when the
- * ownership ends.
+ * The storage backend for durable actors. An instance is valid for one epoch: a Raft leader's term, or a worker's
+ * session on PostgreSQL. Reads see everything committed in earlier epochs. No callbacks fire after the epoch ends.
  *
- * Each method calls back in the order in which it was called. A read may call back before the method returns.
+ * Each method invokes its callbacks in call order. A read may invoke its callback synchronously.
  */
 export type ActorStore = {
-  /** The epoch under which this actor is owned. No other ownership of the actor has the same, even in another cluster. */
+  /**
+   * Returns the id of the epoch (leader term or lease) in which this process owns the actor. Epoch ids are never reused
+   * for an actor, even across clusters.
+   */
   epochOf(name: string): string;
-  /** Present if this owner has only a share of the actors. It then receives all messages through `scan`, even its own. */
+  /**
+   * Present if actors are partitioned across several processes. In that case all actor-to-actor messages arrive through
+   * `scan`, including those sent by this process.
+   */
   readonly share?: {
-    /** Whether the owner may begin work for this actor. */
+    /** Reports whether this process owns the actor and may start new work for it. */
     holds(name: string): boolean;
-    /** Tells the store that the owner has finished all jobs of this actor. */
+    /** Tells the store that this process has no more jobs in progress for the actor. */
     forget(name: string): void;
-    /** Whether too many messages wait for an actor of another owner. */
+    /** Reports whether the mailbox of an actor that belongs to another process is full. */
     isFull(name: string): boolean;
   };
   /**
-   * Reads an actor, and the idempotency record of a request for it. The owner ignores the row if it has a newer,
-   * uncommitted one.
+   * Reads an actor's row, along with the stored result for `idempotencyKey`, if any. The caller ignores the row if it
+   * already has a newer, uncommitted one in memory.
    */
   load(name: string, idempotencyKey: IdempotencyKey | null, done: (loaded: Loaded) => void): void;
   /**
-   * Commits changes in order. The commit is fenced: a change counts only if this ownership still holds, and only if all
-   * its earlier changes count.
-   * @param done called for each change when it is durable, with its index. Indexes grow with each change of an actor
+   * Commits the changes in order. Writes are fenced: a change takes effect only if this process still owns the actor
+   * and all of its earlier changes took effect.
+   * @param done called once per change when it is durable, with its commit index. An actor's indexes always increase
    */
   commit(changes: readonly ActorChange[], done: (index: number) => void): void;
   /**
-   * Finds the work that other owners have left: actors that need recovery, and the outbox in the order of its commits.
-   * With a `share`, it calls back again for each new partition, and for new messages.
+   * Finds work left behind by previous owners: the actors that need recovery, and the undelivered messages in commit
+   * order. If actors are partitioned (see `share`), `done` is called again for each newly acquired partition and for
+   * new messages.
    */
   scan(done: (names: readonly string[], outbox: readonly OutboxMessage[]) => void): void;
   /**
-   * Finds at most `limit` actors with a timer that is due at `nowMs`. It reports an actor only once, until that actor's
-   * row is written again.
-   * @param done also gets the time of the next timer; null without one
+   * Finds up to `limit` actors that have a timer due at or before `nowMs`. An actor is not reported again until its row
+   * is rewritten.
+   * @param done receives the actors' names and the due time of the next timer, or null if there is none
    */
   dueTimers(
     nowMs: number,
     limit: number,
     done: (names: readonly string[], nextMs: number | null) => void,
   ): void;
-  /** Finds at most `limit` actors of a type that have finished before `beforeMs`, each with the index of its latest step. */
+  /**
+   * Finds up to `limit` actors of the given type that finished before `beforeMs`. Each result includes the commit index
+   * of the actor's last step.
+   */
   finished(
     type: string,
     beforeMs: number,
@@ -57,13 +66,13 @@ export type ActorStore = {
 };
 
 export type Loaded = {
-  /** Null if the actor does not exist. */
+  /** The actor's stored row, or null if the actor does not exist. */
   readonly row: ActorRow | null;
-  /** The index of the actor's latest step; 0 if it does not exist. */
+  /** The commit index of the actor's latest step, or 0 if the actor does not exist. */
   readonly index: number;
   /**
-   * The stored result, if the request is a retry; `expired` if its client has acknowledged the answer; null if it is
-   * new.
+   * The result of the original request, if this request is a retry. It is `expired` if the client has already
+   * acknowledged that result, and null if the request is new.
    */
   readonly storedResult: StoredResult | 'expired' | null;
 };

@@ -7,38 +7,49 @@ import { runInThisContext } from 'node:vm';
 import { monotonicMs } from '../host/clock.ts';
 import type { Sandbox } from './ports.ts';
 
-/** A batch starts no further step after this time, so that the node can send heartbeats and serve keys between batches. */
+/**
+ * The time budget for a batch of steps. Once it is used up, the batch yields so that the node can send heartbeats and
+ * serve key-value requests.
+ */
 const BATCH_MS = 10;
-/** The folder with the code of this package: `dist/` or `src/`. */
+/** The directory that contains this package's code: `dist/` or `src/`. */
 const OWN_CODE = dirname(fileURLToPath(import.meta.url)).replace(/(?<=[/\\]src)[/\\]actors$/, '');
 
-/** The actor whose code has started the present call or promise, and the function that logs its uncaught errors. */
+/**
+ * The async context used to attribute uncaught errors: the actor whose code is running, and the function to log them.
+ */
 type Blamed = { readonly actor: string; readonly warn: (actor: string | null, text: string) => void };
 
 const blame = new AsyncLocalStorage<Blamed | undefined>();
-/** The open sandboxes. One that owns the process has a function that logs uncaught errors of no known actor. */
+/**
+ * Maps each open sandbox to its logger for uncaught errors that cannot be attributed to an actor. The logger is null
+ * unless the sandbox was opened with `ownsProcess`.
+ */
 const open = new Map<object, Blamed['warn'] | null>();
 
 export type SandboxOptions = {
   readonly deadlineMs: number;
-  /** Takes an exception or a rejection that no code has handled. The actor is null if it is not known. */
+  /** Logs an uncaught exception or unhandled rejection. `actor` is null if the responsible actor is unknown. */
   readonly warn: Blamed['warn'];
   /**
-   * The process runs nothing but this node and the user's modules. If false, uncaught errors of no known actor are left
-   * to the application.
+   * Whether the process runs only this node and the user's modules. If false, the node is embedded, and uncaught errors
+   * that cannot be attributed to an actor are left to the host application.
    */
   readonly ownsProcess: boolean;
 };
 
-/** The global through which the inspector calls a batch. Test runners give modules another `globalThis`. */
+/**
+ * The name of the global variable that the V8 inspector uses to call a batch. It is defined on the main context's
+ * global object, because test runners give modules a different `globalThis`.
+ */
 const ENTRY = '__actorumBatch';
 const mainGlobal = runInThisContext('globalThis') as object;
 
 /**
- * Opens the sandbox of a real node. It protects against bugs, and not against hostile code.
+ * Creates the production sandbox for user code. It protects against bugs, not against malicious code.
  *
- * It interrupts a step with the timeout of `Runtime.evaluate`, in a session within this process that opens no port. The
- * timeout of `node:vm` starts a thread for each call, which took 250 µs against 65 µs on Node 24.
+ * Steps are interrupted using the timeout of `Runtime.evaluate`, through an in-process inspector session that opens no
+ * port. The `node:vm` timeout is slower because it starts a thread per call (250 µs versus 65 µs on Node 24).
  */
 export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): Sandbox & { close(): void } {
   const session = new Session();
@@ -63,19 +74,20 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
           ended = { errors: [error] };
         }
       };
-      // V8 allocates a function among the old objects if its literal is assigned to a property. The whole batch would then
-      // survive until the next major collection (findings/v8-pretenures-assigned-functions.sh).
+      // Do not inline `run` here. V8 allocates a function literal in the old generation if it is assigned directly to a
+      // property, which would keep the whole batch in memory until the next major GC. See
+      // findings/v8-pretenures-assigned-functions.sh.
       entry.run = run;
       const { exit } = process;
       if (!mayExit) process.exit = refuseExit;
-      // The call is synchronous.
+      // This runs the batch synchronously: `post` returns only after the batch has finished or been interrupted.
       session.post('Runtime.evaluate', call);
       process.exit = exit;
       entry.run = null;
       if (ended?.errors.length) throw ended.errors[0];
       if (ended !== null) return 'in time';
-      // The interruption has skipped the end of `blame.run`. Reset the context, or later errors would be logged for
-      // that actor.
+      // The interruption skipped the cleanup in `blame.run`. Reset the async context, or later errors would be
+      // attributed to the interrupted actor.
       blame.enterWith(undefined);
       const { user, system } = process.cpuUsage(cpu.usage);
       return (user + system) / 1000 < deadlineMs / 2 ? 'stalled' : 'overdue';
@@ -92,7 +104,7 @@ function refuseExit(): never {
   throw new Error('a step must not call process.exit, because it would end every node that runs it');
 }
 
-/** Node also calls this for unhandled rejections, unless the program listens for those itself. */
+/** Handles uncaught exceptions. Node.js also routes unhandled rejections here, unless they have their own listener. */
 function onUncaught(error: unknown, origin: string): void {
   const text = `${origin === 'uncaughtException' ? 'uncaught exception' : 'unhandled rejection'}: ${brief(error)}`;
   const { name, stack } = error instanceof Error ? error : { name: '', stack: '' };
@@ -103,14 +115,14 @@ function onUncaught(error: unknown, origin: string): void {
     if (warn && !isOwn(String(stack))) return warn(null, text);
     if (!warn && process.listenerCount('uncaughtException') > 1) return;
   }
-  // Print the error and exit, as Node does without a listener.
+  // Print the error and exit, as Node.js does by default.
   process.stderr.write(`${inspect(error)}\n`);
   process.exit(1);
 }
 
 /**
- * Whether this package has thrown an error, or has called the library that threw it. The topmost frame outside Node and
- * libraries decides.
+ * Reports whether an error originated in this package rather than in user code, based on the topmost stack frame
+ * outside Node.js and third-party libraries.
  */
 function isOwn(stack: string): boolean {
   const frames = stack.match(/^ +at .*[/\\].*/gm) ?? [];
@@ -118,7 +130,7 @@ function isOwn(stack: string): boolean {
   return first?.includes(OWN_CODE) === true;
 }
 
-/** An error with its first frame, on one line. */
+/** Formats an error and its top stack frame as a single line. */
 function brief(error: unknown): string {
   const lines = inspect(error, { depth: 1, breakLength: Number.POSITIVE_INFINITY }).split('\n');
   return lines

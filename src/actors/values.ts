@@ -3,7 +3,7 @@ import type { Json } from '../../machines/json.ts';
 import { plainText } from '../client/values.ts';
 import { UsageError } from '../util/usage.ts';
 
-/** How the values of users' machines are stored: as JSON if that keeps them exactly, and with devalue otherwise. */
+/** This file serializes application values. It uses JSON when that is lossless, and the devalue library otherwise. */
 
 export { plainText };
 
@@ -11,8 +11,8 @@ type Class = abstract new (...args: never[]) => object;
 type Fields = { [name: string]: unknown };
 
 /**
- * An entry of `meta.classes`. With only a class, an instance is stored as its own fields. A class with other state,
- * such as private fields, needs `encode` and `decode`.
+ * An entry of `meta.classes`, which registers a class for serialization. Given just a class, instances are stored as
+ * their own properties. A class with hidden state, such as private fields, needs `encode` and `decode`.
  *
  * @example
  * meta: { classes: { Point, Money: { class: Money, encode: (m) => m.cents, decode: (cents) => new Money(cents) } } }
@@ -21,19 +21,19 @@ export type StoredClass =
   | Class
   | { readonly class: Class; encode(value: never): unknown; decode(data: never): object };
 
-/** Translates between actor refs and data. */
+/** Converts between actor refs and their serializable addresses. */
 export type Refs = {
-  /** Undefined for a value that is no ref of a durable actor. */
+  /** Returns the address of a durable actor's ref, or undefined if `value` is not such a ref. */
   addressOf(value: object): readonly string[] | undefined;
   refOf(address: readonly string[]): unknown;
 };
 
-/** A value cannot be stored. The message names its path. */
+/** Thrown when a value cannot be stored. The message identifies the value and gives the reason. */
 export class Unstorable extends Error {}
 
 /**
- * Creates a function that always throws, for the user's code to call. The stack begins at the caller, so an uncaught
- * error is attributed to the user's code and does not end the node.
+ * Returns a stub that throws whenever user code calls it. The stack trace starts at the caller, so an uncaught error is
+ * attributed to user code and does not crash the node.
  */
 export function refusing(create: () => Error): () => never {
   return function refuse() {
@@ -43,7 +43,7 @@ export function refusing(create: () => Error): () => never {
   };
 }
 
-/** The prefix of a text that is encoded with devalue, and not as JSON. */
+/** The prefix that marks a string as encoded with devalue rather than JSON. */
 const RICH = '#';
 const ERRORS = {
   Error,
@@ -55,12 +55,14 @@ const ERRORS = {
   TypeError,
   URIError,
 };
-/** devalue stores only the content of these classes. It would silently drop a subclass, and any added field. */
+/**
+ * Built-in classes that need an extra check, because devalue silently drops their subclass and any added properties.
+ */
 const CONTAINERS: readonly Class[] = [Array, Map, Set, Date, RegExp, URL];
 
 /**
- * Replaces a value that devalue would not keep exactly. devalue cannot encode this class, so it throws with the value's
- * path.
+ * A marker that replaces a value that devalue would encode lossily. devalue cannot encode this class, so it throws an
+ * error that tells us the value's path.
  */
 class Refused {
   readonly what: string;
@@ -70,14 +72,18 @@ class Refused {
   }
 }
 
-/** Encodes and decodes values, with the classes that the machines of a node have registered. */
+/** Serializes and deserializes application values, including instances of the classes registered in `meta.classes`. */
 export class Codec {
   readonly #byName = new Map<string, StoredClass>(Object.entries(ERRORS));
   readonly #names = new Map<object, string>(
     Object.entries(ERRORS).map(([name, one]) => [one.prototype, name]),
   );
 
-  /** @throws UsageError when this is no class, the name is taken, or the class has private fields and no `encode` */
+  /**
+   * Registers a class so that its instances can be stored.
+   * @throws UsageError if `given` is not a class, the name is already in use, or the class has private fields but no
+   * `encode`
+   */
   register(name: string, given: StoredClass): void {
     const one = classOf(given);
     const where = `meta.classes.${name}`;
@@ -96,8 +102,9 @@ export class Codec {
   }
 
   /**
-   * @param pathOf turns a path such as `.items[2]` into the words for an error message
-   * @throws Unstorable for a function, a symbol, a promise, or an instance of a class that is not registered
+   * Serializes a value to a string.
+   * @param pathOf formats a property path, such as `.items[2]`, for use in an error message
+   * @throws Unstorable if the value contains a function, a symbol, a promise, or an instance of an unregistered class
    */
   encode(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
     if (isJson(value)) return JSON.stringify(value);
@@ -118,17 +125,20 @@ export class Codec {
     }
   }
 
-  /** @throws Error when the text has an instance of a class that is not registered */
+  /**
+   * Deserializes a string produced by `encode`.
+   * @throws Error if it contains an instance of an unregistered class
+   */
   decode(text: string, refs?: Refs): unknown {
     if (!text.startsWith(RICH)) return JSON.parse(text);
-    // In a cycle, an object is revived before its fields are complete. So each object is filled again at the end.
+    // With circular references, an object is revived before all its fields exist. So fill each object again at the end.
     const revived = new Map<object, { readonly object: object; fill(): void }>();
     const reviving =
       <Data extends object>(create: (data: Data) => object, fill: (object: object, data: Data) => void) =>
       (data: Data) => {
         const object = revived.get(data)?.object ?? create(data);
         revived.set(data, { object, fill: () => fill(object, data) });
-        // Fill it now, too, because the `decode` of an enclosing class reads the fields at once.
+        // Also fill the object now, because an enclosing class's `decode` may read its fields immediately.
         fill(object, data);
         return object;
       };
@@ -147,11 +157,11 @@ export class Codec {
     return value;
   }
 
-  /** The data of an error, or of an instance of a registered class; null for other objects. */
+  /** Returns the serializable fields of an error or an instance of a registered class, or null for any other object. */
   #reduce(value: object): Fields | null {
     let prototype = Object.getPrototypeOf(value);
     const isError = value instanceof Error;
-    // Libraries throw errors of their own classes. These keep name and fields, and become the nearest known class.
+    // Store an unregistered error class as its nearest registered base class. The error keeps its name and fields.
     while (isError && !this.#names.has(prototype)) prototype = Object.getPrototypeOf(prototype);
     const $class = this.#names.get(prototype);
     if ($class === undefined) return null;
@@ -160,7 +170,7 @@ export class Codec {
     const inherited = isError ? ['name', 'message', 'code'].filter((name) => name in value) : [];
     const names = [...new Set([...Object.getOwnPropertyNames(value), ...inherited])];
     const $hidden = names.filter((name) => !Object.prototype.propertyIsEnumerable.call(value, name));
-    // Escape the user's fields that begin with `$`, so that they cannot collide with `$class` and `$hidden`.
+    // Escape field names that start with `$`, so that they cannot collide with `$class` and `$hidden`.
     const fields = names.map((name) => [name.startsWith('$') ? `$${name}` : name, (value as Fields)[name]]);
     return { $class, $hidden, ...Object.fromEntries(fields) };
   }
@@ -175,8 +185,9 @@ export class Codec {
 }
 
 /**
- * Decodes a text for display, and runs no code of the user. An instance becomes its fields, and a ref its address.
- * @returns undefined if the text cannot be decoded that way
+ * Decodes a stored value for display, without running user code. Class instances become plain objects, and actor refs
+ * become addresses.
+ * @returns undefined if the text cannot be decoded this way
  */
 export function decodePlain(text: string): unknown {
   if (!text.startsWith(RICH)) return JSON.parse(text);
@@ -243,7 +254,10 @@ function isBuffer(value: object): value is Buffer {
   return typeof Buffer === 'function' && Buffer.isBuffer(value);
 }
 
-/** Whether JSON keeps a value exactly. It does not if an object occurs twice, because a change of one copy would not show in the other. */
+/**
+ * Reports whether a value survives a JSON round trip unchanged. A value that references the same object twice does not,
+ * because JSON would turn that object into two independent copies.
+ */
 export function isJson(value: unknown, seen: Set<object> = new Set()): value is Json {
   if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);
   if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean';
@@ -261,7 +275,7 @@ export function isJson(value: unknown, seen: Set<object> = new Set()): value is 
   return true;
 }
 
-/** The message of whatever was thrown. */
+/** Returns a message for any thrown value, even one that is not an `Error`. */
 export function describeError(error: unknown): string {
   try {
     const { message } = (error ?? {}) as { readonly message?: unknown };

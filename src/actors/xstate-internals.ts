@@ -11,12 +11,12 @@ import type { Json } from '../../machines/json.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';
 
 /**
- * Every use of XState's internals by durable actors. XState runs the machines; these functions replace its timers, the
- * start of its promises, and its persistence. `test/actors/` runs them with the oldest and the newest supported
- * version. Machines bring their own copy of XState, so nothing here uses `instanceof`.
+ * This file contains all access to XState internals by durable actors. XState runs the machines, while these functions
+ * take over its timers, promise startup and persistence. `test/actors/` tests them against the oldest and newest
+ * supported XState versions. User machines may load their own copy of XState, so do not use `instanceof` here.
  */
 
-/** The snapshot of any logic. */
+/** The snapshot of any kind of XState actor. */
 export type Snapshot = { readonly status: string; [field: string]: unknown };
 type Scope = {
   id: string;
@@ -24,7 +24,7 @@ type Scope = {
   actionExecutor(action: { readonly type: string }): void;
 };
 
-/** An XState actor, with the fields that this file sets. */
+/** An XState actor, including the private fields that this file accesses. */
 export type Actor = Pick<AnyActorRef, 'start' | 'subscribe' | 'on'> & {
   id: string;
   sessionId: string;
@@ -49,19 +49,22 @@ type Inspected = {
   readonly _transitions?: readonly { readonly target?: unknown; readonly actions: readonly unknown[] }[];
 };
 
-/** The hooks through which a step takes over the timers, messages and logs of an XState system. */
+/** Hooks that intercept the timers, messages and logging of an XState actor system. */
 export type SystemHost = {
-  /** An actor was created. It has not computed its first snapshot yet. */
+  /** Called when an actor is created, before it computes its initial snapshot. */
   onActor(actor: Actor): void;
-  /** @param isTaken a transition with a target or an action was enabled */
+  /**
+   * Called after each microstep.
+   * @param isTaken whether the microstep took a transition that has a target or an action
+   */
   onMicrostep(actor: Actor, isTaken: boolean): void;
-  /** An actor has resolved the target of a `sendTo`. */
+  /** Called when an actor has resolved the target of a `sendTo` action. */
   onSendTo(actor: Actor, to: unknown): void;
   relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void;
   schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void;
-  /** @param id undefined cancels all timers of the actor */
+  /** Cancels the actor's timer with the given id, or all of its timers if `id` is undefined. */
   cancel(source: Actor, id?: string): void;
-  /** The fallback of `system.get`, for an id that is not registered in this system. */
+  /** Called when `system.get` does not find the id in the local actor system. */
   find(systemId: string): unknown;
   log(...parts: unknown[]): void;
 };
@@ -82,14 +85,14 @@ const WAITING: Snapshot = { status: 'active' };
 /** A placeholder logic, for an actor whose real logic is set later. */
 const BLANK = { getInitialSnapshot: () => WAITING } as unknown as AnyActorLogic;
 
-/** Creates the root of a new system. It has no logic yet. */
+/** Creates a new XState actor system and returns its root actor. The root's logic must be set later. */
 export function createRoot(name: string, host: SystemHost): Actor {
   const root = createActor(BLANK, { logger: (...parts) => host.log(...parts) }) as unknown as Actor;
   identify(root, name, name);
   const { system } = root;
   const { get } = system;
-  // Assign all functions at once. V8 puts a function literal that is assigned to a property into the old generation,
-  // which would keep the whole step in memory until a major collection (see `openSandbox`).
+  // Install the functions with `Object.assign`. V8 allocates a function literal in the old generation if it is assigned
+  // directly to a property, which would keep the whole step in memory until the next major GC.
   const replaced: Partial<System> = {
     host,
     get: (systemId) => get(systemId) ?? host.find(systemId),
@@ -114,7 +117,7 @@ export function createRoot(name: string, host: SystemHost): Actor {
   return root;
 }
 
-/** Makes `system.get` of a root find the actors of another copy of that root. */
+/** Redirects an actor's `system.get` so that it looks up actors in the system of the actor returned by `other`. */
 export function redirectSystem({ system }: Actor, other: () => Actor): void {
   system.get = (systemId) => {
     const all = other().system.getAll();
@@ -122,12 +125,12 @@ export function redirectSystem({ system }: Actor, other: () => Actor): void {
   };
 }
 
-/** Creates a child, by default without logic. */
+/** Creates a child actor. If `logic` is omitted, the child gets a placeholder logic. */
 export function createChild(parent: Actor, logic = BLANK, options: object = {}): Actor {
   return createActor(logic, { ...options, parent: parent as unknown as AnyActorRef }) as unknown as Actor;
 }
 
-/** The host of the system to which a value belongs; undefined if it is no actor of a system of `createRoot`. */
+/** Returns the `SystemHost` of an actor's system, or undefined if `value` is not an actor in a `createRoot` system. */
 export function hostOf(value: object): SystemHost | undefined {
   return Object.hasOwn(value, '_actorScope') ? (value as Actor).system.host : undefined;
 }
@@ -141,7 +144,7 @@ export function parentOf(actor: Actor): Actor | undefined {
   return actor._parent;
 }
 
-/** Whether the actor was created without an id, so that XState would make one up. */
+/** Reports whether the actor was created without an explicit id. */
 export function lacksId(actor: Actor): boolean {
   return actor.options.id === undefined;
 }
@@ -150,7 +153,7 @@ export function isRunning(actor: Actor): boolean {
   return actor._processingStatus === RUNNING;
 }
 
-/** The fields that connect a child with its system and its parent. */
+/** Returns a child's registered `systemId`, and whether it reports its snapshots to its parent. */
 export function linksOf(actor: Actor): { readonly systemId: string | undefined; readonly isSynced: boolean } {
   const { systemId, system } = actor;
   const isRegistered = systemId !== undefined && system.getAll()[systemId] === actor;
@@ -162,48 +165,48 @@ export function link(actor: Actor, systemId: string | undefined, isSynced: boole
   actor._syncSnapshot = isSynced;
 }
 
-/** Marks an actor that was never started as ended. */
+/** Marks an actor as stopped. Only for actors that were never started. */
 export function markEnded(actor: Actor): void {
   actor._processingStatus = STOPPED;
 }
 
-/** Puts an event into the mailbox of an actor, which handles it at once unless it is busy. */
+/** Puts an event in an actor's mailbox. The actor processes it synchronously unless it is already processing one. */
 export function post(actor: Actor, event: AnyEventObject): void {
-  // Skip a stopped actor. XState's development build would log a warning, and some versions throw if the event is not
-  // JSON.
+  // Do not send to a stopped actor. XState's development build would log a warning, and some versions throw if the
+  // event cannot be serialized as JSON.
   if (actor._processingStatus !== STOPPED) actor._send(event);
 }
 
-/** The actor's own snapshot, even if `CommittedRefs` has replaced `getSnapshot`. */
+/** Returns the actor's internal snapshot, bypassing `getSnapshot`, which `CommittedRefs` may have patched. */
 export function snapshotOf(actor: Actor): Snapshot {
   return actor._snapshot;
 }
 
-/** Gives a blank actor its logic and its snapshot. */
+/** Sets the logic and snapshot of a placeholder actor. */
 export function setLogic(actor: Actor, logic: AnyActorLogic, snapshot: Snapshot): void {
   actor.logic = logic;
   actor._snapshot = snapshot;
 }
 
-/** Gives a blank actor its logic, and computes its initial snapshot. */
+/** Sets the logic of a placeholder actor, and computes its initial snapshot. */
 export function initialize(actor: Actor, logic: AnyActorLogic, input: unknown): void {
   actor.options.input = input;
   Object.assign(actor, { logic, _snapshot: undefined });
   actor._snapshot = logic.getInitialSnapshot(actor._actorScope as never, input);
 }
 
-/** The snapshot of a logic that is no machine, from its persisted form. */
+/** Restores the snapshot of a non-machine actor, such as a promise or reducer, from its persisted form. */
 export function restoreSnapshot(actor: Actor, logic: AnyActorLogic, persisted: Snapshot): Snapshot {
   return logic.restoreSnapshot?.(persisted as never, actor._actorScope as never) ?? persisted;
 }
 
-/** Makes the actor skip the user's action functions. XState's built-in actions still run. */
+/** Makes the actor skip user-defined actions. XState's built-in actions still run. */
 export function skipOwnActions({ _actorScope: scope }: Actor): void {
   const execute = scope.actionExecutor;
   scope.actionExecutor = (action) => (action.type.startsWith('xstate.') ? execute(action) : undefined);
 }
 
-/** The machine that a logic is or wraps; null for other logic. */
+/** Returns the state machine that `logic` is or wraps, or null for any other kind of logic. */
 export function machineOf(logic: unknown): AnyStateMachine | null {
   return (logic as Partial<AnyStateMachine> | undefined)?.root?.machine ?? null;
 }
@@ -211,7 +214,10 @@ export function machineOf(logic: unknown): AnyStateMachine | null {
 /** The prefix of the `src` that XState generates for an `invoke` with inline logic. */
 export const INLINE_INVOKE = 'xstate.invoke.';
 
-/** Finds a logic by its `src`: a name in `setup`, or the name that XState has generated for an inline `invoke`. */
+/**
+ * Looks up an actor logic by `src`, which is either a name from `setup` or XState's generated name for an inline
+ * `invoke`.
+ */
 export function findInvokedLogic(machine: AnyStateMachine, src: string): AnyActorLogic | undefined {
   const [, position, id] = /^xstate\.invoke\.(\d+)\.(.*)/s.exec(src) ?? [];
   const { actors } = machine.implementations;
@@ -220,7 +226,9 @@ export function findInvokedLogic(machine: AnyStateMachine, src: string): AnyActo
   return typeof logic === 'object' ? (logic as AnyActorLogic) : undefined;
 }
 
-/** The inline logics of a machine's `spawnChild` actions, each with a name for its location in the machine. */
+/**
+ * Lists the actor logics passed inline to a machine's `spawnChild` actions, each labeled with the action's location.
+ */
 export function listSpawnedLogics(
   machine: AnyStateMachine,
 ): readonly (readonly [location: string, AnyActorLogic])[] {
@@ -245,16 +253,22 @@ function idMapOf(machine: AnyStateMachine): ReadonlyMap<string, AnyStateNode> {
   return (machine as unknown as { readonly idMap: ReadonlyMap<string, AnyStateNode> }).idMap;
 }
 
-/** Unlike `getStateNodeById`, this also finds ids with dots. */
+/** Looks up a state node by id. Unlike XState's `getStateNodeById`, this supports ids that contain dots. */
 export function stateById(machine: AnyStateMachine, id: string): AnyStateNode | undefined {
   return idMapOf(machine).get(id);
 }
 
-/** The size limit of the cache of resolved state values. Parallel states can have very many values. */
+/**
+ * The maximum number of resolved state values cached per machine. The cache is cleared when it is full. A limit is
+ * needed because parallel states can combine into a huge number of values.
+ */
 const MAX_RESOLVED = 10_000;
 const resolved = new WeakMap<AnyStateMachine, Map<string, AnyMachineSnapshot>>();
 
-/** A snapshot of a machine for a state value, without context. @throws Error when the machine lacks a state of it */
+/**
+ * Returns a snapshot of the machine in the given state, with an empty context.
+ * @throws Error if `value` names a state that the machine does not have
+ */
 export function resolveValue(machine: AnyStateMachine, value: unknown): AnyMachineSnapshot {
   const known = resolved.get(machine) ?? new Map<string, AnyMachineSnapshot>();
   const key = typeof value === 'string' ? `.${value}` : JSON.stringify(value);
@@ -267,7 +281,9 @@ export function resolveValue(machine: AnyStateMachine, value: unknown): AnyMachi
   return snapshot;
 }
 
-/** The active states for a state value; null if the machine lacks one. */
+/**
+ * Returns the state nodes that are active in `value`, or null if `value` names a state that the machine does not have.
+ */
 export function resolveNodes(machine: AnyStateMachine, value: Json): readonly AnyStateNode[] | null {
   try {
     return activeNodes(resolveValue(machine, value));
@@ -286,17 +302,20 @@ export function saveHistory(snapshot: Snapshot): MachineRecord['history'] {
   return Object.fromEntries(entries.map(([id, nodes]) => [id, nodes.map((node) => node.id)]));
 }
 
-/** The events that pass the result of an invocation to its child actor. */
+/** The types of XState's internal events for resolving and rejecting a promise actor. */
 export const RESOLVED = 'xstate.promise.resolve';
 export const REJECTED = 'xstate.promise.reject';
 const STOP = { type: 'xstate.stop' };
 
-/** What kind of work a logic starts; null for machines and reducers, which only react to events. */
+/**
+ * Classifies an actor logic as a promise, callback, observable or custom logic. Returns null for machines and reducers,
+ * which do no asynchronous work.
+ */
 export function detectInvocationKind(logic: AnyActorLogic): InvocationKind | null {
   if (machineOf(logic) !== null || logic.start === undefined) return null;
   if (typeof logic.config !== 'function') return 'custom';
-  // XState does not label its kinds of logic. Tell them apart by their initial snapshot and by one transition; neither
-  // runs the user's code.
+  // XState does not tag a logic with its kind, so infer the kind from the initial snapshot and one test transition.
+  // Neither runs user code.
   const first = logic.getInitialSnapshot({} as never, undefined);
   if ('_subscription' in first) return 'observable';
   try {
@@ -307,8 +326,9 @@ export function detectInvocationKind(logic: AnyActorLogic): InvocationKind | nul
 }
 
 /**
- * The logic of a child whose work runs elsewhere, after the commit. It has the same snapshots, and starts nothing.
- * @param forward takes the events for a callback
+ * Wraps an actor logic so that it tracks its snapshot as usual but never starts its asynchronous work. The real work is
+ * started separately, after the step commits.
+ * @param forward receives the events sent to a callback actor
  */
 export function withoutWork(
   logic: AnyActorLogic,
@@ -327,10 +347,10 @@ export function withoutWork(
   return { ...logic, start: () => {}, transition };
 }
 
-/** The running work of a child. Both functions throw what the user's code throws. */
+/** A handle to a running invocation. Both methods propagate exceptions from user code. */
 export type Work = { receive(event: AnyEventObject): void; stop(): void };
 
-/** Starts the work of a child. What it sends goes through the `relay` of the child's system. */
+/** Starts an invoked child's asynchronous work. Any events that it sends are passed to `SystemHost.relay`. */
 export function startWork(actor: Actor, logic: AnyActorLogic): Work {
   const scope = actor._actorScope as never;
   logic.start?.(actor._snapshot, scope);
@@ -345,8 +365,8 @@ export function startWork(actor: Actor, logic: AnyActorLogic): Work {
 }
 
 /**
- * Collects all machines that a copy of XState creates, until `stop` is called.
- * @param xstate the exports of that copy
+ * Records every machine that is created with the given XState module, until `stop` is called.
+ * @param xstate the exports of the XState module to observe
  */
 export function watchMachines(xstate: object): {
   readonly machines: readonly AnyStateMachine[];
