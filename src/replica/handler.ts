@@ -125,13 +125,18 @@ export class Charts {
     this.#steps = steps;
   }
 
-  /** Starts a statechart. Its initial state must not emit effects. Traces list it under the machine's id. */
+  /**
+   * Starts a statechart, whose initial state must not emit effects. In traces, the machine's id is used as its name.
+   */
   start<M extends AnyStateMachine>(machine: M, input: InputFrom<M>): RunningChart<M> {
     const { stepper } = prepare(machine);
     return this.#run(machine.id, stepper, stepper.start(input).snapshot);
   }
 
-  /** Resumes a statechart from a stored state value and context. Traces list it under the name `actor`. */
+  /**
+   * Resumes a statechart from a stored state value and context.
+   * @param actor the name that identifies this statechart instance in traces
+   */
   resume<M extends AnyStateMachine>(
     actor: string,
     machine: M,

@@ -11,9 +11,9 @@ import type { WorkloadHandler } from './handler.ts';
 import type { raftStepper } from './raft/raft-core.ts';
 import type { RequestsSettings } from './raft/requests.ts';
 
-/** Options for leaderless replication, as used by the conflict store (`lww-kv`). */
+/** Options for leaderless replicas, such as the conflict store (the `lww-kv` workload). */
 export type StoreOptions = {
-  /** The initial mode for `kv_` requests. A client can change it with `set_mode`. */
+  /** How `kv_` requests resolve conflicts at first: by timestamp or by version vector. `set_mode` changes it. */
   readonly mode: Mode;
   /** A fresh id for this node in version vectors. Ignored if the node already has such an id on disk. */
   readonly incarnationId: string;
@@ -41,7 +41,10 @@ export type ReplicaOptions = {
   readonly handler?: WorkloadHandler | undefined;
   /** Used only by leaderless workloads. */
   readonly store: StoreOptions;
-  /** How long a follower waits to catch up with a read-your-writes token before it forwards the read to the leader. */
+  /**
+   * How long a follower lets a read-your-writes read wait for the local log to be applied up to the index that the read
+   * requires. After that, the follower forwards the read to the leader.
+   */
   readonly rywWaitMs: number;
   /** Overrides the limits and timeouts for pending requests. The defaults suit Maelstrom's clients. */
   readonly requests?: Partial<RequestsSettings>;

@@ -57,7 +57,10 @@ class Draft {
     this.#items = items;
   }
 
-  /** Reserves this many bytes, or returns false if they do not fit. An empty message accepts any size. */
+  /**
+   * Adds `bytes` to the size of the message and returns true, or returns false if that would exceed `MESSAGE_BYTES`.
+   * The first addition always succeeds, so that an oversized item can still be sent.
+   */
   #hasRoom(bytes: number): boolean {
     if (this.#bytes > 0 && this.#bytes + bytes > MESSAGE_BYTES) {
       this.#cut = true;
@@ -122,7 +125,8 @@ function compareRange(items: Items, [range, digests]: RangeDigests, round: numbe
   }));
   for (const { part, digest } of rotate(parts, round)) {
     if (items.shared.digest(part) === digest) continue;
-    // An empty digest means that the peer has no items in this range. A range with all 8 hash digits cannot be divided.
+    // An empty digest means that the peer has no items in this range. A range is a prefix of an 8-digit hash, so a
+    // range with all 8 digits cannot be split further.
     if (digest === '') draft.shipAll(part);
     else if (items.shared.count(part) <= MAX_LISTED_RANGE || part.length === 8) draft.list(part);
     else draft.divide(part);

@@ -54,7 +54,7 @@ export class ConflictRegisters {
   #lwwEffects: LwwEffect[] = [];
   #siblingsEffects: SiblingsEffect[] = [];
   #owner: Owner;
-  /** The state of the random generator that picks the gaps between version counters. */
+  /** The state of the random generator that picks how far the version counter advances after each write. */
   #random: number;
 
   /**
@@ -129,8 +129,8 @@ export class ConflictRegisters {
   }
 
   /**
-   * Called when a tombstone is garbage-collected. A single-node cluster keeps version counters per key, so it raises
-   * the floor (the lower bound for new counters) to avoid reusing the tombstone's counters.
+   * Called when a tombstone is garbage-collected. In a single-node cluster, each key counts its own versions, and that
+   * count is lost with the tombstone. So this raises the lower bound for new counters, to keep them from being reused.
    */
   forget(item: Item): void {
     if (item.kind !== 'vv' || !isAlone(this.#owner)) return;
@@ -170,8 +170,8 @@ export class ConflictRegisters {
   }
 
   /**
-   * Raises the lower bound for new version counters after a write has used one. A single-node cluster skips this,
-   * because it keeps counters per key.
+   * Called after a write has used a version counter. Raises the node-wide lower bound for new counters, so that the
+   * next write gets a higher one. Does nothing in a single-node cluster, where each key counts its own versions.
    */
   #spend(): void {
     if (isAlone(this.#owner)) return;

@@ -36,7 +36,7 @@ export function hashItem(id: string, text: string): Lanes {
 
 /** Hashes an id to its 32-bit position in the trie. The highest four bits select the child of the root. */
 export function hashPosition(id: string): number {
-  // FNV-1a gives similar short strings the same high bits. The finalizer spreads them.
+  // FNV-1a (`hash`) gives similar short strings the same high bits, so `fmix32` mixes the bits again.
   return fmix32(hash(0, id));
 }
 
@@ -278,7 +278,7 @@ function divide(leaf: Leaf, depth: number): Branch {
   for (const entry of walkEntries(leaf)) parts[extractDigit(entry[0], depth)]?.push(entry);
   const children = parts.map((part) => {
     if (part.length === 0) return null;
-    // If many positions share the next digit too, split again, down to `MAX_DEPTH`.
+    // If too many items fall into the same child, split that child as well, down to `MAX_DEPTH`.
     const child = createLeaf(part);
     return part.length > MAX_LEAF_ITEMS && depth + 1 < MAX_DEPTH ? divide(child, depth + 1) : child;
   });

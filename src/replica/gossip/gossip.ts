@@ -44,7 +44,7 @@ export type GossipHost = {
   onChange(id: string, text: string): void;
   /** Called when a tombstone is garbage-collected. The host must never reuse the tombstone's version counters. */
   onDrop(item: Item): void;
-  /** Called when this node increases its epoch. The host must persist the new value. */
+  /** Called when this node increases its epoch (restart number). The host must persist the new value. */
   onEpoch(epoch: number): void;
   /** Flushes pending messages and disk writes. Called after a timer has fired. */
   endTurn(): void;
@@ -282,8 +282,8 @@ export class Gossip {
   }
 
   /**
-   * Sends a peer the next batch of tombstone announcements ("I have this tombstone"). Does nothing until both nodes
-   * agree on the epoch of every node.
+   * Sends a peer the next batch of tombstone announcements ("I have this tombstone"). Does nothing until this node and
+   * the peer agree on the epoch (restart number) of every node in the cluster.
    */
   #tell(peer: Peer): void {
     const view = this.#view();

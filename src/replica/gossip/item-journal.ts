@@ -110,7 +110,10 @@ export class Timestamps {
   #lastTs: number | null;
   /** The highest timestamp of any garbage-collected tombstone; null if none has been collected. */
   #removedTs: number | null;
-  /** The last timestamp derived from the wall clock. It is lower than `#lastTs` after the clock jumps far back. */
+  /**
+   * The latest timestamp taken from the wall clock. It normally equals `#lastTs`. If the clock jumps back by more than
+   * `WRONG_CLOCK_S` seconds, this value follows the clock down, whereas `#lastTs` never decreases.
+   */
   #clockTs: number | null;
 
   constructor({ lastTs, removedTs }: Pick<StoreCounters, 'lastTs' | 'removedTs'>) {

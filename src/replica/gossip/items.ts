@@ -146,7 +146,7 @@ export class Items {
  */
 export function isTombstoneText(id: string, text: string): boolean {
   const isEntry = id.startsWith('l');
-  // An lww tombstone is serialized as `[ts]`, so it has no comma.
+  // A last-writer-wins tombstone is serialized as `[ts]`, so it has no comma.
   return isEntry ? !text.includes(',') : isTombstone(readItem(id, text));
 }
 

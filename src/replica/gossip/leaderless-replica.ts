@@ -46,7 +46,7 @@ export abstract class LeaderlessReplica implements Replica {
   #onDrained: (() => void) | null = null;
   /** The number of client responses that are waiting for a disk sync. */
   #heldBack = 0;
-  /** The persistent counters, as they were at start-up. This copy is not updated afterwards. */
+  /** The metadata that survives restarts (node id, epoch, timestamps), as of start-up. This copy is never updated. */
   protected readonly counters: StoreCounters;
 
   /** @param intervalMs the interval between anti-entropy rounds with each peer */

@@ -4,9 +4,12 @@ import type { LinkFields } from '../../../machines/gossip/messages.ts';
 export type Arrival = {
   /** True if the node should process the message; false if it is stale. */
   readonly taken: boolean;
-  /** True for the first message from a new incarnation of the peer. */
+  /** True for the first message received from the peer since the peer last started. */
   readonly isNewIncarnation: boolean;
-  /** True if the node must reply with a hello, because the message carries an outdated epoch. */
+  /**
+   * True if the message carries an outdated epoch (restart number) for its sender or its receiver. The node must then
+   * reply with a hello message, which tells the peer the current epochs.
+   */
   readonly needsHello: boolean;
   /**
    * The epoch that the peer has on record for this node, if higher than the node's own; otherwise null. The node must
@@ -27,7 +30,10 @@ export type Arrival = {
 export class Link {
   /** The peer's latest known epoch; 0 until its first message arrives. */
   #theirEpoch = 0;
-  /** The highest fence number received from the peer since it last started. Messages with a lower one are rejected. */
+  /**
+   * The highest fence number (see `raiseFence`) received from the peer since the peer last started. Messages with a
+   * lower fence number are rejected.
+   */
   #theirFence = 0;
   #fence = 0;
 

@@ -21,11 +21,15 @@ export const MAX_SIBLINGS = 100;
 /** The size limit for all versions of a key: the 16 MiB message limit, minus 64 KiB for the message's other fields. */
 export const VERSIONS_LIMIT_BYTES = 16 * 1024 * 1024 - 64 * 1024;
 
-/** The maximum number of writers in a key's version vectors. A write whose context would exceed it is rejected. */
+/**
+ * The maximum number of distinct writers in a key's version vectors. A write is rejected if its causal context would
+ * push the key over this limit.
+ */
 export const MAX_ACTORS = 1000;
 
 /**
- * The size check is skipped if the request is at most `SMALL_BYTES` and the key has at most `FEW_VERSIONS` versions.
+ * `checkWriteLimits` does not measure a key's size if the write request is at most `SMALL_BYTES` long and the key has
+ * at most `FEW_VERSIONS` versions.
  */
 const SMALL_BYTES = 16 * 1024;
 const FEW_VERSIONS = 64;

@@ -12,7 +12,7 @@ import { type Items, readItem } from './items.ts';
 
 /** The maximum number of tombstone announcements (`Statement`) in one message. The rest wait for the next one. */
 const MAX_BATCH_STATEMENTS = 512;
-/** The approximate limit for the total length of the ids in one message. A single longer id is sent alone. */
+/** The approximate limit on the total length of the tombstone ids in one message. A longer id is sent alone. */
 const MAX_BATCH_CHARACTERS = 64 * 1024;
 
 /**
@@ -98,7 +98,7 @@ type TombstonesHost = {
 };
 
 type State = 'held' | 'ripe' | 'condemned';
-/** The saved state of one tombstone's chart. A tombstone has no record until its first event. */
+/** The saved state of one tombstone's statechart. It is first saved when the statechart receives an event. */
 type Record = { readonly value: State; readonly context: TombstoneContext };
 
 /**

@@ -25,7 +25,10 @@ type Chunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
 
 /** A snapshot chunk without data, sent as a heartbeat. The follower replies with the last key it has received. */
 const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
-/** The maximum number of empty chunks sent between two retransmissions of a large item (2 s of heartbeats). */
+/**
+ * While a large snapshot item is unacknowledged, heartbeats carry empty chunks instead of repeating the item. After at
+ * most this many empty chunks (about 2 s), the item is sent again.
+ */
 const MAX_EMPTY_CHUNKS = 25;
 
 /**
@@ -85,7 +88,8 @@ export class AppliedState {
     this.#disk.checkpoint(checkpoint, this.state.takeChanges(), (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
       const reader = this.#disk.openSnapshot();
-      // A newer snapshot from the leader may have replaced this checkpoint on disk. If so, `restore` will load it.
+      // A newer snapshot from the leader may have replaced this checkpoint on disk. If so, `restore` will load the
+      // snapshot.
       if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
       else reader?.close();
       this.#host.onCheckpoint(checkpoint.index);
@@ -123,8 +127,8 @@ export class AppliedState {
       const reader = this.#openReader(to, checkpoint);
       if (reader === null) return null;
       const sent = this.#sent.get(to);
-      // Treat another request for the first chunk as a retransmission. The leader starts over when a follower does not
-      // respond, but the follower may just be busy receiving a large item.
+      // If a transfer of this checkpoint is already under way, treat a request for its first chunk as a retransmission.
+      // Raft restarts the transfer when a follower is silent, but the follower may just be busy receiving a large item.
       if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
         this.#sent.set(to, { index: checkpoint.index, after, empty: 0 });
         return { after, ...reader.read(after, maxBytes) };

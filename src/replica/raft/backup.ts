@@ -130,7 +130,8 @@ export function applyRestore(
 
 function load(items: StateItems, tables: ActorTables, record: BackupRecord, revision: number): void {
   if ('key' in record) items.set(nameOfKey(record.key), [record.index, record.value]);
-  // Restored idempotency records get the current revision, so that they are kept for another hour.
+  // Idempotency records expire an hour after their revision. Restored ones get the current revision, so that they are
+  // kept for a full hour after the restore.
   else if ('requests' in record)
     items.set(REQUESTS + record.requests, [revision, record.floor, record.results]);
   else tables.load(record);

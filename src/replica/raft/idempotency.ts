@@ -147,8 +147,9 @@ export class IdempotencyRecords {
   }
 
   /**
-   * Advances the expiry clock if `nextMinute` is its next minute, and deletes the next batch of expired records. The
-   * clock counts only minutes that a leader has timed, so a wrong wall clock or a restart cannot expire a record early.
+   * Advances the expiry clock by one minute if `nextMinute` directly follows the current minute, and deletes the next
+   * batch of expired records. The leader measures each minute with a timer instead of reading the wall clock, so a
+   * wrong wall clock or a restart cannot expire a record early.
    */
   forget(nextMinute: number, index: number): void {
     let { minute, indexes, sweepAfter } = this.#readClock();

@@ -56,8 +56,8 @@ export class LeaderLink {
   }
 
   /**
-   * Records a response from the leader, and frees the bytes reserved for the requests that it covers, even if those
-   * have already timed out on this node.
+   * Records a response from the leader. The requests that it answers no longer count towards `maxForwardedBytes`, even
+   * if they have already timed out on this node.
    */
   takeResponse(outcomes: readonly ForwardedOutcome[], nowMs: number): void {
     this.#responseMs = nowMs;
@@ -88,14 +88,17 @@ export class LeaderLink {
     return forwardedMs <= this.#answered[kind];
   }
 
-  /** Whether a large request may be forwarded now. If so, its bytes are reserved until the leader answers it. */
+  /**
+   * Reports whether a large request may be forwarded now. If so, its size counts towards `maxForwardedBytes` until the
+   * leader responds to it.
+   */
   reserveBytes(context: RequestContext, nowMs: number): boolean {
     const bytes = largeBytes(context);
     if (this.#responseMs + MAX_SILENCE_MS <= nowMs) this.#inFlight.clear();
     let sum = 0;
     for (const [number, one] of this.#inFlight) {
-      // Free the bytes reserved for lost requests. A lost request that has timed out is never retried, so no response
-      // would ever free them.
+      // Stop counting lost requests as in flight. A lost request that has timed out is never retried, so no response
+      // would ever remove it from `#inFlight`.
       const isLost = one.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#answeredLater(one);
       if (isLost) this.#inFlight.delete(number);
       else sum += one.bytes;

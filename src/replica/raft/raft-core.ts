@@ -25,7 +25,7 @@ export type RaftTask = Exclude<Released, { type: 'log.durable' }>;
 type RaftCoreHost = {
   /** Executes an effect. Called only after the disk writes that the effect depends on are durable. */
   release(effect: RaftTask): void;
-  /** Called after each disk sync. The effects that were waiting for it may have produced output to flush. */
+  /** Called after each disk sync, so that the replica can send any output of the effects that waited for the sync. */
   onSync(): void;
   /** Called once if the disk fails permanently. */
   onFailure(failure: DiskFailure): void;
@@ -88,7 +88,7 @@ export class RaftCore {
 
   /**
    * Ends the current turn (batch of events), and starts syncing its writes. Returns false if there was nothing to do.
-   * Call it until it returns false, because the released effects may produce further events.
+   * Call it until it returns false, because executing the turn's effects may produce further events.
    */
   endTurn(): boolean {
     if (!this.#isOpen || this.#outlet.hasFailed) return false;
@@ -159,7 +159,7 @@ export class Outlet {
     return this.#queue.isClear;
   }
 
-  /** True once the disk has failed. No further effects are released after that. */
+  /** True once the disk has failed. No further effects are passed to the host after that. */
   get hasFailed(): boolean {
     return this.#queue.hasFailed;
   }
@@ -198,19 +198,19 @@ export class Outlet {
     }
   }
 
-  /** Syncs the writes of the current batch of events to disk, and then releases the effects that waited for them. */
+  /** Syncs the writes of the current batch of events to disk. Effects that depend on them run after the sync. */
   endTurn(): void {
     this.#queue.endTurn();
     this.#answerNow();
   }
 
-  /** Stops releasing effects after another component has detected a disk failure. */
+  /** Called when another component has detected a disk failure. From then on, no Raft effect is executed. */
   fail(failure: DiskFailure): void {
     this.#queue.fail(failure);
   }
 
   /**
-   * Returns the sequence number of the disk sync that must complete before the effect is released.
+   * Returns the sequence number of the disk sync that must complete before the effect may be executed.
    *
    * Almost every effect waits for the latest term and vote to be durable. A node that lost them in a crash could vote
    * twice in one term, or become leader of the same term twice.
@@ -285,7 +285,8 @@ export class Outlet {
     this.#urgent = null;
     if (urgent === null || this.#queue.hasFailed) return;
     if (sent?.message.term === urgent.message.term) {
-      // Reuse only the old index. The other fields must be current, as the node may have entered recovery since.
+      // Copy only the index from the previous response. The other fields must be current, because this node may since
+      // have found that it lost log entries, and must report that.
       return this.#release({ ...urgent, message: { ...urgent.message, index: sent.message.index } });
     }
     if (!this.#queue.isDurable(this.#voteSync)) return;

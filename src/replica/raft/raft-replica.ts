@@ -85,7 +85,7 @@ export class RaftReplica {
     this.#streams = streams;
     // A joining node may replace an earlier node with the same name, which may have answered clients.
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
-    // Replies of lin-kv contain no index, so there is nothing to remember for a client.
+    // Only `ryw-kv` needs sessions. A `lin-kv` reply contains no log index, so there is nothing to remember.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
     this.state = new ReplicatedState(steps, membershipOf(this.#input.voters), options.handler);
     this.#state = new AppliedState(this.state, ports.disk, {
@@ -178,8 +178,8 @@ export class RaftReplica {
   #beginRead(request: ReadRequest): void {
     const { client, op } = request;
     if (op.lastWriteIndex !== null) return this.readers.begin(request, op.lastWriteIndex, true);
-    // Sessions do not survive a restart, so after one, an unknown client may have seen newer data than we know of. A
-    // node with an empty disk must assume that it has restarted.
+    // Sessions are lost on a restart. After a restart, a client without a session may therefore have already seen newer
+    // data from this node. A node with an empty disk cannot rule out a restart, so it must assume one.
     const isNew = !this.#hasEarlierIncarnation && !isRecovering(this.raft.snapshot.context);
     this.readers.begin(request, this.sessions.tokenOf(client), isNew || this.sessions.knows(client));
   }
@@ -290,14 +290,15 @@ export class RaftReplica {
   }
 
   /**
-   * Tells `Requests` which incarnation (run) of this node last had a request applied, so that it can resend if needed.
+   * Tells `Requests` which incarnation (run) of this node last had a request applied. `Requests` resends its pending
+   * writes if the state machine would reject them as coming from the wrong incarnation.
    */
   #followIncarnation(): void {
     const { state } = this;
     this.requests.followIncarnation(state.incarnationOf(this.#id), state.appliedIndex, this.#nowMs());
   }
 
-  /** Sends the buffered read responses in one batch, and forwards the buffered redirected reads in another. */
+  /** Sends the buffered read responses to clients, and forwards the reads buffered in `#redirects` to the leader. */
   #settleReads(): void {
     if (this.#readAnswers.length > 0) {
       const answers = this.#readAnswers;

@@ -23,7 +23,8 @@ const tracking: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.res
 });
 
 /**
- * The maximum length of a client name. Clients with longer names get no session, which bounds the size of a session.
+ * The maximum length of a client name. A client with a longer name gets no session, so that each session uses a bounded
+ * amount of memory.
  */
 const MAX_NAME_LENGTH = 256;
 
@@ -148,7 +149,8 @@ type ReadersHost = {
   /** Reports whether this node is a member of the cluster. A non-member's state may be empty or stale. */
   isMember(): boolean;
   /**
-   * Reads a key from the local state. Returns null if the data is corrupt; `fail` has then already rejected the read.
+   * Reads a key from the local state. Returns null if the data on disk is corrupt. In that case, `Readers.fail` has
+   * already sent the client an error.
    */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> | null;
   /** Forwards a read to the leader. The result comes back through `Readers.settle`. */

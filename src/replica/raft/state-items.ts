@@ -9,7 +9,8 @@ const CACHE_CHARACTERS = 20 * 1024 * 1024;
 /** The approximate overhead of a cache entry, in addition to its name and its value. */
 const ENTRY_CHARACTERS = 350;
 /**
- * The number of checkpointed items that each write moves to the cache. Moving them all at once would stall the node.
+ * After a checkpoint, the changes that it saved move from memory to the read cache. Each write to an item moves this
+ * many of them, because moving them all at once would stall the node.
  */
 const MOVED_ITEMS = 4;
 

@@ -121,7 +121,7 @@ export class ReplicatedState {
 
   /**
    * The applied index as clients see it, in ETags, tokens and streams. It equals `appliedIndex` until a backup is
-   * restored. A restore raises it above all indexes that the backup's cluster has used.
+   * restored. A restore raises the revision above every revision used by the cluster that was backed up.
    */
   get revision(): number {
     return this.#appliedIndex + this.#restore.offset;
@@ -273,8 +273,8 @@ export class ReplicatedState {
   }
 
   /**
-   * Stores the already computed result of an actor's step. No user code runs here, so the outcome is the same whichever
-   * version of the application is deployed.
+   * Stores the result of an actor's step, which the leader has already computed. No user code runs here, so the outcome
+   * is the same whichever version of the application is deployed.
    */
   #commit(op: CommitOperation, term: number): void {
     const change = decodeChange(op);
