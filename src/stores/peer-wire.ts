@@ -30,8 +30,8 @@ export class PeerWire {
 
   send(src: string, to: string, body: { readonly [name: string]: Json }): void {
     for (const tracer of this.tracers) tracer.sent(src, to, body as { readonly type: string });
-    // Append and snapshot requests must be delivered in order. A heartbeat must not overtake log entries, and the
-    // shortened retry of a snapshot chunk must not overtake the original chunk.
+    // Append and snapshot requests must be delivered in order. A heartbeat must not overtake log entries, and a
+    // retransmitted snapshot chunk (which may be truncated) must not overtake the original chunk.
     const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
     this.#transport.send(to, encodeForPipe(src, to, body), isOrdered);
   }

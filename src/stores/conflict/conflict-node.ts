@@ -92,7 +92,8 @@ export class ConflictNode {
     );
     this.#replica = replica;
     // If a single-node cluster loses its data directory, its version counters restart at 1, and a client's old causal
-    // context would wrongly supersede new writes. Tying contexts to the incarnation id makes old ones invalid.
+    // context would wrongly supersede new writes. So contexts are tied to the replica's incarnation id, which changes
+    // when the data is lost. The node then rejects the old contexts.
     this.#contextScope = replica.isAlone ? replica.incarnationId : clusterName;
     this.notices = this.#streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
@@ -163,7 +164,7 @@ export class ConflictNode {
     const start = after === null ? '' : sortable(after);
     const found: { readonly key: string; readonly order: string }[] = [];
     const keepFirst = () => found.sort((a, b) => (a.order < b.order ? -1 : 1)).splice(limit);
-    /** An upper bound for the page, set once enough keys have been found. Keys that sort after it are skipped. */
+    /** The upper bound of the page. It is set once enough keys have been found, and keys above it are skipped. */
     let end: string | undefined;
     for (const name of this.#replica.names(this.mode)) {
       const key: unknown = JSON.parse(name);
@@ -214,7 +215,7 @@ export class ConflictNode {
     const hasFailed = this.failure !== null;
     this.failure ??= 'it has stopped';
     if (!hasFailed) {
-      // Also stop waiting on a failure, because the drain never completes if the final disk sync fails.
+      // Wait until the replica has drained or failed. If the last disk sync fails, `drain` never calls back.
       await new Promise<void>((resolve) => {
         this.failures.subscribe(() => resolve());
         this.#replica.drain(resolve);

@@ -103,8 +103,8 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
       step: encodeStep(decodeStepColumns(step)),
     }),
   );
-  // Commit indexes from different workers are not comparable, so export every outbox message with index 0 and use the
-  // row number to preserve the order.
+  // Commit indexes from different workers are not comparable, so export every outbox message with index 0. The row
+  // number (`place`) preserves the order of the messages.
   yield* all<{ message: string; place: number }>(
     'select message, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
     ['message'],

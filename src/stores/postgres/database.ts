@@ -48,9 +48,9 @@ export type DatabaseOptions = {
 };
 
 /**
- * The sizes of the three connection pools. `owner` serves lease renewals, loads and commits. `reads` serves client
- * reads, and is separate so that they cannot starve lease renewals. `transactions` has room for eight backups and one
- * restore; a backup holds its connection until the download ends.
+ * The sizes of the three connection pools. `owner` serves lease renewals, actor loads and commits. `reads` serves
+ * client reads, which have their own pool so that they cannot starve lease renewals. `transactions` has room for eight
+ * backups and one restore; a backup holds its connection until the client has downloaded it.
  */
 const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;
 type Use = keyof typeof CONNECTIONS;
@@ -237,7 +237,7 @@ export class Database {
 
   /**
    * Handles a `query` timeout by treating all connections as dead. An unreachable host does not close its connections,
-   * so each one would otherwise have to time out separately.
+   * so each connection would otherwise have to time out separately.
    */
   #onTimeout(): void {
     const text = `it has not answered within ${this.#options.timeoutMs} ms`;

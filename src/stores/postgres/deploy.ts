@@ -9,8 +9,8 @@ import { hash } from '../../util/hash.ts';
 
 /**
  * A compact description of the state machines that a worker runs, published so that workers can compare versions. There
- * is one tuple per actor type. `fingerprint` hashes the machine's version and states, which determine the stored actors
- * that the worker can load. `transitions` has one hash for each (state, event) pair that the machine handles.
+ * is one tuple per actor type. `fingerprint` is a hash of the machine's version and states; these two determine which
+ * stored actors the worker can load. `transitions` has one hash for each (state, event) pair that the machine handles.
  */
 export type Code = readonly (readonly [type: string, fingerprint: number, transitions: readonly number[]])[];
 
@@ -28,7 +28,8 @@ type MissingTransitions = ReadonlyMap<string, ReadonlySet<number>>;
 
 /**
  * A message between actors is delayed if only another worker's version of the machine can handle it. After the last
- * such worker leaves, the message is kept for this long in case that worker is restarting, and is then dropped.
+ * worker with that version leaves, the message is kept for this long in case the worker is only restarting. Then the
+ * message is dropped.
  */
 const RESTART_SECONDS = 60;
 
@@ -70,8 +71,8 @@ export class RollingDeploy implements Deploy {
   awaitsCode(name: string): boolean {
     const [type] = splitName(name);
     const [, own] = this.code.find(([one]) => one === type) ?? [];
-    // If this worker does not know the actor type, assume that the worker that forwarded the request does. That worker
-    // may have joined too recently to be listed in `codes`.
+    // If this worker does not know the actor type, assume that another worker knows it and has forwarded the request.
+    // That worker may have joined too recently to be listed in `codes`.
     return (
       own === undefined ||
       this.#others.codes.some((code) => code.some(([one, other]) => one === type && other !== own))

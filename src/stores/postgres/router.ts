@@ -253,7 +253,7 @@ export class Router {
     this.#timers.set('tick', TICK_MS, () => this.#tick());
     if (!this.#advance() || this.#isRefreshing) return;
     this.#isRefreshing = true;
-    // Ignore a failed refresh: the next tick retries it, and `Worker` already logs database outages.
+    // Ignore a failed refresh. The next call to `#tick` retries it, and `Worker` already logs database outages.
     this.refresh()
       .catch(() => {})
       .finally(() => {

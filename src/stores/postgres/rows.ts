@@ -66,7 +66,8 @@ export function encodeClientId(clientId: string): { readonly key: string; readon
 
 /**
  * An actor as stored in the `actor_rows` table. `born` is the commit index at which the actor was created. `key`
- * identifies the group of actors with the same type, status, state value and version (see `groupKey`).
+ * combines the actor's type, status, state value and version, and is used to group actors for counting (see
+ * `groupKey`).
  */
 export type PostgresActor = StoredActor & {
   readonly born: number;
@@ -243,8 +244,8 @@ export class Writes {
         view: row.view,
         emitted: emitted ?? '[]',
       });
-      // Trim the actor's history in chunks of a quarter of its length limit, rather than on every step, to reduce
-      // writes.
+      // To save database writes, do not delete an old history row on every step. Delete them in batches instead, each a
+      // quarter of the maximum history length.
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
       firstStep = first;

@@ -8,10 +8,11 @@
  */
 
 /**
- * Planner and lock settings for the SQL functions. A plan that is cached while a table is empty could use a sequential
- * scan forever, so these settings disable such plans. They do not prevent full index scans. Queries must therefore
- * access large tables by key, or through a lateral subquery with `offset 0` or `limit`, which stops the planner from
- * flattening it.
+ * Planner and lock settings for the SQL functions. If PostgreSQL caches a query plan while a table is empty, it may
+ * keep using a sequential scan after the table has grown. These settings therefore disable sequential scans.
+ *
+ * No setting prevents a full index scan, so queries must access large tables by key or through a lateral subquery. The
+ * subquery needs `offset 0` or `limit`, or the planner merges it into the outer query.
  *
  * `lock_timeout` is set because PostgreSQL does not notice when a worker abandons a statement that is waiting for a
  * lock.
@@ -21,15 +22,16 @@ const PLANNED = `set search_path = $schema, pg_temp set lock_timeout = '2s'
   set enable_hashjoin = off set enable_mergejoin = off set jit = off`;
 const WRITES = `language plpgsql ${PLANNED}`;
 /**
- * The settings for functions that return timer deadlines. With `extra_float_digits = 0`, PostgreSQL rounds doubles on
- * output, so these functions override that setting and cast their doubles with `::text::numeric`.
+ * The settings for functions that return timer deadlines. A server configured with `extra_float_digits = 0` rounds
+ * doubles on output. To keep deadlines exact, these functions override that setting and cast their doubles with
+ * `::text::numeric`.
  */
 const READS_TIMES = `language plpgsql stable ${PLANNED} set extra_float_digits = 3`;
 const READS = `language plpgsql stable ${PLANNED}`;
 
 /**
- * The result size limit for SQL functions that return large rows. They stop early after this many bytes, so that a call
- * takes much less time than a lease lasts.
+ * The result size limit for SQL functions that return large rows. Such a function stops after this many bytes, so that
+ * one call takes much less time than the lease duration.
  */
 export const PART_BYTES = 4_000_000;
 

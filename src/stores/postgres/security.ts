@@ -151,7 +151,8 @@ export function enforce(
   };
   const emit = connection.emit.bind(connection);
   connection.emit = (event, ...values) => {
-    // After a violation, suppress every event but `end`. More server messages may have arrived in the same packet.
+    // Once the server has failed an authentication check, suppress every event but `end`, because more server messages
+    // may have arrived in the same packet.
     if (fault !== null) return event === 'end' && emit(event);
     fault = check(event, values[0]);
     if (fault === null) return emit(event, ...values);

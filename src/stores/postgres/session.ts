@@ -17,9 +17,9 @@ const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 200;
 
 /**
- * The worker's side of a session: a lease in the database under which the worker owns partitions. All SQL statements of
- * a session are idempotent and are retried on failure. A connection that breaks during a commit therefore does not fail
- * requests or make the worker lose its partitions.
+ * The worker's side of a session. A session is a lease in the database, and a worker owns partitions only while it
+ * holds one. All SQL statements of a session are idempotent and are retried on failure. A connection that breaks during
+ * a commit therefore does not fail requests or make the worker lose its partitions.
  */
 export class Session {
   readonly id: string;

@@ -45,8 +45,8 @@ type Entry = {
    */
   stored: PostgresActor | null | undefined;
   /**
-   * Hashes of the plain (unnumbered) idempotency keys already used for this actor, or null if unknown. A key whose hash
-   * is not listed must be new, which saves a database lookup.
+   * Hashes of the idempotency keys already used for this actor, or null if unknown. Keys with a request number are not
+   * included. A key whose hash is not listed must be new, so it needs no database lookup.
    */
   keys: number[] | null;
   /** The size of this entry in bytes, as last reported to the LRU cache. */
@@ -62,7 +62,8 @@ type Load = {
 /**
  * A cached summary of the request numbers that one client has used, so that most new requests need no idempotency
  * lookup. `highest` is the highest number found in the database, and `committed` lists the numbers that this session
- * has written since. No other session writes to this session's actors, so any other number above `highest` is new.
+ * has written since. No other session writes to this session's actors, so a number is new if it is above `highest` and
+ * not in `committed`.
  */
 type KnownNumbers = { highest: number; ackedBelow: number; committed: number[] };
 
@@ -132,8 +133,9 @@ export class PostgresStore implements ActorStore {
    */
   readonly ackedBelow = new Map<string, number>();
   /**
-   * The cluster's count of joined sessions, as of the last lease renewal. If the database has a higher count, a worker
-   * with unknown machine versions has joined, and outbox fetches return nothing until the next renewal.
+   * The number of worker sessions that had ever joined the cluster at the last lease renewal. A higher count in the
+   * database means that another worker has joined since. Outbox fetches then return nothing until the next renewal
+   * tells this worker which machine versions the new worker runs.
    */
   knownJoins = 0;
 
@@ -400,8 +402,8 @@ export class PostgresStore implements ActorStore {
     const { changes, callbacks, firstIndex } = batch;
     batch.bytes = Number.POSITIVE_INFINITY;
     const claims = [...batch.partitions].map(({ number, epoch }) => [number, epoch] as const);
-    // Actor counts in the `summaries` table are sharded to avoid lock contention. Use the number of a partition that
-    // this session owns as the shard, so that no other session writes to the same rows.
+    // Actor counts in the `summaries` table are sharded to avoid lock contention. As the shard number, use one of this
+    // session's partition numbers, so that no other session writes to the same rows.
     const [shard = 0] = this.#partitions.keys();
     const beganMs = monotonicMs();
     await this.#session.commit(firstIndex + changes.length - 1, claims, batch.writes.lists(shard), batch);
@@ -499,9 +501,9 @@ export class PostgresStore implements ActorStore {
 }
 
 /**
- * Reports whether an actor's cached key hashes (`Entry.keys`) are authoritative for an idempotency key. This requires
- * `clientId` to have the form `ACTOR\nKEY`. It excludes long ids, which are stored hashed so that `load_actors` cannot
- * find them, and ids with several newlines, which could belong to more than one actor.
+ * Reports whether an actor's cached key hashes (`Entry.keys`) can be trusted to show if an idempotency key is new. They
+ * can if `clientId` has the form `ACTOR\nKEY`, with two exceptions. A long id is stored as a hash, so `load_actors`
+ * cannot find it. An id with several newlines could belong to more than one actor.
  */
 function isOwnKey(name: string, clientId: string): boolean {
   const hasOneBreak = clientId.indexOf('\n') === clientId.lastIndexOf('\n');

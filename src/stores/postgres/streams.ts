@@ -11,7 +11,7 @@ import { mayBeCut } from './schema.ts';
 type Stream = {
   readonly name: string;
   readonly sink: ChangeSink;
-  /** The stream's cursor: all steps of the actor up to this commit index have been sent to the client. */
+  /** The stream's cursor: all steps of the watched actor up to this commit index have been sent to the client. */
   index: number;
   /** True while the sink's write buffer is full. Sending resumes on the sink's `drain` event. */
   isBehind: boolean;
@@ -24,7 +24,7 @@ type Check = { position: number; is_complete: boolean; is_current: boolean };
 /** The minimum interval at which the database is polled for actor steps that other workers have committed. */
 const POLL_MS = 50;
 /**
- * The backoff factor for slow polls: the next poll waits this many times the duration of the last one, up to a second.
+ * The backoff factor for slow polls. The pause after a poll is this multiple of the poll's duration, up to one second.
  */
 const REST = 3;
 /** The batch size for reading and checking streams. Larger sets of streams are split across several SQL queries. */
@@ -103,7 +103,8 @@ export class StepStreams {
 
   #end(stream: Stream): void {
     this.#remove(stream);
-    // Destroy a backed-up connection, because a graceful close would hang if the client has stopped reading.
+    // If the write buffer is full, destroy the connection. A graceful close would hang if the client has stopped
+    // reading.
     if (stream.isBehind) stream.sink.destroy();
     else stream.sink.end();
   }
@@ -163,8 +164,8 @@ export class StepStreams {
     if (groups.length === 0) return;
     const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
     const steps = await this.#database.rows<Step>('next_steps', values, this.#database.read);
-    // The result may have been truncated at its size limit. Requeue the actors that the query did not reach, so that
-    // they are read first next time.
+    // The result may have been truncated at its size limit. In that case, requeue the actors that come after the last
+    // returned row, so that they are read first next time.
     if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
       for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
     for (const step of steps) {
@@ -195,8 +196,8 @@ export class StepStreams {
           if (stream.isStuck || !check?.is_complete) this.#end(stream);
           else if (stream.isBehind) stream.isStuck = true;
           else if (this.#isReady(stream)) {
-            // Advance the cursor of an up-to-date stream. Otherwise the cursor of a long-idle actor would become too
-            // old for the client to resume from.
+            // If the stream has no steps left to send, advance its cursor. Otherwise, when an actor stays idle for a
+            // long time, the cursor would become too old for the client to resume from after a reconnect.
             if (check.is_current && stream.index === index) stream.index = Math.max(index, check.position);
             stream.isBehind = !stream.sink.progress(stream.index);
           }

@@ -85,7 +85,7 @@ function misplacesPassword(base: string, path: string, parameters: URLSearchPara
     [...parameters.keys()].some((name) => name.includes('@')) ||
     (/^[^/]*\/\/([^@]*:[^@]*|[^/]*:[^/]*)$/s.test(base) &&
       [...parameters].some(([name, value]) => value.includes('@') && !MAY_HAVE_AT.test(name))) ||
-    // `password=` comes after the wrong separator, so it has become part of another value.
+    // The `password=` parameter follows a wrong separator, such as `;`, so it was parsed as part of another value.
     [path, ...parameters.values()].some((text) => /[;&? ]password=/i.test(text))
   );
 }

@@ -123,8 +123,8 @@ export class Worker {
   readonly #stopped = new ReplaySubject<void>(1);
   #ownership: Ownership | null = null;
   /**
-   * The index of this worker's latest confirmed commit. It is sent when rejoining, to detect data loss in the database.
-   * `session` is the id of the previous session if that session made the commit, and null otherwise.
+   * The index of this worker's latest confirmed commit. The worker sends it when it rejoins, so that the database can
+   * detect data loss. `session` is the id of the worker's previous session, or null if that session committed nothing.
    */
   #known: { readonly session: string | null; readonly index: number } = { session: null, index: 0 };
   #announcedMs = Number.NEGATIVE_INFINITY;
@@ -339,8 +339,9 @@ export class Worker {
     store.knownJoins = topology.joins;
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
     this.events.next({ type: 'topology', topology });
-    // This worker has no partitions, so ask the other workers to rebalance. The request is rate-limited, because it
-    // makes them renew immediately, and two workers without partitions would trigger each other forever.
+    // If this worker has no partitions, ask the other workers to rebalance. This is rate-limited: the request makes
+    // them renew their leases at once, and each renewal runs this code, so two workers without partitions would
+    // otherwise trigger each other forever.
     if (this.partitions === 0 && monotonicMs() >= this.#announcedMs + this.#tickMs) {
       this.#announcedMs = monotonicMs();
       this.events.next({ type: 'rebalance' });
@@ -449,7 +450,8 @@ function stepsToRun(queued: number, isCommitting: boolean): number | null {
   // While a commit is in flight, wait for more steps unless enough are queued. Each batch has a fixed cost, and a new
   // batch could not be committed yet anyway.
   if (isCommitting) return queued === 0 || queued >= WORTH_A_BATCH ? Number.POSITIVE_INFINITY : null;
-  // Run only half of a long queue, so that the database commits that half while the worker runs the rest. Otherwise
-  // clients fall into lockstep, and the worker and the database take turns being idle.
+  // Run only half of a long queue, so that the database commits that half while the worker runs the rest. Otherwise all
+  // clients get their responses at once and send their next requests at once, so the worker and the database take turns
+  // being idle.
   return queued > WORTH_TWO_BATCHES ? Math.ceil(queued / 2) : Number.POSITIVE_INFINITY;
 }

@@ -7,8 +7,8 @@ type Body = Parameters<Ports['wire']['send']>[2];
 /** A leader sends its wall-clock time to each follower at this interval. */
 const STAMP_MS = 500;
 /**
- * The number of recent samples from which the skew is estimated. The estimate is their maximum, because network delay
- * only ever makes the leader's clock appear slower.
+ * The number of recent samples from which the clock skew is estimated. A sample is the leader's time minus this node's
+ * time. Network delay can only make a sample too small, so the largest sample is used.
  */
 const SAMPLES = 4;
 const WARNING_MS = 1000;

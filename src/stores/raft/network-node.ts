@@ -173,7 +173,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Finishes processing the messages and requests that have already arrived, then stops the node. */
   async close(): Promise<void> {
-    // Skip draining if the node has failed, and stop waiting if the disk fails during the last sync.
+    // Unless the node has already failed, wait for the replica to drain. Stop waiting if the last disk sync fails.
     if (this.failure === null) {
       await new Promise<void>((resolve) => {
         this.failures.subscribe(() => resolve());

@@ -156,8 +156,8 @@ export class ClusterNode implements NodeCore {
       if (restore !== before) this.#watchRestore();
       if (this.#linger === 'on') this.#endTurnSoon();
     });
-    // Reset the restore's idle timeout on a leader change, because the restoring client cannot make progress during an
-    // election.
+    // A backup restore is aborted if it stalls for too long. Reset that timeout on a leader change, because the
+    // restoring client cannot make progress during an election.
     listen(streams.leaderChanges, () => {
       if (replica.state.isRestoring) this.#watchRestore();
     });
@@ -383,8 +383,9 @@ export class ClusterNode implements NodeCore {
   }
 
   /**
-   * Resets the timer that makes the leader abort a stalled backup restore. If an abort is already in progress,
-   * schedules its next batch instead. Must be called whenever the restore status changes.
+   * Resets the timer that makes the leader abort a stalled backup restore. An abort deletes the restored data in
+   * batches, so if one is already in progress, this schedules the next batch instead. Must be called whenever the
+   * restore status changes.
    */
   #watchRestore(): void {
     this.#restore = this.replica.state.restoreStatus;
@@ -412,8 +413,8 @@ export class ClusterNode implements NodeCore {
       if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
       const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !idempotency.isEmpty;
       if (this.status().role !== 'leader' || !(isDue || isSweeping)) return;
-      // This small request can delete many records. Report an inflated size for it, so that the deletions count towards
-      // the size threshold that triggers the next checkpoint.
+      // The `forget` request is small but can delete many records. Pass an inflated byte size for it, so that the
+      // deletions count towards the size threshold that triggers the next checkpoint.
       const op = { type: 'forget', minute: isDue ? minute + 1 : minute } as const;
       this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
         index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),

@@ -65,14 +65,14 @@ export class RaftActors implements ActorHooks {
   #early: OwnerRequest[] = [];
   #ownership: Ownership | null = null;
   /**
-   * Cleanup tasks that are still stopping the actor invocations started before this node lost leadership or began a
-   * restore.
+   * Cleanup tasks that are still stopping actor invocations. A task is added when this node stops running the actors,
+   * because it has lost leadership or begun a restore.
    */
   #closing: ReturnType<Owner['close']>[] = [];
   #results: Result[] = [];
   /**
-   * Incremented whenever a backup restore starts or ends. A restore restarts the actors without changing the Raft term,
-   * so this counter is included in the epoch string to keep it unique.
+   * Incremented whenever a backup restore starts or ends. Each time the leader starts the actors, it needs a unique
+   * epoch string. A restore restarts them without changing the Raft term, so the epoch also includes this counter.
    */
   #restores = 0;
 
@@ -245,7 +245,8 @@ export class RaftActors implements ActorHooks {
       if (found === null || found === 'expired') return found;
       const { index, outcome, hash } = found;
       if (outcome.type !== 'send_ok' || outcome.view !== '') return found;
-      // The view was too large for the idempotency record. The history may still have it.
+      // The view (the actor's state as clients see it) was too large to store in the idempotency record. Look for it in
+      // the actor's history instead.
       const [entry] = tables.history(name, index - 1).steps();
       return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step.view : '' }, hash };
     };

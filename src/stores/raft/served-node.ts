@@ -32,8 +32,8 @@ export type NodeStatus = {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   /**
-   * The applied index as exposed to clients. After a backup is restored, it includes an offset, so that it continues
-   * above the revisions in the backup.
+   * The applied log index as exposed to clients. After a backup is restored, an offset is added, so that new revisions
+   * are higher than all revisions in the backup.
    */
   readonly revision: number;
   /**

@@ -165,8 +165,8 @@ export async function transferLeadership(
 }
 
 /**
- * The suffix for the timeout error when adding voters. New nodes join as learners first, and a timeout does not undo
- * that.
+ * Appended to the error message when adding voters times out. New nodes first join as learners, and they remain
+ * learners after the timeout.
  */
 const LEARNERS_STAY = '; the new nodes may already be learners: repeat the command, or remove them';
 
@@ -197,8 +197,9 @@ function createRetryDelay(
 }
 
 /**
- * Fetches the membership to check the progress of `change`. A removed node can no longer reach the leader, so if no
- * leader responds, the queried node's local view is accepted, provided that it shows the removal as complete.
+ * Fetches the membership from the leader to check the progress of `change`. If no leader responds, the queried node may
+ * itself have been removed, since a removed node cannot reach the leader. That node's local view is then returned
+ * instead, provided that it shows the removal as complete.
  */
 async function readMembers(
   transport: Transport,
