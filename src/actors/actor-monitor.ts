@@ -39,7 +39,8 @@ export class ActorMonitor implements Monitor {
   #step: { readonly type: string; readonly beganMs: number; readonly span: Span | undefined } | null = null;
 
   readonly step: Monitor['step'] = (name, cause, run) => {
-    // Do not measure recovery steps. A failover causes one per unfinished actor, and few of them run the machine.
+    // Do not measure recovery steps. After a failover, every actor with unfinished work gets one such step, and few of
+    // these steps run the machine.
     if (cause.type === 'recover') return run(undefined);
     const [type, id] = splitName(name);
     const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent));
@@ -137,8 +138,8 @@ function tracer(): Tracer | undefined {
 }
 
 /**
- * Starts a span under an explicit parent. The active context is ignored, because it may belong to any request in the
- * batch.
+ * Starts a span under an explicit parent. The active OpenTelemetry context is ignored, because steps for many requests
+ * run in one batch and the context may belong to any of them.
  */
 function startSpan(
   name: string,

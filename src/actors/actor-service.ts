@@ -15,7 +15,7 @@ import type { Deploy } from './ports.ts';
  */
 export type ActorService = {
   readonly types: ActorTypes;
-  /** Reports whether another node runs this actor type, which the local node does not know. */
+  /** Reports whether an actor type that this node does not know is available on another node. */
   hasElsewhere?(type: string): Promise<boolean>;
   /** Information about rolling deploys. See `OwnerHost.deploy`. */
   readonly deploy?: Deploy;
@@ -82,8 +82,8 @@ export type ChangeSink = {
   /** Adds a listener. `drain` fires when the sink can accept more data; `close` fires when the client disconnects. */
   on(event: 'drain' | 'close', listener: () => void): unknown;
   /**
-   * Closes the stream after flushing buffered data, which makes the client reconnect. `destroy` does the same without
-   * flushing.
+   * Closes the stream after flushing buffered data. The client then reconnects. `destroy` also closes the stream, but
+   * without flushing.
    */
   end(): unknown;
   destroy(): unknown;

@@ -32,7 +32,8 @@ export type DurableMeta = {
    */
   readonly migrate?: Migrate | { readonly [from: string]: Migrate };
   /**
-   * The number of steps to keep in each actor's history, from 0 to 100,000. Default: 100, or fewer if they exceed 4 MB.
+   * The number of steps to keep in each actor's history, from 0 to 100,000. By default, the last 100 steps are kept, up
+   * to a total size of 4 MB.
    */
   readonly history?: number;
   /**
@@ -84,12 +85,16 @@ type Named = {
 };
 
 /**
- * The largest allowed value of `meta.history`. Deleting an actor blocks the node while its whole history is removed.
+ * The maximum number of steps that `meta.history` may keep per actor. A limit is needed because deleting an actor
+ * blocks the node until the actor's whole history has been removed.
  */
 const MAX_HISTORY = 100_000;
 /** The prefix of `src` for a child whose logic was given inline, and not by a name from `setup({ actors })`. */
 const INLINE = '#';
-/** The property that the module loader sets on each exported machine. It lists every machine created by that module. */
+/**
+ * The key of a property that the module loader adds to each exported machine. The property lists every machine that the
+ * same module created.
+ */
 export const MODULE_MACHINES = Symbol.for('actorum.machines');
 
 /** The registry of the actor types (user machines) that a node can run. */
@@ -139,15 +144,18 @@ export class ActorTypes {
     return this.#types.get(name);
   }
 
-  /** Returns a child machine's version and migrations. If it is also a registered actor type, that type's are used. */
+  /**
+   * Returns a child machine's version and migrations. If the machine is also registered as an actor type, they are
+   * taken from that actor type.
+   */
   findVersions(machine: AnyStateMachine): Pick<ActorType, 'version' | 'chain'> {
     for (const type of this.#types.values()) if (type.machine === machine) return type;
     return { version: machine.version ?? '', chain: buildChain([machine]) };
   }
 
   /**
-   * Converts an argument of `system.get`, such as `order/o-17`, into a canonical actor name. Returns null if it does
-   * not start with a known actor type.
+   * Converts `text`, an argument of `system.get` such as `order/o-17`, into a canonical actor name. Returns null if
+   * `text` does not start with a known actor type.
    */
   resolveAddress(text: string): string | null {
     let found: string | null = null;
@@ -202,8 +210,9 @@ export class ActorTypes {
   }
 
   /**
-   * Returns the logics that a machine can spawn inline, keyed by a generated name. Actor types are identified by type
-   * name, other machines by their id if it is unique, and `spawnChild` logics by their location in the machine.
+   * Returns the actor logics that a machine can spawn inline, keyed by a generated name. The name is based on the type
+   * name for a registered actor type, on the id (if unique) for any other machine, and on the action's location for a
+   * logic passed to `spawnChild`.
    */
   #listInlineLogics(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
     const roots = this.all.map(({ machine }) => machine);

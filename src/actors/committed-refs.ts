@@ -53,8 +53,9 @@ export class CommittedRefs {
   }
 
   /**
-   * Records `live` as the latest committed step, and replays its notifications to the subscribers and listeners.
-   * @param onError called with any error that a subscriber or listener throws
+   * Records `live` as the in-memory actor of the latest committed step, and delivers the snapshots and events from that
+   * step to the `subscribe` observers and `on` listeners.
+   * @param onError called with any error that an observer or listener throws
    */
   advance(live: LiveActor, onError: (error: unknown) => void): void {
     this.#latest = live;

@@ -1,5 +1,6 @@
 /**
- * An entry in the store's timer index: an actor's name, the due time of its next timer, and the entry's index position.
+ * An entry in the store's timer index, which orders actors by the due time of their next timer. `name` is the actor's
+ * name, and `position` is the entry's place in the index.
  */
 export type IndexedTimer<P> = { readonly name: string; readonly dueMs: number; readonly position: P };
 

@@ -40,7 +40,7 @@ export type Environment = {
    * @param seed returns a string that identifies the step, for environments that seed random numbers
    */
   runStep<T>(nowMs: number, seed: () => string, run: () => T): T;
-  /** Called just before an invocation starts or restarts, once the attempt has been committed. */
+  /** Called just before an invocation starts or restarts, after the record of this attempt has been committed. */
   onAttempt(name: string, key: string): void;
   /** Starts one attempt of an invocation, and returns a handle to it. */
   startWork(attempt: AttemptStart): Work;

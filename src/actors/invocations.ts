@@ -51,7 +51,8 @@ type OpenInvocation = {
   /** Events sent to a callback actor before it started. They are delivered once it starts. */
   readonly early: AnyEventObject[];
   /**
-   * How much of `PROBATION.capacity` this invocation is using. Nonzero only while it is suspected of causing crashes.
+   * The number of `PROBATION.capacity` units that this invocation holds. It is nonzero only while the invocation is
+   * suspected of crashing the process.
    */
   weight: number;
 };
@@ -73,8 +74,8 @@ type Task = {
 };
 
 /**
- * An actor is suspended after this many consecutive process crashes that closely follow the start of one of its
- * invocations.
+ * The crash limit. If the process crashes this many times in a row, each time soon after starting the same invocation,
+ * the actor that owns the invocation is suspended.
  */
 export const MAX_CRASHES = 5;
 /** An invocation's crash count is reset once the process has stayed alive for this long after starting it. */
@@ -112,8 +113,8 @@ export class Invocations {
   /** Updated invocation records that still need to be saved, keyed by actor name and then by invocation key. */
   readonly #unsaved = new Map<string, Map<string, Invocation>>();
   /**
-   * Cleanup callbacks for finished attempts. They are deferred to the next `work` call so that they run outside the
-   * sandbox, where they cannot be interrupted.
+   * Cleanup callbacks for finished attempts. The sandbox could interrupt a callback halfway, so they are collected here
+   * and the next `work` call runs them outside the sandbox.
    */
   readonly #endings: (() => void)[] = [];
   #tasks: Task[] = [];
@@ -122,15 +123,15 @@ export class Invocations {
    */
   #unread: string[] = [];
   /**
-   * The number of actors currently being loaded for recovery. The next tick loads that many fewer, so that recovery
-   * does not starve client requests.
+   * The number of actors currently being loaded for recovery. It is subtracted from the next tick's quota
+   * (`RESUMING.actors`), so that recovery does not starve client requests.
    */
   #reading = 0;
   /** The number of invocations that recovery may still restart in the current tick. */
   #budget: number = RESUMING.starts;
   /**
-   * Invocations being restarted by recovery whose new attempt is not yet committed. The next tick restarts that many
-   * fewer, so recovery slows down when the store is slow.
+   * Invocations that recovery is restarting, but whose new attempt is not yet committed. They count against the next
+   * tick's quota (`RESUMING.starts`), so recovery slows down when the store is slow.
    */
   readonly #resuming = new Set<OpenInvocation>();
   #weight = 0;
@@ -362,8 +363,8 @@ export class Invocations {
     this.#isTicking = false;
     if (this.#isStopping) return;
     for (const name of this.#takeUnread()) this.#host.submit(name, { type: 'recover' });
-    // Invocations suspected of causing crashes go to the back of the queue. That way, unrelated crashes are not blamed
-    // on the same invocations every time.
+    // Restart the invocations suspected of causing crashes last, after all actors have been loaded. Otherwise the same
+    // invocations would be running at every unrelated crash, and would be blamed for it.
     for (let room = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
       const next = this.#suspects.first;
       if (next === undefined) break;
@@ -434,8 +435,8 @@ export class Invocations {
     if (invocation.crashes === undefined) return;
     const timer = `probation ${child.key}`;
     const survive = () => this.#markSurvived(open);
-    // One more crash would suspend this actor, so start no other suspected invocation until this one has proved
-    // harmless. Otherwise it could be blamed for another invocation's crash.
+    // One more crash would suspend this actor. Start no other suspected invocation until this one has run for
+    // `SURVIVED_MS`, or this one could be blamed for a crash that the other caused.
     if (invocation.crashes === MAX_CRASHES - 1) return timers.set(timer, SURVIVED_MS, survive);
     timers.set(timer, PROBATION.ms, () => {
       this.#endProbation(open);
@@ -444,7 +445,8 @@ export class Invocations {
   }
 
   /**
-   * Starts an invocation's user code in a private in-memory copy of the actor. Each event it sends triggers a new step.
+   * Starts an invocation's user code in a private in-memory copy of the actor. Each event that the invocation sends
+   * triggers a new step.
    */
   #startWork(open: OpenInvocation, attempt: Attempt, row: ActorRow, nowMs: number): void {
     const { actor, child, source } = open;

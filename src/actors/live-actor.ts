@@ -14,7 +14,8 @@ export type StepContext = {
   readonly nowMs: number;
   readonly epoch: string;
   /**
-   * A unique id for this step, used to derive the keys of its timers, children and messages. Empty in `actorum check`.
+   * A unique id for this step, used to derive the keys of its timers, children and messages. It is the empty string in
+   * the model checker (`actorum check`).
    */
   readonly token: string;
   /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
@@ -209,7 +210,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (to === undefined) return xstate.post(target, event);
     if (this.phase === 'stepping') return this.#route(to, event);
     const from = source !== undefined && this.children.get(source)?.invocation ? source.sessionId : null;
-    // Copy the event, since we process it later. XState is synchronous, so the sender may expect to reuse the object.
+    // Copy the event, because it is processed later. XState normally delivers events synchronously, so the sender may
+    // modify the object as soon as `send` returns.
     this.#context.sendLater(this.name, from, to, event?.constructor === Object ? { ...event } : event);
   }
 
@@ -279,8 +281,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /**
-   * Subscribes to an actor to record its notifications and emitted events. Having an error observer also stops XState
-   * from rethrowing errors asynchronously.
+   * Subscribes to an actor to record its notifications and emitted events. The subscription includes an error handler,
+   * because without one XState would rethrow the actor's errors asynchronously.
    */
   #observe(actor: Actor): void {
     const note = (kind: LiveActor['notifications'][number][1], value?: unknown) => {

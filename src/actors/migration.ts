@@ -10,7 +10,8 @@ type Migrated = { readonly value: unknown; readonly context: unknown };
 export type Migrate = (old: { value: StateValue; context: MachineContext; version: string }) => Migrated;
 
 /**
- * An actor type's migrations, oldest first. If `from` is null, the migration applies to the version just before `to`.
+ * An actor type's migrations, oldest first. Each converts a snapshot from version `from` to version `to`. A null `from`
+ * stands for the version that directly precedes `to`, such as 2 if `to` is 3.
  */
 export type Chain = readonly {
   readonly from: string | null;
@@ -35,7 +36,9 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
     const { migrate = UNCHANGED } = (config.meta ?? {}) as { readonly migrate?: Migrate | object };
     if (typeof migrate === 'function') {
       const before = position === 0 ? null : (versions[position - 1]?.version ?? '');
-      // If both versions are integers, leave `from` null so that `runMigrations` detects a gap between them.
+      // With integer versions, the previous exported version may not be the direct predecessor: the user may export
+      // only 1 and 3. Set `from` to null, which means "the version directly before `to`". `runMigrations` then reports
+      // the missing version 2, instead of passing version 1 data to a migration written for version 2.
       const isCounted = /^\d+$/.test(version) && /^\d+$/.test(before ?? '');
       return [{ from: isCounted ? null : before, to: version, migrate: migrate as Migrate }];
     }
@@ -50,7 +53,8 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
     }
     return steps.map(([from, one], at) => {
       const to = steps[at + 1]?.[0] ?? version;
-      // Versions of up to three digits must be consecutive. Longer numbers may be dates, so gaps are allowed.
+      // Report a missing migration if short version numbers (up to three digits) are not consecutive. Longer numbers
+      // may be dates, so gaps between them are allowed.
       if (/^\d{0,3}$/.test(from) && /^\d{1,3}$/.test(to) && !followsDirectly(to, from)) {
         const missing = Number(to) - 1;
         const advice = `add it; if the data did not change, write ${missing}: (old) => old`;
@@ -174,7 +178,8 @@ export function rebindInvokes(
 ): ReadonlyMap<ChildRecord, Invoke | null> {
   const invokes = nodes.flatMap(({ invoke }) => invoke);
   const isInline = (src: unknown) => String(src).startsWith('xstate.invoke.');
-  // XState generates position-based ids for invokes that have none. A deploy may reorder them, so also compare `src`.
+  // If an `invoke` has no id, XState generates one from its position in the state. A deploy may reorder the invokes and
+  // so change which one an id refers to. Therefore compare `src` too.
   const fits = (invoke: Invoke, { id, src }: ChildRecord) =>
     invoke.id === id && (invoke.src === src || !/^\d+\./.test(id) || isInline(src) || isInline(invoke.src));
   let free = invokes.filter((invoke) => !children.some((child) => fits(invoke, child)));
@@ -183,8 +188,8 @@ export function rebindInvokes(
       const found =
         invokes.find((invoke) => fits(invoke, child)) ?? free.find(({ src }) => src === child.src);
       free = free.filter((one) => one !== found);
-      // An unmatched inline invoke may be the same call in a renamed state. Throw instead of guessing, or the call
-      // could run again with a new idempotency key.
+      // An unmatched inline `invoke` may be this child's own `invoke`, in a state that was renamed. Throw instead of
+      // guessing, because a wrong guess would repeat the child's work under a new idempotency key.
       const isAmbiguous = isInline(child.src) && free.some(({ src }) => isInline(src));
       if (found !== undefined || child.hasEnded || (mayEnd && !isAmbiguous)) return [child, found ?? null];
       throw new Error(`it waits for "${child.id}", and its state has no invoke with that id`);

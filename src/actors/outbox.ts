@@ -62,7 +62,10 @@ export class Outbox {
     return full === undefined ? null : `${MAX_WAITING} events already wait for ${formatName(full.to)}`;
   }
 
-  /** Reports whether a message to this actor was deferred in the current batch, so that later ones must wait too. */
+  /**
+   * Reports whether the actor could not process a message in the current batch. If so, its later messages must wait
+   * too, to preserve their order.
+   */
   isHolding(name: string): boolean {
     return (this.#mailboxes.get(name)?.held.length ?? 0) > 0;
   }

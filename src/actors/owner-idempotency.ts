@@ -73,9 +73,9 @@ export class Deduplicator {
 }
 
 /**
- * Replies to a retried request with the stored result of the original.
+ * Replies to a retried request with the stored result of the original request.
  * @param row the actor's current row
- * @param index the commit index of the empty write made for this retry
+ * @param index the commit index of the no-op write that was committed for this retry, to confirm ownership of the actor
  */
 export function answerRetry(request: Request, row: ActorRow | null, index: number): void {
   const { storedResult, idempotencyKey, reply } = request;
@@ -87,8 +87,8 @@ export function answerRetry(request: Request, row: ActorRow | null, index: numbe
     return reply(buildReusedKeyError(idempotencyKey as IdempotencyKey), index);
   const { outcome } = storedResult;
   if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, storedResult.index);
-  // The original actor state was too large for the idempotency record and is no longer in the history. Reply with the
-  // current state instead, together with the original index and emitted events.
+  // The stored result lacks the actor's state: that state was too large to store with the idempotency key, and is no
+  // longer in the history. Reply with the current state instead, plus the original index and emitted events.
   reply({ ...outcome, view: row?.view ?? DELETED_VIEW, isPresent: true }, storedResult.index);
 }
 

@@ -12,7 +12,10 @@ export type Job = {
   readonly cause: Cause | Edit;
   /** The client request that is waiting for this job's result, if any. */
   readonly request?: Request | undefined;
-  /** The error message, set when the job exceeds its deadline. The next run fails with it without calling user code. */
+  /**
+   * An error message, set when the job exceeds its deadline. The next time the job runs, it fails with this message
+   * without calling user code.
+   */
   fault?: string;
   /** The number of times this job missed its deadline while the process was getting almost no CPU time. */
   stalls?: number;
@@ -84,7 +87,8 @@ export class JobQueue {
 
   /** Loads the actor, and then queues a job for it. */
   submit(name: string, cause: Cause | Edit, request?: Request): void {
-    // Drop the job if the actor is moving to another process. The new owner will find this work in the store.
+    // Drop an internal job if the actor is moving to another process. The timer, message or invocation behind the job
+    // is still in the store, so the new owner will pick it up.
     if (request === undefined && cause.type !== 'attempt' && !this.holds(name)) return;
     const actor = this.#actors.get(name) ?? {
       name,

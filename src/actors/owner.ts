@@ -28,7 +28,10 @@ import type { ActorStore } from './store.ts';
 /** A job that has been executed, but whose result is not yet committed. */
 type CompletedJob = {
   readonly job: Job;
-  /** What triggered the job. Same as `job.cause`, but with `due` resolved to `timer` and `expire` to `remove`. */
+  /**
+   * What triggered the job. This is `job.cause`, except that a `due` check that found a timer has become `timer`, and
+   * an `expire` check that deletes the actor has become `remove`.
+   */
   readonly cause: Cause | Edit;
   readonly context: StepContext;
   /** The actor's row before the job ran. */
@@ -71,8 +74,8 @@ export class Owner {
   /** A counter that gives each `StepContext` a unique token. */
   #steps = 0;
   /**
-   * Events sent asynchronously by user code. They are buffered so that `work` can queue them outside the sandbox, where
-   * it cannot be interrupted.
+   * Events that user code sent asynchronously. The sandbox can interrupt user code at any point, so the events are only
+   * buffered here. `work` later adds them to the job queue, outside the sandbox.
    */
   readonly #laterEvents: { readonly name: string; readonly cause: Cause }[] = [];
   readonly #notices: Notice[] = [];
@@ -163,7 +166,10 @@ export class Owner {
     if (this.#laterEvents.length > 0 || this.#invocations.hasWork || this.#canRunBatch()) this.#host.wake();
   }
 
-  /** Prepares for a graceful shutdown. Resets the crash counts of running invocations, since they did not cause it. */
+  /**
+   * Prepares for a graceful shutdown. Resets the crash counts of running invocations, so that the shutdown is not
+   * counted as a crash that they caused.
+   */
   release(): void {
     this.#invocations.release();
   }
@@ -198,7 +204,8 @@ export class Owner {
   }
 
   /**
-   * Shuts this owner down. To stop its invocations, the caller must call `work` on the result until `hasWork` is false.
+   * Shuts this owner down. To stop the running invocations, the caller must keep calling `work` on the returned object
+   * until its `hasWork` is false.
    */
   close(): Pick<Invocations, 'work' | 'hasWork'> {
     this.#isClosed = true;
@@ -223,8 +230,8 @@ export class Owner {
     this.#notifyLater({ kind: 'actor log', text: `${formatName(name)}: ${text}` });
 
   /**
-   * Buffers an event sent asynchronously by user code. It does nothing more, because it is called from user code, which
-   * the sandbox may interrupt at any point.
+   * Buffers an event that user code sent asynchronously. This function must not update any other state, because it is
+   * called from user code and the sandbox may interrupt it at any point.
    */
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
     if (this.#isClosed) return;
@@ -337,8 +344,9 @@ export class Owner {
   }
 
   /**
-   * Avoids losing an event during a rolling deploy, when the local machine ignores it but another process's version
-   * handles it. A message from an actor stays in the outbox, and a client is told to retry.
+   * Avoids losing an event during a rolling deploy, when the local version of the machine ignores the event but another
+   * process's version would handle it. If an actor sent the event, it stays in the outbox. If a client sent it, the
+   * client is told to retry.
    */
   #deferDuringDeploy(name: string, cause: Cause, result: StepResult): StepResult {
     const { deploy } = this.#host;
@@ -463,7 +471,8 @@ export class Owner {
 
   /** Marks a job as finished, and logs its error if it failed. */
   #finish({ job, cause, result: { failure, row } }: CompletedJob): void {
-    // An invalid `replace` request is an operator error. The operator gets the response, so do not raise an alert.
+    // A `replace` request with an invalid state is an operator's mistake. The error response already tells the
+    // operator, so do not log it as an actor failure.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;
     if (failure !== undefined && !failure.isUnreadable && !isMistake) {
       const frames = innerFrames(failure.stack, 3);

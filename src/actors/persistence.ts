@@ -131,8 +131,8 @@ function saveChildData(live: LiveActor, child: Actor, runs: boolean): Fields {
     Object.entries(all ?? {}).filter(([, field]) => field !== undefined),
   );
   const lost: Fields = { ...(snapshot.$lost as Fields | undefined) };
-  // The parent already received these values in an event, and rarely reads them from the child again. So if one cannot
-  // be serialized, drop it instead of failing the step. Reading it later throws an error.
+  // The parent has already received the child's results in events, and rarely reads the fields below from the child. So
+  // if one cannot be serialized, drop it instead of failing the step. Reading a dropped field throws an error.
   for (const name of [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])]) {
     if (data[name] === undefined) continue;
     delete lost[name];
@@ -329,7 +329,7 @@ class Loader {
       else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
     } catch (error) {
       if (!hasEnded) throw new Error(`its child "${record.id}" does not fit: ${(error as Error).message}`);
-      // The child has terminated, so it does not need its logic. Keep only its data.
+      // The child has terminated and will never run again. Give it a stub logic that only preserves its snapshot.
       const remains = { getPersistedSnapshot: (snapshot: unknown) => snapshot } as AnyActorLogic;
       live.children.set(actor, { logic: remains });
       xstate.setLogic(actor, remains, { ...data, value: record.value } as never);

@@ -112,8 +112,8 @@ export type Sandbox = {
    * Runs a batch of steps, and interrupts it if a step exceeds the deadline.
    * Warning: an interruption skips all `catch` and `finally` blocks.
    * @param batch runs the steps. It must check `hasTime` before starting each further step
-   * @param mayExit whether user code may call `process.exit`. If false, that call throws. Invocations are allowed to
-   * exit because the crashes they cause are counted
+   * @param mayExit whether user code may call `process.exit`. If false, that call throws. Invocations may exit, because
+   * the runtime counts their crashes and suspends an actor that keeps causing them
    * @returns `overdue` if the deadline was exceeded, or `stalled` if it was exceeded while the process used little CPU
    */
   run(batch: (hasTime: () => boolean) => void, mayExit?: boolean): 'in time' | 'overdue' | 'stalled';
@@ -137,6 +137,7 @@ export const NO_SANDBOX: Sandbox = {
 
 /**
  * The maximum number of retries for a call that stalled (missed its deadline while using little CPU). After that, the
- * call fails. An overloaded host can stall correct code repeatedly, but code that blocks forever looks the same.
+ * call fails. A stall usually means that the host is overloaded, so a retry may succeed. But code that blocks forever
+ * also stalls, so the retries must be limited.
  */
 export const MAX_STALLS = 4;

@@ -61,7 +61,10 @@ export type Invocation = {
   readonly error?: string | undefined;
   /** The time at which the next retry is due, in Unix milliseconds. */
   readonly retryMs?: number | undefined;
-  /** The number of consecutive attempts whose process crashed soon after the start, not counting the latest attempt. */
+  /**
+   * The number of consecutive earlier attempts during which the process crashed soon after starting the invocation. The
+   * latest attempt is not included.
+   */
   readonly crashes?: number | undefined;
   /** The W3C trace context of the step that created the invocation. */
   readonly traceparent?: string | undefined;
@@ -99,7 +102,10 @@ export type Details = MachineRecord & {
   /** The stack trace of the error that caused the suspension. */
   readonly stack?: string;
   readonly isPaused?: true;
-  /** The encoded `Data`. A context that is plain JSON is omitted here, because `ActorRow.view` already contains it. */
+  /**
+   * The actor's `Data`, encoded as a string. If the actor's context is plain JSON, it is left out of this string,
+   * because `ActorRow.view` already contains it.
+   */
   readonly data?: string;
 };
 
@@ -215,8 +221,8 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): str
 }
 
 /**
- * The maximum combined size of the child contexts in a read response, counted as values plus string characters.
- * Contexts beyond this limit are omitted.
+ * The size limit for all child contexts in a read response. Each key, value and string character counts as roughly
+ * one unit. Contexts beyond the limit are omitted.
  */
 const MAX_SHOWN = 100_000;
 

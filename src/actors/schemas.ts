@@ -30,8 +30,8 @@ export function isSchema(value: unknown): value is StandardSchemaV1 {
 }
 
 /**
- * Returns a machine's schemas, or null if none of them is a Standard Schema. For example, Stately's editor writes JSON
- * Schemas to the same field, and these are ignored.
+ * Returns a machine's schemas, or null if none of them is a Standard Schema. This ignores the JSON Schemas that
+ * Stately's editor writes to the same `schemas` field.
  * @throws UsageError if only some are Standard Schemas, since the others would silently go unchecked
  */
 export function readSchemas(name: string, machine: AnyStateMachine): Schemas | null {
@@ -88,7 +88,8 @@ export async function validateEvent(
     const message = `it is ${JSON.stringify(type.slice(0, 100))}; clients may send ${Object.keys(events).join(', ')}`;
     return { issues: [{ path: ['type'], message }] };
   }
-  // Validate without `type` first, because a strict schema would reject that field. Retry with it if it is required.
+  // Validate the event without its `type` field first, because a strict schema would reject that field. If the schema
+  // turns out to require `type`, validate again with the field included.
   let result = await validate(schema, fields);
   if (result.issues?.some(({ path }) => path[0] === 'type')) result = await validate(schema, event);
   if (result.issues !== undefined) return result;

@@ -127,13 +127,16 @@ type Lane<T> = {
 
 /**
  * Divides a fixed number of concurrency slots among sources, i.e. invoked actor logics (the bulkhead pattern). A source
- * with no explicit `concurrency` gets a slot only while it holds fewer slots than remain free. However slow it is, it
- * can therefore use at most half of the slots that other sources leave. See Choudhury and Hahne, "Dynamic queue length
- * thresholds for shared-memory packet switches", 1998 (with α = 1).
+ * with no explicit `concurrency` gets another slot only if it holds fewer slots than are still free. Even a very slow
+ * source therefore uses at most half of the slots that the other sources are not using. See Choudhury and Hahne,
+ * "Dynamic queue length thresholds for shared-memory packet switches", 1998 (with α = 1).
  */
 export class Slots<T extends { readonly source: Source }> {
   readonly #lanes = new Map<Source, Lane<T>>();
-  /** The lanes that have waiting items, in round-robin order: the most recently served lane is last. */
+  /**
+   * The lanes (one queue per actor logic) that have waiting items, in round-robin order: the most recently served lane
+   * is last.
+   */
   readonly #turns = new Set<Lane<T>>();
   #free: number;
 

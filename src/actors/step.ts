@@ -71,7 +71,8 @@ export type Edit =
   | { readonly type: 'suspend'; readonly reason: string };
 
 /**
- * The result of a step. It is empty if the trigger was stale, such as the result of an already cancelled invocation.
+ * The result of a step. No field is set if the step's trigger was out of date, for example a result from an invocation
+ * that has already been cancelled.
  */
 export type StepResult = {
   /** The actor's new row. Null means that the actor is deleted; omitted means that it is unchanged. */
@@ -85,11 +86,11 @@ export type StepResult = {
   isHeld?: true;
   /** Details of the error, for logging, if the step failed. */
   failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
-  /** Events to forward to running callback actors, each paired with the callback's key. */
+  /** Events to forward to running callback actors (`fromCallback`), each paired with the key of the receiving child. */
   forCallbacks?: LiveActor['forCallbacks'];
   /**
-   * The in-memory XState actor that ran the step. It is kept only if there are running invocations, which may subscribe
-   * to it.
+   * The in-memory XState actor that ran the step. It is kept only if the actor has running invocations, because they
+   * may have subscribed to its snapshots.
    */
   live?: LiveActor | undefined;
   /** The event that was delivered to the machine. */
@@ -375,7 +376,8 @@ function buildMessages(
   return instances
     .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
     .map(([live, [to, child], event], position) => {
-      // Reject an invalid event in the sender. Otherwise the receiver would fail on it at every retry.
+      // Fail the sender's step if the event is invalid. Otherwise the message would be stored, and every attempt to
+      // deliver it would fail.
       if (!hasType(event)) throw new Unstorable(`its event for ${to} has no type`);
       if (new TextEncoder().encode(splitName(to)[1]).length > MAX_ID_BYTES)
         throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
@@ -401,7 +403,8 @@ function describeCause(row: ActorRow | null, cause: Cause): string {
     const { type } = cause.event;
     const promise = listInvocations(row).find(({ key }) => key === cause.from);
     if (promise === undefined || (type !== RESOLVED && type !== REJECTED)) return type;
-    // Prefer the logic's name to an id that XState generated, such as `0.order.charging`.
+    // If XState generated the promise's id (such as `0.order.charging`), show the more readable name from `setup`
+    // instead.
     const name = /^\d+\./.test(promise.id) && !promise.src.startsWith('xstate.') ? promise.src : promise.id;
     return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${name}`;
   }

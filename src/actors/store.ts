@@ -33,8 +33,8 @@ export type ActorStore = {
   load(name: string, idempotencyKey: IdempotencyKey | null, done: (loaded: Loaded) => void): void;
   /**
    * Commits the changes in order. Writes are fenced: a change takes effect only if this process still owns the actor
-   * and all of its earlier changes took effect.
-   * @param done called once per change when it is durable, with its commit index. An actor's indexes always increase
+   * and all earlier changes to that actor took effect.
+   * @param done called with each change's commit index once the change is durable. An actor's indexes always increase
    */
   commit(changes: readonly ActorChange[], done: (index: number) => void): void;
   /**

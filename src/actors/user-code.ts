@@ -22,8 +22,8 @@ type Blamed = { readonly actor: string; readonly warn: (actor: string | null, te
 
 const blame = new AsyncLocalStorage<Blamed | undefined>();
 /**
- * Maps each open sandbox to its logger for uncaught errors that cannot be attributed to an actor. The logger is null
- * unless the sandbox was opened with `ownsProcess`.
+ * Maps each open sandbox to the function that logs uncaught errors when the responsible actor is unknown. The value is
+ * null unless the sandbox was opened with `ownsProcess`.
  */
 const open = new Map<object, Blamed['warn'] | null>();
 
@@ -74,8 +74,8 @@ export function openSandbox({ deadlineMs, warn, ownsProcess }: SandboxOptions): 
           ended = { errors: [error] };
         }
       };
-      // Do not inline `run` here. V8 allocates a function literal in the old generation if it is assigned directly to a
-      // property, which would keep the whole batch in memory until the next major GC. See
+      // Keep `run` in a separate variable. If a function literal is assigned directly to a property, V8 allocates it in
+      // the old generation, and the closure would keep the whole batch in memory until the next major GC. See
       // findings/v8-pretenures-assigned-functions.sh.
       entry.run = run;
       const { exit } = process;

@@ -56,13 +56,14 @@ const ERRORS = {
   URIError,
 };
 /**
- * Built-in classes that need an extra check, because devalue silently drops their subclass and any added properties.
+ * Built-in classes whose instances need an extra check before encoding. devalue would silently store a subclass
+ * instance as its base class, and would drop any added properties.
  */
 const CONTAINERS: readonly Class[] = [Array, Map, Set, Date, RegExp, URL];
 
 /**
- * A marker that replaces a value that devalue would encode lossily. devalue cannot encode this class, so it throws an
- * error that tells us the value's path.
+ * A marker that is substituted for a value that devalue would encode lossily. devalue cannot encode the marker and
+ * throws, and its error gives the property path of the original value.
  */
 class Refused {
   readonly what: string;
@@ -131,14 +132,16 @@ export class Codec {
    */
   decode(text: string, refs?: Refs): unknown {
     if (!text.startsWith(RICH)) return JSON.parse(text);
-    // With circular references, an object is revived before all its fields exist. So fill each object again at the end.
+    // With circular references, an object is created before all its fields have been decoded. Remember each object, so
+    // that its fields can be assigned again once decoding has finished.
     const revived = new Map<object, { readonly object: object; fill(): void }>();
     const reviving =
       <Data extends object>(create: (data: Data) => object, fill: (object: object, data: Data) => void) =>
       (data: Data) => {
         const object = revived.get(data)?.object ?? create(data);
         revived.set(data, { object, fill: () => fill(object, data) });
-        // Also fill the object now, because an enclosing class's `decode` may read its fields immediately.
+        // Assign the fields now as well as after decoding, because an enclosing class's `decode` may read them
+        // immediately.
         fill(object, data);
         return object;
       };

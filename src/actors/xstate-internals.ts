@@ -91,8 +91,8 @@ export function createRoot(name: string, host: SystemHost): Actor {
   identify(root, name, name);
   const { system } = root;
   const { get } = system;
-  // Install the functions with `Object.assign`. V8 allocates a function literal in the old generation if it is assigned
-  // directly to a property, which would keep the whole step in memory until the next major GC.
+  // Install the overrides with `Object.assign`. If a function literal is assigned directly to a property, V8 allocates
+  // it in the old generation, and the closure would keep the step's objects in memory until the next major GC.
   const replaced: Partial<System> = {
     host,
     get: (systemId) => get(systemId) ?? host.find(systemId),
@@ -117,7 +117,7 @@ export function createRoot(name: string, host: SystemHost): Actor {
   return root;
 }
 
-/** Redirects an actor's `system.get` so that it looks up actors in the system of the actor returned by `other`. */
+/** Redirects an actor's `system.get` to another actor system: the one that `other()` belongs to at lookup time. */
 export function redirectSystem({ system }: Actor, other: () => Actor): void {
   system.get = (systemId) => {
     const all = other().system.getAll();
