@@ -22,8 +22,8 @@ export type AccessOptions = {
   /** Whether the application has an `authorize` hook, which may admit clients without a token. */
   hasHook(): boolean;
   /**
-   * The host that the node listens on. It is accepted in the `Host` header. Unlike with `hosts`, web pages served from
-   * other ports of this host may not call the node.
+   * The host that the node listens on. It is accepted in the `Host` header. Unlike an entry in `hosts`, it does not
+   * allow web pages served from other ports of that host to call the node.
    */
   readonly host: string;
   /** The node's TLS certificate in PEM format; null without TLS. */
@@ -85,8 +85,8 @@ const PREFLIGHT_SECONDS = 7200;
  * not allowed, and adds CORS headers for the others (Fetch Standard, section 3.3). It returns true if it has already
  * responded, which it does for preflight requests.
  *
- * The `Host` check prevents DNS rebinding, in which an attacker's domain resolves to this node. It accepts only names
- * that an attacker cannot own. If every request needs a token, it accepts any name, because the attacker has no token.
+ * The `Host` check prevents DNS rebinding, in which an attacker's domain resolves to this node. The check accepts only
+ * names that an attacker cannot own. If every request needs a token, any name is safe, as the attacker has no token.
  */
 export function createOriginCheck({
   hosts,
@@ -132,7 +132,8 @@ export function createOriginCheck({
     raw.setHeader('access-control-expose-headers', EXPOSED);
     raw.appendHeader('vary', 'Origin');
     if (isListed) raw.setHeader('access-control-allow-credentials', 'true');
-    // If the origin is allowed only by `*`, reject cookies. This prevents cross-site request forgery by an HTML form.
+    // If the origin is allowed only by `*`, reject requests with cookies, so that an HTML form on another site cannot
+    // act as the logged-in user (cross-site request forgery).
     else if (headers.cookie !== undefined && !own.has(stripPort(page)))
       throw new HttpError(
         403,

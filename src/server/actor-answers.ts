@@ -12,7 +12,10 @@ import { hookFailed, type Limited } from './authorization.ts';
 /** Formats actor snapshots for clients. Every snapshot passes through `formatSnapshot` before it leaves a node. */
 
 export type Audience = {
-  /** The actor's machine if the client accepts `RICH_JSON`, which adds types, tags and meta; null for plain JSON. */
+  /**
+   * The actor's machine if the client accepts `RICH_JSON`, a response format that also includes value types and the
+   * state's tags and meta. Null if the client accepts only plain JSON.
+   */
   readonly machine: AnyStateMachine | null;
   readonly limited: Limited | null;
 };
@@ -88,13 +91,14 @@ function limitSnapshot(text: string, { context: select, show = [] }: Limited): s
   }
   if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
   else shown.output = show.includes('output') ? all.output : null;
-  // The hook's `context` function redacts only the parent's context, so remove the contexts of child actors entirely.
+  // The `authorize` hook can redact only the parent's context, so remove the contexts of child actors entirely.
   for (const child of all.children ?? []) delete child.context;
   if ('timers' in all && !hasDetails) {
     const error = all.error && { message: HIDDEN_ERROR, stack: null };
     Object.assign(shown, { timers: [], invocations: [], children: [], error });
   }
-  // Encode each event separately, so that each carries its own `$types` annotation for `withoutTypes` to strip.
+  // Encode each event separately, so that each gets its own `$types` field, which lists its dates, maps and so on.
+  // `withoutTypes` later removes these fields for clients that accept only plain JSON.
   const eventText = (event: { readonly type: string }, isWhole: boolean) =>
     richText(limitEvent(revive(event), isWhole));
   const events = [
@@ -106,8 +110,8 @@ function limitSnapshot(text: string, { context: select, show = [] }: Limited): s
 }
 
 /**
- * Replaces the message of a 409 error for a client with limited access, because it may quote an error
- * thrown by the actor's code.
+ * Replaces the message of a 409 error with a generic one if the client has limited access. The original message may
+ * quote an error thrown by the actor's code.
  */
 export function limitRefusal(error: HttpError, title: string, limited: Limited | null): HttpError {
   if (limited === null || limited.show?.includes('details') || error.status !== 409) return error;

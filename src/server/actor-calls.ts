@@ -177,7 +177,8 @@ export async function readActor(
   const { audience, dependsOnActor } = await admit(caller, { action: 'read', type, id });
   const { view, takes, details, written = 0, index } = await readOrFail(caller.actors, type, id, seen);
   if (view === null) return { text: null, written, index };
-  // The actor may have changed since the hook read it, so authorize the snapshot that is actually returned.
+  // The actor may have changed since the `authorize` hook saw it, so call the hook again with the snapshot that is
+  // actually returned.
   const { limited } = dependsOnActor
     ? await (caller.ask as Ask)({ action: 'read', type, id }, revive(JSON.parse(view)))
     : audience;
@@ -233,8 +234,8 @@ async function validateCall(
 }
 
 /**
- * Sending an event to an actor that does not exist creates it with the input `{ id }`. Throws if the event would create
- * the actor, and the input schema rejects that input.
+ * Throws if an event would create its target actor with invalid input. Sending an event to an actor that does not exist
+ * creates that actor with the input `{ id }`, which the machine's input schema may reject.
  */
 async function checkImplicitInput(
   actors: ActorService,

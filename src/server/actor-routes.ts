@@ -43,7 +43,10 @@ const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire'] as const;
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 /** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
-/** If the `authorize` hook hides so many actors that a page is not full, more are fetched in batches of this size. */
+/**
+ * A listing omits the actors that the `authorize` hook hides. To fill the page, it then fetches more actors in batches
+ * of this size.
+ */
 const SCAN_PAGE_SIZE = 1000;
 
 export function addActorRoutes(routes: RouteContext): void {
@@ -214,7 +217,8 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const found = await caller.actors.history(actor, id, { after, limit }, parseSeenIndex(request));
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
-  // Authorize each history entry separately, because the actor may have belonged to another user at that time.
+  // Authorize each history entry separately, because the actor may have belonged to another user when the entry was
+  // written.
   const grants = dependsOnActor
     ? await Promise.all(items.map(({ step }) => authorizeSnapshot(caller, question, step.view)))
     : items.map(() => audience);
@@ -228,8 +232,9 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
 }
 
 /**
- * Parses a request's actor filter and pagination cursor. With `olderThan`, the cursor also carries the cutoff time of
- * the first page, so all pages use the same one. Otherwise a bulk update could select actors that it has just changed.
+ * Parses a request's actor filter and pagination cursor. The `olderThan` filter is converted to a cutoff time once, and
+ * the cursor carries that time to later pages. If the cutoff advanced with each page, a slow bulk update could select
+ * actors that it has already changed.
  */
 function parseSelection(
   { state, status, version, olderThan }: { readonly [name in (typeof FILTERS)[number]]?: string },
@@ -277,7 +282,8 @@ async function listReadable(
   const items: FoundActor[] = [];
   const isReadable = ({ actor: { id } }: FoundActor) =>
     ask({ action: 'read', type, id }).then(
-      // A raw stored row cannot be redacted. If rows are requested, omit actors that the caller may see only in part.
+      // `withRows` returns each actor's raw database row, which cannot be redacted. In that case, omit actors that the
+      // caller may see only in part.
       ({ limited }) => limited === null || !options.withRows,
       (error) => (isDenial(error) ? false : Promise.reject(error)),
     );
@@ -347,8 +353,8 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const { filter, after, buildCursor } = parseSelection(query, given);
   buildRepair(type, { actor, id: '' }, fields);
   if (type === 'replace') checkState(fields);
-  // Ignore `Idempotency-Floor`. Without it, the idempotency key is tracked per actor. With it, the key would be tracked
-  // per client, and the calls for different actors would all collide on the same key.
+  // Ignore the `Idempotency-Floor` header, because it makes the store track idempotency keys per client instead of per
+  // actor. All calls below share one key, so every call after the first would be mistaken for a retry.
   const key = request.headers['idempotency-key'];
   const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
   const found = await listReadable(caller, actor, filter, { after, limit, withRows: false }, request);

@@ -25,8 +25,8 @@ const RECHECK_MS = 60_000;
 type ActorSink = ChangeSink & { fail?(error: unknown): void };
 
 /**
- * Prepares a stream of an actor's snapshots. The `authorize` hook decides which of them, and which
- * parts, the client sees.
+ * Prepares a stream of an actor's snapshots. The `authorize` hook decides which snapshots the client sees, and which
+ * parts of each.
  * @throws HttpError if the client may not read the actor, or the snapshots since index `after` are no longer stored
  */
 export async function prepareActor(
@@ -63,7 +63,8 @@ export async function prepareActor(
         checkedMs = monotonicMs();
         ({ audience, dependsOnActor } = await admit(caller, question));
       };
-      // Both changes and keep-alives trigger this check, because a slow client gets no keep-alives.
+      // Authorizes the stream again if `RECHECK_MS` has passed. This runs on changes as well as on keep-alives, because
+      // a slow client gets no keep-alives.
       const recheckIfDue = () => {
         if (ask !== null && monotonicMs() - checkedMs >= RECHECK_MS) recheck().catch(fail);
       };
@@ -112,7 +113,10 @@ export const MAX_WATCHED = 1000;
  */
 const MAX_UNREAD_BYTES = 32 * 1024 * 1024;
 
-/** Handles `POST /actors`: watches many actors over one stream of server-sent events. Each has its own start index. */
+/**
+ * Handles `POST /actors`: watches many actors over one stream of server-sent events. The client can give a separate
+ * start index for each actor.
+ */
 export async function watchMany(
   routes: RouteContext,
   caller: Caller,
@@ -169,9 +173,9 @@ export async function watchMany(
       if (isFull) blocked.add(resume);
       return !isFull;
     };
-    // `reached` is the last index reported to the client, or infinity once the actor is known to exist. A deleted or
-    // missing actor has no stored history, so its watch can resume only from a recent index. The client therefore gets
-    // progress updates for as long as the actor may not exist.
+    // A deleted or missing actor has no stored history, so its watch can resume only from a recent log index. While the
+    // actor may not exist, the client is therefore sent the latest index periodically. `reached` is the last index
+    // sent, or infinity once the actor is known to exist, which stops these updates.
     let reached = stream.index;
     stream.open({
       change(index, data) {
@@ -260,8 +264,8 @@ export async function waitFor(
     throw new HttpError(409, ERROR.abort, problem, {}, last);
   };
   const { text, written } = present;
-  // Check the current snapshot only if the actor has not changed after `since`. Otherwise replay its history from
-  // `since`, because an earlier snapshot may be the first match.
+  // If the actor has changed after index `since`, skip its current snapshot and replay its history from `since`,
+  // because an earlier snapshot may be the first match.
   if (text !== null && written <= (since ?? written) && take(written, text)) return text;
   const stream = await prepareActor(caller, type, id, since ?? present.index);
   const timers = new NamedTimers();

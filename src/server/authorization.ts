@@ -40,7 +40,10 @@ export type AccessRequest = {
   /** For `kv.read` and `kv.write`: the key. For `kv.list`: the key prefix. */
   readonly key?: string;
   readonly headers: IncomingHttpHeaders;
-  /** The Node.js request, including any properties added by your middleware. All calls in a batch share this object. */
+  /**
+   * The Node.js request, including any properties added by your middleware. All calls in one `POST /batch` request
+   * share this object.
+   */
   readonly request: IncomingMessage;
   /** The rights that the token file grants to the client's bearer token; null if the token is missing or unknown. */
   readonly token: 'read' | 'write' | null;
@@ -102,7 +105,7 @@ export type Ask = (question: Question, snapshot?: AuthorizedSnapshot) => Promise
 const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
 
 /**
- * Binds the hook to one client's request.
+ * Returns a function that calls the `authorize` hook for one client's request.
  * @param read reads the current state of an actor
  */
 export function bindHook(
@@ -125,7 +128,7 @@ export function bindHook(
     if (verdict === true) return { limited: null, dependsOnActor };
     if (isFields(verdict) && 'deny' in verdict) throw denied(String(verdict.deny), verdict.status);
     if (isFields(verdict)) {
-      // Fail closed: an object with a misspelled `context` must not grant full access.
+      // Fail closed: if the hook returns an object with a misspelled `context` property, do not grant full access.
       if (typeof verdict.context !== 'function')
         throw hookFailed(
           'its result must be true, false, { context } or { deny }',

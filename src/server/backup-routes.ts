@@ -14,8 +14,8 @@ import { failure } from './route-helpers.ts';
 /** The `/backup` and `/restore` routes, which serve the commands `actorum backup` and `actorum restore`. */
 
 /**
- * The maximum number of concurrent backups; further requests get 429. Each backup pins a snapshot on disk. The limit
- * applies separately to admin clients and to all other clients.
+ * The maximum number of concurrent backups; further requests get 429. Each running backup keeps a snapshot of the store
+ * on disk. Backups by admin clients and backups by all other clients are counted separately.
  */
 const MAX_BACKUPS = 4;
 /** A backup is aborted if its client reads nothing for this long. */
@@ -66,8 +66,8 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
       try {
         await sent;
       } catch (error) {
-        // After the headers are sent, an error just closes the connection. The client detects that by
-        // the missing checksum.
+        // After the headers are sent, an error just closes the connection. The client notices the failure, because the
+        // backup then lacks its final checksum line.
         if (!reply.sent) throw error;
       } finally {
         open[kind] -= 1;
@@ -93,11 +93,11 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
 }
 
 /**
- * Chooses the log index at which a restored cluster continues. It must not reuse any index of the old cluster, which
- * may have kept running after the backup was taken at index `used`.
- * The result is the current time in microseconds, which also exceeds the indexes chosen by earlier restores. If
- * that is not above `used`, the result is at least `used + INDEX_GAP`. `join_cluster` in stores/postgres/schema.ts
- * applies the same rule.
+ * Chooses the log index at which a restored cluster continues. The new cluster must not reuse any index of the old one,
+ * which may have kept running after the backup was taken at index `used`.
+ * The result is the current time in microseconds. Log indexes grow more slowly than that clock, so it exceeds them,
+ * even after earlier restores. If the clock is not above `used`, the result is at least `used + INDEX_GAP`.
+ * `join_cluster` in stores/postgres/schema.ts applies the same rule.
  */
 function chooseRestoreIndex(used: number): number {
   const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);

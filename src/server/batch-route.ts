@@ -20,7 +20,7 @@ export const MAX_CALLS = 256;
 const MAX_LENGTH = 8 * 1024 * 1024;
 /** The maximum number of concurrent actor reads in one batch. This bounds memory, because one actor can be 12 MB. */
 const ACTOR_READS = 16;
-/** The headers that each call may set. All others, such as credentials, come from the batch request. */
+/** The headers that each call in a batch may set. All others, such as credentials, come from the batch request. */
 export const CALL_HEADERS: readonly string[] = [
   'idempotency-key',
   'idempotency-floor',

@@ -180,7 +180,8 @@ export class ChangeStreams {
   }
 
   #past(watched: Watched, after: number): Iterable<RecordedChange> | null {
-    // A stream cannot resume from before a backup was restored: its client may have seen writes that the backup lacks.
+    // A stream cannot resume from an index that precedes the last restore from a backup, because its client may have
+    // seen writes that the backup lacks.
     const isLost = after < this.#node.status().restoredAt;
     return 'key' in watched && !isLost ? this.#node.past(watched.key, after) : null;
   }
@@ -271,8 +272,8 @@ class ChangeStream {
 
   /** Sends missed changes until the client is up to date, or the response buffer is full. */
   #catchUp(): void {
-    // Prefer reading the key's changes from disk. With many watched actors, that is cheaper than scanning the shared
-    // buffer once per actor.
+    // Prefer reading the key's changes from disk. With many watched actors, that is cheaper than scanning the in-memory
+    // buffer of all recent changes once per actor.
     const past = this.#index < this.#history.latest ? this.#past(this.#index) : null;
     if (past === null && this.#index < this.#history.floor) return void this.#response.destroy();
     if (past !== null) {

@@ -132,8 +132,8 @@ function describeRegister(node: ConflictNode, key: string): Register {
 }
 
 /**
- * Waits until all earlier writes are on disk, then returns `state`. Callers pass what they have just read, so that a
- * client never sees a value that a crash could lose.
+ * Waits until all earlier writes are on disk, then returns `state` unchanged. Callers pass the result of a read as
+ * `state`, so that a client never sees a value that a crash could lose.
  */
 async function whenDurable<T>(node: ConflictNode, key: string, state: T): Promise<T> {
   const outcome = await node.request({ type: 'kv_read', key }, ENVELOPE_BYTES);
@@ -152,7 +152,8 @@ async function change(node: ConflictNode, op: StoreOperation & { readonly key: s
 }
 
 /**
- * Decodes the `Actorum-Context` header into the version vector that this write supersedes. Empty without the header.
+ * Decodes the `Actorum-Context` header into a version vector, which identifies the versions that this write replaces.
+ * Returns an empty vector if the header is absent.
  */
 function parseContext(node: ConflictNode, key: string, { headers }: FastifyRequest): VersionVector {
   const context = headers['actorum-context'];

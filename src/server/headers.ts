@@ -128,8 +128,8 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
 
 /**
  * Scopes a numbered idempotency key (`CLIENT-17`) to one actor or key, by prefixing its client id with `target`. This
- * is needed for clients that the `authorize` hook restricts. Otherwise such a client could guess another client's id,
- * and interfere with that client's requests to actors that it cannot access itself.
+ * is needed for clients that the `authorize` hook restricts. Otherwise an attacker could guess a victim's client id,
+ * and interfere with the victim's requests, even those to actors that the attacker may not access.
  */
 export function scopeNumberedKey(target: string, key: IdempotencyKey): IdempotencyKey {
   return key.number === 0 && key.ackedBelow === 0 ? key : { ...key, clientId: `${target}\n${key.clientId}` };

@@ -6,8 +6,8 @@ type Labels = { readonly [name: string]: string };
 export type Observe = (seconds: number) => void;
 
 /**
- * Registers a Prometheus histogram. It replaces prom-client's `Histogram`, which validates and hashes the labels on
- * every observation, at a cost of 4% of a node's CPU time.
+ * Registers a Prometheus histogram. This is used instead of prom-client's `Histogram`, because that class validates and
+ * hashes the labels on every observation, which costs 4% of a node's CPU time.
  * @param buckets the upper bounds of the buckets, in ascending order
  * @returns a function that takes label values, and returns the `Observe` function for that series. Callers
  *   can cache the result

@@ -67,7 +67,8 @@ export type Limits = {
   /** Requests that take longer than this are logged. */
   readonly slowMs: number;
   /**
-   * At shutdown, keep serving for up to this long, so that clients see `Connection: close` and switch to another node.
+   * How long the node keeps serving open connections at shutdown, at most. This gives clients time to receive a
+   * `Connection: close` header and switch to another node.
    */
   readonly drainMs: number;
 };
@@ -291,7 +292,7 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
   };
   const options = {
     bodyLimit: limits.bodyBytes,
-    // Actor types appear in paths, and a machine id can exceed Fastify's default of 100 characters.
+    // Paths contain actor types, which are machine ids and can exceed Fastify's default limit of 100 characters.
     routerOptions: { maxParamLength: 4096 },
     requestTimeout: limits.requestMs,
     forceCloseConnections: 'idle',
@@ -309,7 +310,7 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
       ? Fastify({ ...options, http: server })
       : Fastify({ ...options, https: { ...server, ...tls } })
   ) as FastifyInstance;
-  // Accept any content type, because curl sends JSON as a form type by default. The handlers parse the JSON.
+  // Accept any content type, because `curl -d` labels even JSON as form data. The handlers parse the JSON.
   app.removeAllContentTypeParsers();
   // Register the common content types as well as `*`, because Fastify caches parser lookups only for explicit types.
   for (const type of ['*', 'application/json', RICH_JSON])

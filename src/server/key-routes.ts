@@ -202,8 +202,8 @@ export async function prepareStream(
   watched: Watched,
   after: number | null,
 ): Promise<PreparedStream> {
-  // Do a linearizable read first. Otherwise a partitioned node would open a stream that never delivers
-  // a change or an error.
+  // Do a linearizable read first, which fails if this node is partitioned from the cluster. Otherwise such a node would
+  // open a stream that never delivers a change or an error.
   const latest = await latestIndex(node);
   const index = after ?? latest;
   await catchUp(node, index);
@@ -212,7 +212,7 @@ export async function prepareStream(
   return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, watched, index)) };
 }
 
-/** Performs a linearizable read, and returns its log index, which covers all writes completed so far. */
+/** Performs a linearizable read, and returns its log index. No write completed before this call has a higher index. */
 export async function latestIndex(node: ServedNode): Promise<number> {
   const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
   if (index === null || outcome.type === 'error') throw failure(outcome);

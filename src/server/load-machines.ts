@@ -41,9 +41,9 @@ export async function loadMachines(
 }
 
 /**
- * Loads a module, and records every machine that is created while it loads. The list is attached to each of these
- * machines. After a restart, the node needs it to find the machine of a child that was spawned inline, because such a
- * child has only a machine id and no name registered in `setup`.
+ * Loads a module, collects the machines created during loading in a list, and attaches that list to each machine.
+ * After a restart, the node uses the list to find the machine of a child actor that was spawned inline. Such a child
+ * has only a machine id, and no name registered in `setup`.
  */
 export async function loadWatching(file: string): Promise<Exports> {
   let watch: ReturnType<typeof watchMachines> | null = null;

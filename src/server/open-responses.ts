@@ -40,8 +40,8 @@ export class OpenResponses {
   }
 
   /**
-   * Counts a response against the memory limit. If it does not fit, makes room by closing the connections with the
-   * oldest buffered responses.
+   * Adds a response's `bytes` to the total size of buffered responses. If the total would exceed its limit, makes room
+   * by closing the connections with the oldest buffered responses.
    */
   reserve(response: ServerResponse, bytes: number): void {
     if (response.req.socket.destroyed) return;
@@ -58,7 +58,7 @@ export class OpenResponses {
 
   /**
    * Starts a streaming response. If another request is pipelined behind it, the connection is closed instead.
-   * @returns a sink whose buffered bytes count towards the memory limit; null if the connection is closed
+   * @returns a sink whose buffered bytes count towards the `unreadBytes` limit; null if the connection is closed
    */
   stream(response: ServerResponse): EventSink | null {
     const { socket } = response.req;

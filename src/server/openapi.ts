@@ -31,8 +31,8 @@ export function buildDocument(
     for (const operation of operations[`${method} ${url}`] ?? []) {
       add(path + (operation.suffix ?? ''), method, operation);
       if (url !== '/actors/:type/*') continue;
-      // In OpenAPI, a concrete path takes precedence over a templated one. So the path of each actor type must list
-      // every operation, even those that have no type-specific schema.
+      // In OpenAPI, a concrete path such as `/actors/order/{id}` takes precedence over `/actors/{type}/{id}`. So each
+      // concrete path must list every operation, even those that have no type-specific schema.
       for (const [position, type] of types.all.entries()) {
         const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${position}`;
         const body = buildBodySchema(operation.id, type, (part, schema) =>
@@ -120,7 +120,8 @@ function buildBodySchema(
 }
 
 /**
- * Adds a schema to the components, rewrites its internal `$ref`s to the new location, and returns a reference to it.
+ * Adds a schema to the OpenAPI document's `components`, rewrites the schema's internal `$ref`s to that location, and
+ * returns a reference to the schema.
  */
 function addComponent(
   schemas: { [name: string]: Schema },

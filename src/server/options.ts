@@ -129,7 +129,10 @@ export const DEFAULTS = {
 
 const YEAR_MS = 365 * 24 * 60 * 60 * 1000;
 
-/** Builds a schema for a string option. `takes` describes the valid values, for the error message "it takes …". */
+/**
+ * Builds a schema for a string option. `takes` describes the valid values in error messages, and `fits` tests whether a
+ * value is valid.
+ */
 const text = (takes: string, fits = (given: string) => given !== '') =>
   v.pipe(v.string(takes), v.check(fits, takes));
 const file = text('the path of a file');
@@ -428,11 +431,12 @@ function checkExposure({ http, tls, insecure }: Fields, listen: string, formatOp
 /**
  * Validates and returns the step timeout: the maximum time that an actor may take to process one event.
  * It must be shorter than the election timeout, because the leader sends no heartbeats during a step. A longer step
- * would trigger an election, and another one each time a new leader retried the step.
+ * would trigger an election, and each new leader would retry the step and trigger yet another.
  */
 function checkStepTimeout(given: Fields, formatOption: FormatOption): number {
   const { stepTimeoutMs: ms, electionTimeoutMs, store, leaseMs = DEFAULTS.leaseMs } = given;
-  // A PostgreSQL worker cannot renew its lease during a step, so a step may take at most half the lease duration.
+  // A PostgreSQL worker cannot renew its lease while an actor processes an event (a step), so a step may take at most
+  // half the lease duration.
   if (store !== undefined) {
     if (ms === undefined || 2 * ms <= leaseMs) return ms ?? Math.min(250, Math.floor(leaseMs / 2));
     throw new UsageError(

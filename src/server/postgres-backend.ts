@@ -28,13 +28,14 @@ import type { ServeOptions } from './options.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 import { logNotice, openInterface, type Serving } from './running-node.ts';
 
-/** After a worker has left the cluster, it keeps serving for this long, until the other workers have noticed. */
+/** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */
 const LINGER_MS = 100;
 const READY_POLL_MS = 10;
 
 /**
  * Starts a worker: a node that stores its actors in PostgreSQL (`actorum serve --store`).
- * @param ownsProcess false if the worker is embedded in an application. It then does not intercept uncaught errors
+ * @param ownsProcess false if the worker is embedded in an application, in which case the worker does not intercept
+ *   uncaught errors
  * @throws UsageError if the database or an address cannot be used
  */
 export async function serveOnPostgres(

@@ -16,7 +16,10 @@ export type Register = {
     | { readonly ts: number }
     | { readonly vector: { readonly [actor: string]: number } }
   ))[];
-  /** In version-vector mode only: the causal context. A write that sends it replaces all of `versions`. */
+  /**
+   * In version-vector mode only: the causal context. A client that sends this context with a write replaces all the
+   * values in `versions`.
+   */
   readonly context?: string;
 };
 

@@ -19,7 +19,8 @@ export type RouteContext = {
   /** Checks the request's bearer token. Throws an `HttpError` 401 or 403 unless the token grants `rights`. */
   readonly authorize: (request: FastifyRequest, rights: Rights) => void;
   /**
-   * Like `authorize`, but lets a missing or unknown token pass if the application's own hook will check the request.
+   * Like `authorize` above, but accepts a missing or unknown token if the application has its own access hook, which
+   * then checks the request.
    */
   readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
   /** Binds the application's `authorize` hook to a request. Returns null if there is no hook, or for an admin token. */
@@ -38,7 +39,10 @@ export type Backend = {
   /** Adds the store's routes. The server adds the console, `/batch`, `/metrics` and `/openapi.json` itself. */
   addRoutes(routes: RouteContext): void;
   addMetrics(registry: Registry): void;
-  /** Whether this node forwards writes to another node. If so, clients are told, so that they can go there directly. */
+  /**
+   * Whether this node forwards writes to another node. If so, clients that accept `RICH_JSON` get the
+   * `Actorum-Forwarded` header, so that they can switch to the other node.
+   */
   forwards?(): boolean;
   /** Ends all watch streams, and rejects new ones. */
   closeStreams(): void;

@@ -15,7 +15,7 @@ import type { RouteContext } from './route-context.ts';
 
 const DEFAULT_PAGE = 100;
 const MAX_PAGE = 1000;
-/** The estimated size of an encoded operation, excluding its key and value. */
+/** The estimated size of an encoded store operation, such as a write, excluding its key and value. */
 export const ENVELOPE_BYTES = 100;
 
 type Query = { readonly [name: string]: string | undefined };

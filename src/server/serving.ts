@@ -25,14 +25,15 @@ import { logNotice, openInterface, type Serving } from './running-node.ts';
 /** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
 const FILE = 'addresses.json';
 /**
- * How long a starting node waits for members of an existing cluster to connect to it. This is longer than their
- * reconnect delay plus one heartbeat interval.
+ * How long a starting node waits for members of an existing cluster to connect to it. The wait is longer than a
+ * member's reconnect delay plus one heartbeat interval.
  */
 const LISTENING_MS = 1000;
 
 /**
  * Starts a node on the store that the options select: Raft, PostgreSQL or the conflict store.
- * @param ownsProcess false if the node is embedded in an application. It then does not intercept uncaught errors
+ * @param ownsProcess false if the node is embedded in an application, in which case the node does not intercept
+ *   uncaught errors
  * @returns null if the data directory is damaged or belongs to another node. The reason is logged
  * @throws UsageError if an address or the data directory cannot be used
  */
@@ -55,7 +56,8 @@ export async function serve(
   if (storage === null) return null;
   const { id, members, joinUrl, tls, tokens, settings, formatOption } = options;
   const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
-  // Only a new node fetches the invitation (cluster name and peer addresses). A restarted node has it on disk.
+  // To join a cluster, a node needs an invitation: the cluster's name and peer addresses. Only a new node fetches
+  // one, because a restarted node has it on disk.
   const isNew = storage.identity === null;
   const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, formatOption);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
@@ -242,8 +244,8 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
 /**
  * Guards against split brain on a node that has bootstrapped a single-node cluster. The node may really be a member of
  * an older cluster that was unreachable when the node restarted with an empty data directory.
- * So the node halts if it is contacted by another cluster that was bootstrapped under the same node name. It does not
- * halt once its own membership has changed.
+ * So the node halts if it is contacted by a member of another cluster whose first node had this node's name. The guard
+ * no longer applies once the membership of this node's cluster has changed.
  */
 async function guardFounder(
   node: NetworkNode,
@@ -269,8 +271,8 @@ async function guardFounder(
           `add ${formatOption('join')} with the address of another member to its options`,
       ),
     );
-  // If a single-node cluster has saved peer addresses, this guard has probably halted the node before. Give those peers
-  // time to connect before serving clients.
+  // If a single-node cluster has saved peer addresses, those peers probably belong to another cluster, and made the
+  // check above halt this node in an earlier run. Give them time to connect again before serving clients.
   if (isAlone() && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
     await sleep(LISTENING_MS);
 }
