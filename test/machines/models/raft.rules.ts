@@ -450,9 +450,9 @@ function readsInRounds({ before, event, after, effects, from, to }: Seen): void 
   const [was, is] = [before.context.reads, after.context.reads];
   const serves = event.type === 'turn.ended' && (from === 'leader.serving' || from === 'leader.changing');
   // A node that forwards a read follows this leader. The two may already be a majority, or both majorities
-  // during joint consensus.
-  const isForwarded = ({ origin }: QueuedRead) =>
-    serves && decides(before.context, [before.context.settings.id, origin.node]);
+  // during joint consensus. Decision 0029: a read that needs a round confirms nothing.
+  const isForwarded = ({ origin, needsRound }: QueuedRead) =>
+    serves && needsRound !== true && decides(before.context, [before.context.settings.id, origin.node]);
   const atOnce = was.waiting.filter(isForwarded);
   const others = was.waiting.filter((read) => !isForwarded(read));
   const opens = serves && others.length > 0 && was.pending.length === 0;
