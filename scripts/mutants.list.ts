@@ -1321,6 +1321,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'while that one restarts',
   },
   {
+    name: 'a large item leaves no room to ask for the version of the peer',
+    file: 'src/replica/gossip/anti-entropy.ts',
+    search: 'draft.exchange(id);',
+    replace: 'draft.ship(id);',
+    test: 'test/replica/gossip/anti-entropy.test.ts',
+    title: 'fill each message',
+  },
+  {
     name: 'a served conflict store ignores its disk at a restart',
     file: 'src/stores/conflict/conflict-node.ts',
     search: 'incarnationId: randomId(), restored };',

@@ -64,7 +64,7 @@ describe('mode vv', () => {
     for (const node of [n1, n2]) {
       // Poll only the lengths. The message of each failed comparison would hold the long value, and stall both nodes.
       const readLengths = async () => (await readValues(node, 'k'))?.map((value) => String(value).length);
-      await expect.poll(readLengths, { timeout: 100_000, interval: 200 }).toEqual([1, long.length]);
+      await expect.poll(readLengths, { ...PATIENT, interval: 200 }).toEqual([1, long.length]);
       expect(await readValues(node, 'k')).toEqual(['b', long]);
     }
     const both = await ask(n1, 'GET /kv/k');

@@ -79,12 +79,22 @@ class Draft {
     return true;
   }
 
+  /**
+   * Adds an item and the request for the peer's version of it: both or neither. Otherwise large items could fill every
+   * message, and this node would never get what only the peer has.
+   */
+  exchange(id: string): void {
+    if (!this.ship(id)) return;
+    this.#bytes += wantBytes(id);
+    this.#wants.add(id);
+  }
+
   shipAll(range: string): void {
     for (const [id] of this.#items.shared.entries(range)) if (!this.ship(id)) return;
   }
 
   want(id: string): void {
-    if (!this.#wants.has(id) && this.#hasRoom(textBytes(id) + 3)) this.#wants.add(id);
+    if (!this.#wants.has(id) && this.#hasRoom(wantBytes(id))) this.#wants.add(id);
   }
 
   divide(range: string): void {
@@ -137,7 +147,8 @@ function compareList(items: Items, { range, from, until, entries }: RangeList, d
   const theirs = new Map(entries);
   for (const [id, text] of items.shared.entries(range)) {
     if (id < from || (until !== null && id >= until)) continue;
-    if (theirs.get(id) !== formatLanes(hashItem(id, text))) draft.ship(id);
+    if (!theirs.has(id)) draft.ship(id);
+    else if (theirs.get(id) !== formatLanes(hashItem(id, text))) draft.exchange(id);
   }
   for (const [id, hash] of entries) if (items.hash(id) !== hash) draft.want(id);
 }
@@ -150,6 +161,11 @@ function rotate<T>(list: readonly T[], by: number): readonly T[] {
 /** The approximate size of an item in a message. */
 export function itemBytes(id: string, text: string): number {
   return 64 + textBytes(id) + textBytes(text);
+}
+
+/** The approximate size of a request for an item in a message. */
+function wantBytes(id: string): number {
+  return textBytes(id) + 3;
 }
 
 /** Estimates the size of a string as JSON in UTF-8. Quotes and backslashes count twice, because they are escaped. */

@@ -71,6 +71,15 @@ function spread(count: number, among: number): ReadonlySet<number> {
 }
 
 describe('a comparison of two stores', () => {
+  it.each([
+    [1, 2 * MESSAGE_BYTES],
+    [8, MESSAGE_BYTES / 2],
+  ])('fetches %i later items, although their older versions of %i bytes fill each message', (keys, bytes) => {
+    const ours = new Items();
+    for (let key = 0; key < keys; key += 1) ours.set(`l"k${key}"`, `[0,"${'x'.repeat(bytes)}"]`);
+    expect(repair(ours, store(keys), 20).news).toBe(keys);
+  });
+
   it('needs the same number of bytes for equal stores of any size', () => {
     const costs = [0, 1, 30, 1000, 20_000].map((keys) => repair(store(keys), store(keys)));
     for (const { rounds, messages, bytes } of costs) {
