@@ -74,7 +74,8 @@ export function partAfter(before: Snapshot, event: RaftEvent, after: RaftContext
       const { commitIndex } = after;
       const isOfTerm = commitIndex > 0 && termOf(context, commitIndex) === context.term;
       if (part === 'leader.establishing' && isOfTerm) {
-        return isSettled(after) ? 'leader.serving' : 'leader.changing';
+        // Thesis 4.2.2: a node can win while its removal is not committed. It then commits that, and resigns.
+        return isSettled(after) && votes(after) ? 'leader.serving' : 'leader.changing';
       }
       if (part !== 'leader.changing') return part;
       if (event.type === 'turn.ended' && isSettled(context)) return 'follower.waiting';

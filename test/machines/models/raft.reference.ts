@@ -24,7 +24,11 @@ export const raftReference: Reference<typeof raftMachine> = (input, first) => {
   ];
   return (observed) => {
     const to = partOf(observed.after);
-    assert.equal(to, partAfter(observed.before, observed.event, observed.after.context));
+    const expected = partAfter(observed.before, observed.event, observed.after.context);
+    if (to !== expected)
+      assert.fail(
+        `${JSON.stringify(observed.event)} leads from ${partOf(observed.before)} to ${to}, not to ${expected}`,
+      );
     const seen = { ...observed, from: partOf(observed.before), to };
     for (const rule of rules) obey(rule, seen);
   };
