@@ -343,8 +343,9 @@ function prepareDelivery(
 }
 
 /**
- * Restarts the invocations of a suspended or paused actor, keeping their idempotency keys.
- * @param starts the amount to add to each attempt counter: 0 if the actor stays paused, otherwise 1
+ * Prepares the open invocations of a stopped actor to run again under their idempotency keys. The actor was suspended
+ * by an error, or paused by an operator.
+ * @param starts the amount to add to each attempt counter: 1 if the invocations start now, 0 if the actor stays paused
  */
 function restartInvocations(
   live: LiveActor,

@@ -95,8 +95,8 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
 /**
  * Chooses the log index at which a restored cluster continues. The new cluster must not reuse any index of the old one,
  * which may have kept running after the backup was taken at index `used`.
- * The result is the current time in microseconds. Log indexes grow more slowly than that clock, so it exceeds them,
- * even after earlier restores. If the clock is not above `used`, the result is at least `used + INDEX_GAP`.
+ * Normally the result is the current time in microseconds: a cluster uses fewer than one index per microsecond, so no
+ * earlier cluster has reached this number. If the time is not above `used`, the result is at least `used + INDEX_GAP`.
  * `join_cluster` in stores/postgres/schema.ts applies the same rule.
  */
 function chooseRestoreIndex(used: number): number {

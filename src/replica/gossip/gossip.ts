@@ -130,7 +130,10 @@ export class Gossip {
     }
   }
 
-  /** Stores a changed item. Returns true if it was changed locally since the last `endTurn`, not just by a merge. */
+  /**
+   * Stores a changed item.
+   * @returns true if the item has a change from this node that is not pushed yet; false if it only came from a peer
+   */
   keep(item: Item): boolean {
     const id = buildItemId(item);
     const text = serializeItem(item);

@@ -57,10 +57,10 @@ export function checkContextLimit(versions: Versions, context: VersionVector, no
 }
 
 /**
- * Checks that the key stays within its limits after a write.
+ * Checks that a write leaves the key with an allowed number of siblings, and an allowed total size.
  *
  * @param bytes the size of the request
- * @param context the version vector of the versions that the write replaces
+ * @param context the causal context of the write. The write replaces the siblings that it covers
  * @param nodes the number of nodes in the cluster
  * @returns the error for the client; null if the write fits
  */

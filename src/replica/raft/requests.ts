@@ -266,7 +266,7 @@ export class Requests {
     this.#carryOut();
   }
 
-  /** Numbers a batch of requests of the same kind, and creates the statechart that tracks the batch. */
+  /** Gives each request of a batch a sequence number, and creates the statechart that tracks the batch. */
   #start(requests: readonly Submission[]): Snapshot {
     const input = { first: this.#nextNumber, requests };
     this.#nextNumber += requests.length;

@@ -9,8 +9,8 @@ const CACHE_CHARACTERS = 20 * 1024 * 1024;
 /** The approximate overhead of a cache entry, in addition to its name and its value. */
 const ENTRY_CHARACTERS = 350;
 /**
- * After a checkpoint, the changes that it saved move from memory to the read cache. Each write to an item moves this
- * many of them, because moving them all at once would stall the node.
+ * The number of already checkpointed changes that each write moves into the read cache. Moving all changes of a
+ * checkpoint at once would stall the node.
  */
 const MOVED_ITEMS = 4;
 

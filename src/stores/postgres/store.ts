@@ -133,9 +133,9 @@ export class PostgresStore implements ActorStore {
    */
   readonly ackedBelow = new Map<string, number>();
   /**
-   * The number of worker sessions that had ever joined the cluster at the last lease renewal. A higher count in the
-   * database means that another worker has joined since. Outbox fetches then return nothing until the next renewal
-   * tells this worker which machine versions the new worker runs.
+   * The database's counter of joined workers, as read by the last lease renewal. If the counter is higher now, a new
+   * worker has joined. This worker could then drop an event that only the new worker's machines handle. So outbox
+   * fetches return nothing until the next renewal has reported the new worker's machine versions.
    */
   knownJoins = 0;
 
