@@ -111,8 +111,10 @@ export class PostgresServer {
 
   /** Starts a new server. Its superuser is `admin`. The user `app` may create schemas in the database `postgres`. */
   static async start(...settings: string[]): Promise<PostgresServer> {
-    const server = new PostgresServer(newFolder(), (await freePorts(1))[0] as number);
-    await initialize(server.folder);
+    const folder = newFolder();
+    await initialize(folder);
+    // The port is chosen last. Another test could take it during the seconds of initdb.
+    const server = new PostgresServer(folder, (await freePorts(1))[0] as number);
     await server.run(...settings);
     await server.sql('create user app; grant create on database postgres to app');
     return server;

@@ -76,6 +76,6 @@ export async function caught(
   isCaught = ({ code }: Ran) => code === 1,
 ): Promise<Ran> {
   let latest = await run(0.5);
-  for (const seconds of [2, 8, 16]) if (!isCaught(latest)) latest = await run(seconds);
+  for (const seconds of [2, 8, 16, 48]) if (!isCaught(latest)) latest = await run(seconds);
   return latest;
 }
