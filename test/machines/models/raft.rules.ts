@@ -103,7 +103,8 @@ function expectedAnswers(context: RaftContext, event: RaftEvent, part: Part, ter
     case 'vote.request':
     case 'prevote.request': {
       const granted = isGranted(part, context, event);
-      return [{ to: event.from, type: ballot[event.type], term, granted }];
+      const nonce = event.nonce === undefined ? {} : { nonce: event.nonce };
+      return [{ to: event.from, type: ballot[event.type], term, granted, ...nonce }];
     }
     case 'append.request': {
       const success = isMatching(context, event);
@@ -319,7 +320,12 @@ function acceptsRequests(seen: Seen): void {
       ? event
       : { entries: [], reads: [] };
   const isHeld = ({ origin, number }: Entry) =>
-    entriesOf(before.context).some((one) => one.number === number && one.origin?.node === origin?.node);
+    entriesOf(before.context).some(
+      (one) =>
+        one.number === number &&
+        one.origin?.node === origin?.node &&
+        one.origin?.incarnation === origin?.incarnation,
+    );
   const writes = taken.entries.filter((entry) => !isHeld(entry)).map(({ op }) => [term, op]);
   const changes = membershipsAppended(seen).map((membership) => [term, { type: 'members', membership }]);
   assert.deepEqual(grown, leads(to) && !leads(from) ? [[term, null]] : [...writes, ...changes]);
@@ -450,9 +456,13 @@ function readsInRounds({ before, event, after, effects, from, to }: Seen): void 
   const [was, is] = [before.context.reads, after.context.reads];
   const serves = event.type === 'turn.ended' && (from === 'leader.serving' || from === 'leader.changing');
   // A node that forwards a read follows this leader. The two may already be a majority, or both majorities
-  // during joint consensus. Decision 0029: a read that needs a round confirms nothing.
-  const isForwarded = ({ origin, needsRound }: QueuedRead) =>
-    serves && needsRound !== true && decides(before.context, [before.context.settings.id, origin.node]);
+  // during joint consensus. Decision 0029: the node counts only after its first acknowledgement, and not if the
+  // read needs a round.
+  const isForwarded = ({ origin, needsRound }: QueuedRead) => {
+    const { settings, progress } = before.context;
+    const confirming = (progress[origin.node]?.match ?? 0) > 0 ? [origin.node] : [];
+    return serves && needsRound !== true && decides(before.context, [settings.id, ...confirming]);
+  };
   const atOnce = was.waiting.filter(isForwarded);
   const others = was.waiting.filter((read) => !isForwarded(read));
   const opens = serves && others.length > 0 && was.pending.length === 0;
