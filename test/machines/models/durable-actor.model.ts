@@ -96,4 +96,8 @@ export const durableActorTests = chartTests<Machine>({
   worlds: [{ model, states: 2 * (5 + 8 + 2 + 4 + 1) + 3 + 1 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
+  equivalent: {
+    '(root) replace: leads to absent': 'only the state absent uses this handler, and it has no entry actions',
+    'stepping step.taken #3: leads to unchanged': 'the step has ended, so unchanged goes on to active at once',
+  },
 });
